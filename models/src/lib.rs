@@ -100,6 +100,7 @@
 //! | `checking` | searches within limits, and the judgement of states | [`mod@check`], [`search`], [`limits`], [`judge`] |
 //! | `results` | reports, and counterexamples | [`report`], [`coverage`], [`script`] |
 //! | `engine` | the model as stateright gets it, and a second search loop of our own | [`engine`] |
+//! | `generator` | searches that follow from a rule | [`generator`] |
 //! | `simulate` | long random paths of larger clusters | [`mod@simulate`] |
 //! | `explorer` | stepping through a model by hand | [`explorer`] |
 //!
@@ -113,6 +114,7 @@ mod definition;
 pub mod engine;
 mod erased;
 pub mod explorer;
+pub mod generator;
 pub mod registry;
 mod results;
 pub mod simulate;

@@ -6,13 +6,17 @@ use std::net::{SocketAddr, TcpListener};
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 
-use crate::checking::check::{CheckError, CheckOptions, CheckResult, ClusterCheck, known_bug};
+use crate::checking::check::{
+    CheckError, CheckOptions, CheckResult, ClusterCheck, SearchExtras, SearchOutcome,
+    check_cluster, known_bug,
+};
 use crate::checking::judge::BUILT_IN;
 use crate::checking::search::{OnProgress, SearchModel};
 use crate::definition::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
 use crate::definition::system::{ModelSystem, WorkloadOp};
 use crate::erased::dyn_system::SystemSpec;
 use crate::explorer::{Exploration, explore_cluster};
+use crate::generator::Ingredients;
 use crate::results::report::{PropertyKind, Report};
 use crate::simulate::{
     self, ExtraOptions, Fault, OnSimProgress, SimSetup, SimWorkload, SimulateOptions,
@@ -69,6 +73,29 @@ pub trait System: Send + Sync {
     /// Explores every state within bounds. Calls `progress` several times a second, which may stop
     /// it.
     fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report>;
+
+    /// Like [`System::check`], with further options and results. A model without a cluster has no
+    /// use for them.
+    fn search(
+        &self,
+        options: &CheckOptions,
+        extras: &SearchExtras,
+        progress: OnProgress<'_>,
+    ) -> CheckResult<SearchOutcome> {
+        let _ = extras;
+        self.check(options, progress).map(SearchOutcome::from)
+    }
+
+    /// The things from which searches are generated. `None` for a model without a cluster.
+    fn ingredients(&self) -> Option<Ingredients> {
+        None
+    }
+
+    /// The cases in which a property is not judged, with the reason.
+    fn exemption(&self, property: &str) -> Option<&'static str> {
+        let _ = property;
+        None
+    }
 
     /// The configuration of a node within these bounds, as the machine's own type. `None` if no
     /// process can follow a script of this system.
@@ -290,7 +317,26 @@ impl System for SystemSpec {
     }
 
     fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report> {
-        ClusterCheck::new(self, options, None)?.check(progress)
+        Ok(self
+            .search(options, &SearchExtras::default(), progress)?
+            .report)
+    }
+
+    fn search(
+        &self,
+        options: &CheckOptions,
+        extras: &SearchExtras,
+        progress: OnProgress<'_>,
+    ) -> CheckResult<SearchOutcome> {
+        check_cluster(self, options, extras, progress)
+    }
+
+    fn ingredients(&self) -> Option<Ingredients> {
+        Some(Ingredients::of(self))
+    }
+
+    fn exemption(&self, property: &str) -> Option<&'static str> {
+        (self.exemption)(property)
     }
 
     fn use_workloads(&mut self, mut all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {

@@ -1,5 +1,6 @@
 //! `tribunal check`: every state of a bounded cluster.
 
+mod covered;
 mod eta;
 mod generated;
 mod searches;
@@ -62,14 +63,14 @@ pub struct CheckArgs {
     /// Check only this property (see `tribunal list properties`)
     #[arg(long, value_name = "NAME")]
     pub property: Option<String>,
-    /// End with this many simulated seeds, and begin with a fifth as many
-    #[arg(long = "seed-count", alias = "seeds", value_name = "N", default_value_t = LAST_SEEDS, value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
-    pub seeds: u64,
+    /// End with this many simulated seeds, and begin with a fifth as many [default: 2500 or 10000]
+    #[arg(long = "seed-count", alias = "seeds", value_name = "N", value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
+    pub seeds: Option<u64>,
     /// Spend up to this time on shortening a seed's counterexample [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
     pub shorten: Option<Time>,
     /// After the usual searches, go on until this time is up: with seeds for up to half of it, then
-    /// with generated searches
+    /// with searches of three and more features
     #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["timeout", "explore", "profile", "from", "property"])]
     pub goes_on: Option<Time>,
     /// Run only the K-th of N parts of the searches; `merge` joins the results
@@ -198,6 +199,9 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     args.validate()?;
 
     let mut profiles = args.profiles(system, options.bounds)?;
+    if std::env::var_os("ONLY_GENERATED").is_some() {
+        profiles.truncate(1);
+    } // TUNE
     let mut part = None;
     if let Some(shard) = args.shard {
         let begun = shard::begin(&args, shard, &args.command_lines(&profiles));
@@ -214,7 +218,7 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
         folder: args.checkpoint_folder(&profiles)?,
         began,
     };
-    let mut results = plan.search_and_simulate()?;
+    let results = plan.run()?;
     if let Some(part) = part {
         let part = shard::finish(part, &args, &results);
         part.save(&args.out)?;
@@ -222,7 +226,6 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
         let out = shell_path(&args.out);
         eprintln!("part {number} of {count}: join them with {program} merge {out} …");
     }
-    plan.generate_searches(&mut results)?;
 
     print_results(&plan, &results, format, detail)
 }
@@ -283,7 +286,9 @@ fn known_mistakes(system: &dyn System) -> Option<String> {
     let (name, program) = (system.name(), program::name());
     let all = || system.bugs().iter().filter(|bug| is_in_model(bug));
     let (found, all) = (
-        all().filter(|bug| is_found_by_usual_searches(bug)).count(),
+        all()
+            .filter(|bug| is_found_by_usual_searches(system, bug))
+            .count(),
         all().count(),
     );
     (found > 0 && !registered::is_own(name)).then(|| {
@@ -297,8 +302,15 @@ fn is_in_model(bug: &Bug) -> bool {
     bug.hosts.iter().any(|host| MODELS.contains(host))
 }
 
-fn is_found_by_usual_searches(bug: &Bug) -> bool {
-    is_in_model(bug) && (bug.check_args.is_empty() || bug.check_args.contains(&"--profile"))
+/// A bug with bounds of its own is left to the generated searches.
+fn is_found_by_usual_searches(system: &dyn System, bug: &Bug) -> bool {
+    let is_written = bug.check_args.is_empty() || bug.check_args.contains(&"--profile");
+    is_in_model(bug) && (is_written || has_bases(system))
+}
+
+/// Whether the system declares the bases of generated searches.
+fn has_bases(system: &dyn System) -> bool {
+    system.ingredients().is_some_and(|all| all.is_declared())
 }
 
 /// The rest of a shared time limit, in tenths of a second.
@@ -344,7 +356,7 @@ impl CheckArgs {
             proposed.bounds = self.bounds.apply_to(proposed.bounds, system)?;
             let asked = |profile: &Profile| (profile.bounds, profile.from, profile.property);
             let is_same = |known: &Profile| asked(known) == asked(&proposed);
-            if !profiles.iter().any(is_same) {
+            if self.profile.is_some() || !profiles.iter().any(is_same) {
                 profiles.push(proposed);
             }
         }
@@ -434,6 +446,11 @@ impl CheckArgs {
         })
     }
 
+    /// The number of this part, from 1.
+    fn shard_number(&self) -> usize {
+        self.shard.map_or(1, |(number, _)| number)
+    }
+
     /// One part of the searches, which is the same on every machine.
     fn shard_of(&self, all: Vec<Profile>, shard: (usize, usize)) -> anyhow::Result<Vec<Profile>> {
         let (searches, parts) = (all.len(), shard.1);
@@ -463,7 +480,7 @@ impl CheckArgs {
                 "--for goes on after the usual searches, with bounds of its own; leave out yours"
             );
         }
-        if self.seeds != LAST_SEEDS && !self.is_unrestricted() {
+        if self.seeds.is_some_and(|count| count != LAST_SEEDS) && !self.is_unrestricted() {
             refuse!(
                 "a check within your own bounds has no seeds; leave out --seed-count, or the bounds"
             );
@@ -508,8 +525,10 @@ impl CheckArgs {
     pub(crate) fn command_line(&self, search: &str) -> String {
         let mut words = vec![program::name(), "check".to_owned(), self.system.clone()];
         words.extend(self.model_flags(search));
-        if search.is_empty() && self.seeds != LAST_SEEDS {
-            words.push(format!("--seed-count {}", self.seeds));
+        if search.is_empty()
+            && let Some(count) = self.seeds
+        {
+            words.push(format!("--seed-count {count}"));
         }
         if self
             .engine

@@ -15,10 +15,13 @@ use tribunal_machine::bugs::Bug;
 
 pub use crate::checking::error::CheckError;
 pub(crate) use crate::checking::error::CheckResult;
+pub use crate::checking::extras::{SearchExtras, SearchOutcome};
 
 use crate::checking::check_run::{CheckRun, SHORTENING_TIME_MAX};
+use crate::checking::dead_audit::DeadAudit;
 use crate::checking::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN};
 use crate::checking::limits::Stop;
+use crate::checking::meetings::Meetings;
 use crate::checking::recovery::RecoveryCheck;
 use crate::checking::search::{OnProgress, Order, SearchEnd, search};
 use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
@@ -33,6 +36,7 @@ use crate::results::nondeterminism;
 use crate::results::path::{ReplayPath, StatePath};
 use crate::results::report::{PathStep, PropertyReport, PropertyResult, Report, Verdict};
 use crate::results::script::Script;
+use crate::state::clients::SHORT_HISTORY_MAX;
 use crate::steps::action::Action;
 use crate::steps::model::{AnyModel, Settings};
 
@@ -106,7 +110,49 @@ pub fn check<S: ModelSystem>(
     options: &CheckOptions,
     progress: OnProgress<'_>,
 ) -> CheckResult<Report> {
-    ClusterCheck::new(&SystemSpec::of::<S>(), options, None)?.check(progress)
+    let outcome = check_cluster(
+        &SystemSpec::of::<S>(),
+        options,
+        &SearchExtras::default(),
+        progress,
+    )?;
+    Ok(outcome.report)
+}
+
+pub(crate) fn check_cluster(
+    spec: &SystemSpec,
+    options: &CheckOptions,
+    extras: &SearchExtras,
+    progress: OnProgress<'_>,
+) -> CheckResult<SearchOutcome> {
+    let audit = options.reductions.dead.then(Arc::<DeadAudit>::default);
+    let first = ClusterCheck::new(spec, options, None)?.with_extras(extras);
+    let outcome = first.check(extras, audit.clone(), progress)?;
+    let report = &outcome.report;
+    let is_settled = report.is_cut_short || report.violated().next().is_some();
+    if is_settled || !audit.is_some_and(|audit| audit.finds_effect(&first.model)) {
+        return Ok(outcome);
+    }
+
+    // A late message is not harmless after all, so search again and keep them all. The saved search
+    // must go, or resuming it would find it complete.
+    if let Some(file) = &options.checkpoint {
+        let removed = std::fs::remove_file(file);
+        removed.map_err(|error| {
+            CheckError::Search(format!("cannot remove {}: {error}", file.display()))
+        })?;
+    }
+    let options = CheckOptions {
+        reductions: Reductions {
+            dead: false,
+            ..options.reductions
+        },
+        timeout: options.timeout.map(|all| all.saturating_sub(report.time)),
+        checkpoint: None,
+        ..options.clone()
+    };
+    let second = ClusterCheck::build(spec, &options, None, false)?;
+    second.with_extras(extras).check(extras, None, progress)
 }
 
 pub(crate) struct ClusterCheck<'a> {
@@ -135,6 +181,15 @@ impl<'a> ClusterCheck<'a> {
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
     ) -> CheckResult<Self> {
+        Self::build(spec, options, operations, true)
+    }
+
+    fn build(
+        spec: &'a SystemSpec,
+        options: &'a CheckOptions,
+        operations: Option<&[WorkloadOp]>,
+        judges_dead: bool,
+    ) -> CheckResult<Self> {
         let bounds = options.bounds;
         check_nodes(bounds.nodes)?;
         if let (1.., Some(why)) = (bounds.get(Limit::Damages), spec.lacks(Limit::Damages)) {
@@ -145,7 +200,7 @@ impl<'a> ClusterCheck<'a> {
         }
         let (settings, bugs) = ((spec.settings)(), (spec.bugs)());
         let run = CheckRun::begin(options, spec.name, settings, bugs)?;
-        let (mut model, prefix) = build_model(spec, options, run.bug, operations)?;
+        let (mut model, prefix) = build_model(spec, options, run.bug, operations, judges_dead)?;
         if options.interned {
             model = model.interning(options.threads.max(1));
         }
@@ -159,13 +214,59 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
-    pub(crate) fn check(self, progress: OnProgress<'_>) -> CheckResult<Report> {
+    fn with_extras(mut self, extras: &SearchExtras) -> Self {
+        if extras.skips_liveness && self.model.only.is_none() {
+            self.model.recoveries.clear();
+        }
+        if extras.frees_states
+            && let Some(cache) = &self.model.cache
+        {
+            // SAFETY: this check owns the cache until it has its outcome, which contains no state.
+            // The caller of `free_states` has promised that the system keeps none either.
+            unsafe { cache.free_values_on_drop() };
+        }
+        self
+    }
+
+    /// The model of the main search, with its limit and its observers.
+    fn observed_model(&self, extras: &SearchExtras, audit: Option<Arc<DeadAudit>>) -> AnyModel {
+        let mut model = self.model.fresh_copy();
+        model.stats = Arc::new(SearchStats::with_states_max(extras.states_max));
+        model.audit = audit;
+        if !extras.watched.is_empty() {
+            model.meetings = Some(Arc::new(Meetings::of(&extras.watched)));
+        }
+
+        // The prefix has dropped messages too. Asking about them lets the audit know.
+        for sent in self.prefix_actions().flat_map(Action::sent) {
+            let sent = model.intern(|cache| &cache.envelopes, (**sent).clone());
+            model.is_dead(&sent, model.start.node(sent.to));
+        }
+        model
+    }
+
+    fn check(
+        &self,
+        extras: &SearchExtras,
+        audit: Option<Arc<DeadAudit>>,
+        progress: OnProgress<'_>,
+    ) -> CheckResult<SearchOutcome> {
+        let planned = self.model.plan.len();
+        if planned > SHORT_HISTORY_MAX {
+            return Err(CheckError::Bounds(format!(
+                "a search has at most {SHORT_HISTORY_MAX} writes and reads together, not {planned}; \
+                 lower --operations or --reads, or use `simulate`"
+            )));
+        }
+
+        let model = self.observed_model(extras, audit);
+        let meetings = model.meetings.clone();
         let (system, config) = (self.spec.name, self.run.search_config()?);
         let mut until_flaw = |now| match nondeterminism::flaw_of(system) {
             Some(_) => ControlFlow::Break(()),
             None => progress(now),
         };
-        let explore = || search(self.model.fresh_copy(), config, &mut until_flaw);
+        let explore = || search(model, config, &mut until_flaw);
         let (end, path) = nondeterminism::fail_on_flaw(system, explore)??;
         if end.stop == Some(Stop::Depth)
             && let Some(what) = growth::find_growth(&self.model.uncached())
@@ -176,7 +277,19 @@ impl<'a> ClusterCheck<'a> {
             Some(path) => self.violations(path, progress)?,
             None => Vec::new(),
         };
-        Ok(self.report(&end, &violations))
+
+        let is_over_limit = extras
+            .states_max
+            .is_some_and(|most| end.counts.unique > most);
+        Ok(SearchOutcome {
+            is_too_large: is_over_limit || end.stop == Some(Stop::Depth),
+            report: self.report(&end, &violations),
+            own_bound: end
+                .coverage
+                .has_hit_own_bound
+                .then_some(self.spec.own_bound),
+            meetings: meetings.map_or(Vec::new(), |meetings| meetings.sets()),
+        })
     }
 
     /// The violation at the end of a path, with the path shortened. If another property breaks
@@ -221,7 +334,7 @@ impl<'a> ClusterCheck<'a> {
     /// Replays the walk of a seeded bug on the correct version, as far as that can follow.
     fn replay_without_bug(&self, walk: &StatePath) -> Option<(AnyModel, StatePath)> {
         self.run.bug?;
-        let (model, _) = build_model(self.spec, self.options, None, None).ok()?;
+        let (model, _) = build_model(self.spec, self.options, None, None, true).ok()?;
         let walk = model.replay(&walk.replay_path(), false);
         Some((model, walk))
     }
@@ -252,6 +365,9 @@ impl<'a> ClusterCheck<'a> {
             let is_open = recovery.is_some_and(|it| it.open_count() > 0);
             let mut report = PropertyReport {
                 count: recovery.map(RecoveryCheck::query_count),
+                why: recovery
+                    .and_then(RecoveryCheck::first_open)
+                    .map(str::to_owned),
                 ..PropertyReport::always(name, about, exhausted && !is_open)
             };
             let is_queried = recovery.is_none_or(|it| it.query_count() > 0);
@@ -281,7 +397,9 @@ impl<'a> ClusterCheck<'a> {
                 ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
             });
         }
-        reports.extend(self.action_goals(end, exhausted));
+        let actions = self.action_goals(end, exhausted).into_iter();
+        reports
+            .extend(actions.filter(|goal| is_required || goal.result == PropertyResult::Reached));
         reports
     }
 
@@ -294,6 +412,7 @@ impl<'a> ClusterCheck<'a> {
                 let [has_result, refused] = self.model.system.answer_flags();
                 has_result && (refused || check == HistoryCheck::Order)
             }
+            Some(CheckKind::Recoverable(_)) if self.model.recoveries.is_empty() => false,
             _ => {
                 let has = |(limit, amount): &(Limit, u8)| {
                     self.options.bounds.get(*limit) >= *amount || self.is_limit_used(end, *limit)
@@ -354,7 +473,8 @@ impl<'a> ClusterCheck<'a> {
 
     fn judged_properties(&self) -> Vec<(&'static str, &'static str)> {
         let own = self.model.properties.iter().map(|it| (it.name, it.about));
-        let dead = (!self.options.reductions.dead).then_some(ABOUT_DEAD_MESSAGES);
+        let judges_dead = self.model.judges_dead && !self.options.reductions.dead;
+        let dead = judges_dead.then_some(ABOUT_DEAD_MESSAGES);
         let mut all: Vec<_> = own.chain(BUILT_IN).chain(dead).collect();
         all.retain(|(name, _)| self.model.may_break(name));
         all
@@ -474,6 +594,7 @@ fn build_model(
     options: &CheckOptions,
     bug: Option<&'static str>,
     operations: Option<&[WorkloadOp]>,
+    judges_dead: bool,
 ) -> CheckResult<(AnyModel, Option<PrefixRun>)> {
     let settings = Settings {
         bounds: options.bounds,
@@ -485,6 +606,7 @@ fn build_model(
     let names: Vec<_> = own.chain(BUILT_IN.map(|(name, _)| name)).collect();
     let only = known_property(options.property.as_deref(), spec.name, &names)?;
     let mut model = AnyModel::new(system, spec, settings, options.salt).judging_only(only);
+    model.judges_dead = judges_dead;
     let from = options.from.as_ref();
     let prefix = from.map(|it| run_prefix(&model, spec, it)).transpose()?;
     if let Some(prefix) = &prefix {

@@ -41,7 +41,9 @@ pub enum CheckError {
         what: String,
     },
     /// A step of the prefix is impossible.
-    #[error("step {number} of the prefix `{prefix}` is impossible or has no effect: {cue}")]
+    #[error(
+        "step {number} of the prefix `{prefix}` is impossible or has no effect: {cue}; choose other bounds and settings, or `--prefix start`"
+    )]
     PrefixDoesNotFit {
         /// The prefix.
         prefix: &'static str,
@@ -119,9 +121,6 @@ pub(crate) type CheckResult<T> = Result<T, CheckError>;
 impl CheckError {
     /// Whether the request was invalid, rather than the checker at fault.
     pub fn is_usage(&self) -> bool {
-        !matches!(
-            self,
-            CheckError::Search(_) | CheckError::PrefixDoesNotFit { .. }
-        )
+        !matches!(self, CheckError::Search(_))
     }
 }

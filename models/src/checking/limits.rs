@@ -51,11 +51,11 @@ impl LimitMonitor {
         }
     }
 
-    /// Pauses for a moment, longer each time, and then checks. Nobody waits for the pause to end.
-    pub(crate) fn poll(&mut self) -> Option<Stop> {
-        std::thread::sleep(self.pause);
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
-        self.check()
+    /// The time until the next check, longer each time.
+    pub(crate) fn next_pause(&mut self) -> Duration {
+        let pause = self.pause;
+        self.pause = (pause * 2).min(PAUSE_MAX);
+        pause
     }
 
     pub(crate) fn check(&mut self) -> Option<Stop> {

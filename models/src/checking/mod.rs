@@ -5,6 +5,9 @@
 //! | [`check`] | the check of one system within one set of bounds |
 //! | [`check_run`] | the part of a check that all kinds of models share |
 //! | [`error`] | the reasons why a system cannot be checked |
+//! | `dead_audit` | the proof that dropped messages had no effect |
+//! | `extras` | further options and results of a search |
+//! | `meetings` | the features that occur together |
 //! | [`judge`] | the judgement of states |
 //! | [`limits`] | limits on time and memory |
 //! | [`panics`] | panics as values |
@@ -13,9 +16,12 @@
 
 pub mod check;
 pub(crate) mod check_run;
+pub(crate) mod dead_audit;
 pub(crate) mod error;
+pub(crate) mod extras;
 pub mod judge;
 pub mod limits;
+pub(crate) mod meetings;
 pub(crate) mod panics;
 pub(crate) mod recovery;
 pub mod search;

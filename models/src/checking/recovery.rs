@@ -6,6 +6,10 @@
 //! path. It ends at the first state known to have one, and remembers its findings, so the searches
 //! from millions of states expand each state only once.
 //!
+//! The budget of that search grows step by step. [`calm`] tries the paths on which the cluster comes
+//! to rest before each timeout, with ever more timeouts. If it finds none, [`exhaustive`] tries all
+//! paths with one timeout of each kind, then two, up to the grant. Only that can refute a property.
+//!
 //! # Steps of a recovery path
 //!
 //! Deliveries, timer expiries, completed persists, client requests, session reports and clock
@@ -31,15 +35,19 @@
 //!
 //! Recovery paths ignore the bound on messages in flight. If the system stops a search
 //! (`ModelSystem::is_beyond`, counted from the start of the path), a path is neither found nor
-//! excluded, and the property stays unknown.
+//! excluded, and the property stays unknown. The same holds at the limit on states.
 
-use std::sync::Arc;
+mod calm;
+mod exhaustive;
+
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
 
+use self::calm::CalmSearch;
+use self::exhaustive::{PathStatus, RecoverySearch};
 use crate::definition::bounds::{Bounds, Limit};
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::{AnyProperty, CheckKind, RecoveryRules, SystemSpec};
@@ -62,6 +70,10 @@ const ZERO_LIMITS: [Limit; 8] = [
     Limit::Damages,
 ];
 
+/// The states that a property may spend on judgements that end undecided, some seconds' work. From
+/// then on, it stays undecided in every state that is not known to recover.
+const UNDECIDED_STATES_MAX: u64 = 4_000_000;
+
 pub(crate) struct RecoveryCheck {
     pub(crate) property: &'static str,
     index: usize,
@@ -71,8 +83,14 @@ pub(crate) struct RecoveryCheck {
     is_own: bool,
     /// Whether a path exists, by the hash of the state.
     known: Arc<ShardedMap<bool>>,
+    /// The verdicts of the starts without a calm path. Shortening asks for them again and again.
+    hard_cases: Arc<ShardedMap<PathVerdict>>,
     queries: AtomicU64,
     open: AtomicU64,
+    /// The states of the searches that ended undecided.
+    wasted: AtomicU64,
+    /// A description of the first state that stayed undecided.
+    first_open: OnceLock<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -90,14 +108,6 @@ pub(crate) enum PathVerdict {
     Open,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum PathStatus {
-    Unsettled,
-    Reaches,
-    /// No path was found, but the system stopped the search early.
-    Open,
-}
-
 impl AnyModel {
     pub(crate) fn with_recoveries(mut self, spec: &SystemSpec, bug: Option<&'static str>) -> Self {
         let check = |property: &AnyProperty| match property.check {
@@ -112,6 +122,9 @@ impl AnyModel {
                     model,
                     is_own: true,
                     known: Arc::new(ShardedMap::new()),
+                    hard_cases: Arc::new(ShardedMap::new()),
+                    wasted: AtomicU64::new(0),
+                    first_open: OnceLock::new(),
                     queries: AtomicU64::new(0),
                     open: AtomicU64::new(0),
                 }))
@@ -136,6 +149,9 @@ impl RecoveryCheck {
             model: self.model.clone(),
             is_own: false,
             known: Arc::clone(&self.known),
+            hard_cases: Arc::clone(&self.hard_cases),
+            wasted: AtomicU64::new(0),
+            first_open: OnceLock::new(),
             queries: AtomicU64::new(0),
             open: AtomicU64::new(0),
             ..*self
@@ -167,7 +183,12 @@ impl RecoveryCheck {
     }
 
     pub(crate) fn state_count(&self) -> u64 {
-        self.known.len() as u64
+        self.known.len() as u64 + self.wasted.load(Ordering::Relaxed)
+    }
+
+    /// The nodes of the first state whose judgement was cut, one in each line.
+    pub(crate) fn first_open(&self) -> Option<&str> {
+        self.first_open.get().map(String::as_str)
     }
 
     pub(crate) fn judge(
@@ -184,26 +205,101 @@ impl RecoveryCheck {
 
     /// Searches for a path from a state. The caller counts it with [`RecoveryCheck::count_query`].
     pub(crate) fn query(&self, state: &AnyCluster, is_stopped: impl Fn() -> bool) -> PathVerdict {
-        let (start, hash) = self.start_state(state);
+        let start = self.start_state(state);
         if !self.model.system.is_from(self.index, &start) {
             return PathVerdict::Skipped;
         }
-        let is_there = self.known.get(hash).or_else(|| {
-            let search = RecoverySearch::new(self, start);
-            match search.run(hash, is_stopped)? {
-                PathStatus::Reaches => Some(true),
-                PathStatus::Unsettled => Some(false),
-                PathStatus::Open => {
-                    self.open.fetch_add(1, Ordering::Relaxed);
-                    None
-                }
-            }
-        });
-        match is_there {
-            None => PathVerdict::Open,
-            Some(is_there) if is_there == self.rules.exists => PathVerdict::Holds,
-            Some(_) => PathVerdict::Violated,
+        let hash = state_hash(&start);
+        match self.known.get(hash) {
+            Some(true) => return self.verdict(true),
+            Some(false) if !self.rules.exists => return self.verdict(false),
+            // A calm path may still go beyond the grant.
+            Some(false) | None => {}
         }
+
+        let known = self.hard_cases.get(hash);
+        let Some(verdict) = known.or_else(|| self.search(&start, hash, &is_stopped)) else {
+            return PathVerdict::Open;
+        };
+        if verdict == PathVerdict::Open {
+            self.open.fetch_add(1, Ordering::Relaxed);
+            self.first_open.get_or_init(|| self.describe(state));
+        }
+        verdict
+    }
+
+    fn verdict(&self, has_path: bool) -> PathVerdict {
+        if has_path == self.rules.exists {
+            return PathVerdict::Holds;
+        }
+        PathVerdict::Violated
+    }
+
+    /// `None` if the search was stopped from outside.
+    fn search(
+        &self,
+        start: &AnyCluster,
+        hash: u64,
+        is_stopped: &dyn Fn() -> bool,
+    ) -> Option<PathVerdict> {
+        let states_left = UNDECIDED_STATES_MAX.saturating_sub(self.wasted.load(Ordering::Relaxed));
+        if states_left == 0 {
+            return Some(PathVerdict::Open);
+        }
+
+        let mut calm = CalmSearch::new(self);
+        if self.rules.exists && calm.finds_path(start.clone(), is_stopped) {
+            return Some(PathVerdict::Holds);
+        }
+
+        let mut states = calm.state_count();
+        let mut status = PathStatus::Open;
+        for bounds in self.growing_bounds() {
+            let mut start = start.clone();
+            start.reset_budget(&bounds);
+            let mut search = RecoverySearch::new(self, start);
+            // Half is left for other states, of which one may be easier to refute.
+            status = search.run((states_left / 2).saturating_sub(states), is_stopped)?;
+            states += search.state_count();
+            if status == PathStatus::Reaches {
+                self.known.insert(hash, true);
+                return Some(self.verdict(true));
+            }
+        }
+
+        let mut verdict = self.verdict(false);
+        if status == PathStatus::Open {
+            self.wasted.fetch_add(states, Ordering::Relaxed);
+            verdict = PathVerdict::Open;
+        }
+        self.hard_cases.insert(hash, verdict);
+        Some(verdict)
+    }
+
+    /// Budgets with one more timeout of each kind than the one before. The last is the grant.
+    fn growing_bounds(&self) -> impl Iterator<Item = Bounds> {
+        let grant = self.model.settings.bounds;
+        let [elections, timers] = [Limit::Elections, Limit::Timers].map(|limit| grant.get(limit));
+        let last = elections.max(timers);
+        // To exclude a path takes the whole grant anyway.
+        let first = if self.rules.exists { last.min(1) } else { last };
+        (first..=last).map(move |most| {
+            grant
+                .with(Limit::Elections, elections.min(most))
+                .with(Limit::Timers, timers.min(most))
+        })
+    }
+
+    fn describe(&self, state: &AnyCluster) -> String {
+        let lines = state.nodes().map(|node| {
+            let stopped = if state.is_halted(node) {
+                " (stopped)"
+            } else {
+                ""
+            };
+            format!("{node}{stopped}: {}", self.model.describe_node(state, node))
+        });
+        lines.collect::<Vec<_>>().join("\n")
     }
 
     pub(crate) fn count_query(&self) {
@@ -218,14 +314,20 @@ impl RecoveryCheck {
         let goal = self.rules.goal;
         let why = match self.rules.exists {
             true => {
-                format!("{lost}no path leads from here to {goal}, even without further faults")
+                let granted = |limit| self.model.settings.bounds.get(limit);
+                format!(
+                    "{lost}no path leads from here to {goal}, even without further faults \
+                     (all were tried within elections {}, timers {})",
+                    granted(Limit::Elections),
+                    granted(Limit::Timers)
+                )
             }
             false => format!("{lost}a path leads from here to {goal}"),
         };
         Violation::new(self.property, why)
     }
 
-    fn start_state(&self, state: &AnyCluster) -> (AnyCluster, u64) {
+    fn start_state(&self, state: &AnyCluster) -> AnyCluster {
         let mut start = match self.is_own {
             true => state.clone(),
             false => self.model.intern_state(state),
@@ -238,8 +340,7 @@ impl RecoveryCheck {
         // Nothing depends on it from here on.
         start.had_faults = true;
         start.touched = ALL_TOUCHED;
-        let hash = content_hash(start.salt, &start);
-        (start, hash)
+        start
     }
 
     /// Restarts stopped nodes from their disks. Outstanding persists are lost: keeping some would
@@ -267,124 +368,15 @@ impl RecoveryCheck {
     }
 }
 
+fn state_hash(state: &AnyCluster) -> u64 {
+    content_hash(state.salt, state)
+}
+
 fn is_recovery_step(kind: ActionKind) -> bool {
     use ActionKind::*;
     match kind {
         Deliver | Expire | Persist | Invoke | Retry | Tell | Tick => true,
         Duplicate | Lose | Crash | Damage | LoseAnswer | Administer | Break | Halt => false,
         Step | Stuck => false,
-    }
-}
-
-struct RecoverySearch<'a> {
-    check: &'a RecoveryCheck,
-    start: AnyCluster,
-    indices: FxHashMap<u64, u32>,
-    hashes: Vec<u64>,
-    statuses: Vec<PathStatus>,
-    /// Steps between visited states, as pairs of indices.
-    steps: Vec<(u32, u32)>,
-    stack: Vec<StackFrame>,
-}
-
-struct StackFrame {
-    index: u32,
-    state: AnyCluster,
-    left: std::vec::IntoIter<Action>,
-}
-
-impl<'a> RecoverySearch<'a> {
-    fn new(check: &'a RecoveryCheck, start: AnyCluster) -> Self {
-        RecoverySearch {
-            check,
-            start,
-            indices: FxHashMap::default(),
-            hashes: Vec::new(),
-            statuses: Vec::new(),
-            steps: Vec::new(),
-            stack: Vec::new(),
-        }
-    }
-
-    fn run(mut self, hash: u64, is_stopped: impl Fn() -> bool) -> Option<PathStatus> {
-        self.visit(self.start.clone(), hash);
-        while let Some(frame) = self.stack.last_mut() {
-            if is_stopped() {
-                return None;
-            }
-            let Some(action) = frame.left.next() else {
-                self.stack.pop();
-                continue;
-            };
-            let from = frame.index;
-            let next = self.check.model.successor(&frame.state, &action);
-            if next.broken.is_some() {
-                continue;
-            }
-            let hash = content_hash(next.salt, &next);
-            let to = match self.indices.get(&hash) {
-                Some(index) => *index,
-                None => self.visit(next, hash),
-            };
-            self.steps.push((from, to));
-            if self.statuses[to as usize] == PathStatus::Reaches {
-                break;
-            }
-        }
-        self.record_results();
-        Some(self.statuses[0])
-    }
-
-    /// Adds a new state, and continues from it unless its status is known.
-    fn visit(&mut self, state: AnyCluster, hash: u64) -> u32 {
-        let index = self.statuses.len() as u32;
-        self.indices.insert(hash, index);
-        self.hashes.push(hash);
-        let known = self.check.known.get(hash);
-        let system = &self.check.model.system;
-        let status = if known == Some(true) || system.is_to(self.check.index, &state) {
-            PathStatus::Reaches
-        } else if known.is_none() && system.is_beyond(&self.start, &state) {
-            PathStatus::Open
-        } else {
-            PathStatus::Unsettled
-        };
-        self.statuses.push(status);
-        if known.is_none() && status == PathStatus::Unsettled {
-            let left = self.check.steps(&state).into_iter();
-            self.stack.push(StackFrame { index, state, left });
-        }
-        index
-    }
-
-    /// Propagates backwards: first `Reaches`, then `Open`. All steps of the remaining states were
-    /// tried, since after an early end every unfinished state is on the path that was found.
-    fn record_results(&mut self) {
-        self.steps.sort_unstable_by_key(|(_, to)| *to);
-        self.propagate(PathStatus::Reaches);
-        self.propagate(PathStatus::Open);
-        for (hash, status) in self.hashes.iter().zip(&self.statuses) {
-            // `Open` only holds for this start.
-            if *status != PathStatus::Open {
-                let is_reached = *status == PathStatus::Reaches;
-                self.check.known.insert(*hash, is_reached);
-            }
-        }
-    }
-
-    fn propagate(&mut self, status: PathStatus) {
-        let has_status = |index: &u32| self.statuses[*index as usize] == status;
-        let mut reached: Vec<u32> = (0..self.statuses.len() as u32).filter(has_status).collect();
-        while let Some(reached_one) = reached.pop() {
-            let first = self.steps.partition_point(|(_, to)| *to < reached_one);
-            let into = self.steps[first..].iter();
-            for (from, _) in into.take_while(|(_, to)| *to == reached_one) {
-                let known = &mut self.statuses[*from as usize];
-                if *known == PathStatus::Unsettled {
-                    *known = status;
-                    reached.push(*from);
-                }
-            }
-        }
     }
 }

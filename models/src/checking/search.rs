@@ -7,7 +7,8 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::thread::JoinHandle;
+use std::sync::mpsc::{self, Receiver};
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -252,10 +253,14 @@ fn supervise<M: SearchModel>(
     let (begin, before) = (Instant::now(), search.counts().unique);
     let mut monitor = LimitMonitor::new(config.limits);
     let mut stop = None;
-    let threads = search.threads();
-    while threads.iter().any(|thread| !thread.is_finished()) {
+    let ended = join_in_background(search.threads());
+    let has_panicked = loop {
         search.check_memory();
-        let limit = monitor.poll();
+        if let Ok(has_panicked) = ended.recv_timeout(monitor.next_pause()) {
+            break has_panicked;
+        }
+
+        let limit = monitor.check();
         let (counts, seconds) = (search.counts(), begin.elapsed().as_secs_f64());
         let flow = progress(Progress {
             phase: match config.order {
@@ -275,11 +280,15 @@ fn supervise<M: SearchModel>(
         if stop.is_some() {
             stats.set_stopped(true);
         }
+    };
+    if has_panicked {
+        return Err(CheckError::Search("a search thread panicked".into()));
     }
-    for thread in threads {
-        let joined = thread.join();
-        joined.map_err(|_| CheckError::Search("a search thread panicked".into()))?;
+    // The model stops by itself at a limit on states.
+    if stats.is_stopped() {
+        stop = stop.or(Some(Stop::Asked));
     }
+
     search.finish();
     monitor.check();
     if let Some(why) = search.save_error() {
@@ -296,4 +305,15 @@ fn supervise<M: SearchModel>(
     stats.set_stopped(false);
     let path = catch_panic(|| search.path()).map_err(CheckError::Search)?;
     Ok((end, path))
+}
+
+/// Reports the end of the threads at once, and whether one has panicked. Most searches take only
+/// milliseconds, so polling for their end would leave a core idle.
+fn join_in_background(threads: Vec<JoinHandle<()>>) -> Receiver<bool> {
+    let (sender, ended) = mpsc::channel();
+    thread::spawn(move || {
+        let panics = threads.into_iter().filter_map(|thread| thread.join().err());
+        sender.send(panics.count() > 0)
+    });
+    ended
 }

@@ -197,6 +197,8 @@ pub struct Profile {
     pub property: Option<&'static str>,
     /// The mistake that it finds.
     pub about: &'static str,
+    /// Whether it leaves out the recovery properties.
+    pub skips_liveness: bool,
 }
 
 impl Profile {
@@ -208,6 +210,7 @@ impl Profile {
             from: None,
             property: None,
             about: "",
+            skips_liveness: false,
         }
     }
 
@@ -220,6 +223,12 @@ impl Profile {
     /// Limits the search to one property.
     pub const fn judging(mut self, property: &'static str) -> Self {
         self.property = Some(property);
+        self
+    }
+
+    /// Leaves out the recovery properties, which would take too long here. Reports say so.
+    pub const fn without_liveness(mut self) -> Self {
+        self.skips_liveness = true;
         self
     }
 
@@ -282,6 +291,7 @@ pub struct Reductions {
     /// Timer expiries without an effect are skipped.
     pub timers: bool,
     /// Messages that the system declares dead leave the network ([`crate::ModelSystem::is_dead`]).
+    /// A check verifies afterwards that none could have had an effect, or else repeats its search.
     /// Without this reduction they stay, and a dead message that has an effect is a violation.
     pub dead: bool,
     /// In a symmetric system ([`crate::ModelSystem::is_symmetric`]), n1's timer is the first to

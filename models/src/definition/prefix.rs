@@ -33,6 +33,7 @@ pub(crate) fn play_prefix(
     let system = Arc::clone(&base.system);
     let mut model = AnyModel::new(system, spec, relaxed, base.start.salt);
     model.only = base.only;
+    model.judges_dead = base.judges_dead;
     let mut walk = StatePath::new(&model);
     for (index, step) in prefix.steps.iter().enumerate() {
         if walk.broken.is_none() && !take_matching(&model, &mut walk, &step.kind) {

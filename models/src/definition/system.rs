@@ -698,6 +698,9 @@ pub struct Recovery<S: ModelSystem> {
     pub goal: &'static str,
     /// Derives the budgets of the path from those of the check. Limits on faults and administration
     /// are ignored. The result must not change the configuration of any node.
+    ///
+    /// A refutation tries every path within them, so keep them small. A required path may have more
+    /// of every event that is granted at all.
     pub grant: fn(Bounds) -> Bounds,
     /// Whether nodes that stopped for good first restart from their disks.
     pub repairs: bool,

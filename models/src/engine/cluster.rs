@@ -218,6 +218,11 @@ impl AnyModel {
         state: &AnyCluster,
         core: u64,
     ) -> StateVerdict {
+        self.stats.spend_state();
+        if let Some(meetings) = &self.meetings {
+            meetings.note(self, state);
+        }
+
         let mut can_cache = true;
         let verdict = *cache.verdicts.get(core, || {
             let (verdict, lasts) = self.evaluate(state);

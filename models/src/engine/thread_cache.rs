@@ -44,7 +44,7 @@ impl<V> DirectCache<V> {
             *known = None;
             self.replaced += 1;
             if self.replaced > self.slots.len() && self.slots.len() < self.slots_max {
-                *self = Self::with_slots(self.slots_max, self.slots_max);
+                *self = Self::with_slots(self.slots_max.min(4 * self.slots.len()), self.slots_max);
                 slot = self.slot(hash);
             }
         }

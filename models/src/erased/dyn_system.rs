@@ -13,6 +13,7 @@ use tribunal_machine::{Channel, Clock, ClockUse, Machine, NodeId, Span};
 use crate::checking::judge::HistoryMode;
 use crate::definition::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
 use crate::definition::card::NodeCard;
+use crate::definition::features::Feature;
 use crate::definition::system::{
     Growth, Judgement, ModelSystem, SeedParams, Synchrony, Violation, WorkloadOp,
 };
@@ -39,12 +40,17 @@ pub(crate) struct SystemSpec {
     pub(crate) default_bounds: fn() -> Bounds,
     pub(crate) wide_bounds: fn() -> Bounds,
     pub(crate) profiles: fn() -> Vec<Profile>,
+    pub(crate) bases: fn() -> Vec<Profile>,
+    pub(crate) server_settings: fn() -> &'static [(&'static str, u8)],
+    pub(crate) features: fn() -> Vec<Feature>,
+    pub(crate) own_bound: &'static str,
     pub(crate) bounds_are_for_all: bool,
     pub(crate) settings: fn() -> &'static [Setting],
     pub(crate) bugs: fn() -> &'static [Bug],
     pub(crate) draws: fn() -> SeedParams,
     pub(crate) refuses: fn(&Bounds) -> Option<String>,
     pub(crate) needs: fn(&str) -> &'static [(Limit, u8)],
+    pub(crate) exemption: fn(&str) -> Option<&'static str>,
     pub(crate) usual_start: fn(&Bounds) -> Option<&'static str>,
     pub(crate) prefixes: fn() -> Vec<(&'static str, &'static str)>,
     pub(crate) build: fn(&Bounds, Option<&'static str>) -> Arc<dyn DynSystem>,
@@ -75,12 +81,17 @@ impl SystemSpec {
             default_bounds: S::default_bounds,
             wide_bounds: S::wide_bounds,
             profiles: S::profiles,
+            bases: S::bases,
+            server_settings: S::server_settings,
+            features: S::features,
+            own_bound: S::OWN_BOUND,
             bounds_are_for_all: S::BOUNDS_ARE_FOR_ALL,
             settings: S::settings,
             bugs: S::bugs,
             draws: S::draws,
             refuses: S::refuses,
             needs: S::needs,
+            exemption: S::exemption,
             usual_start: S::usual_start,
             prefixes: || {
                 let prefixes = W::prefixes().into_iter();
@@ -407,6 +418,8 @@ pub(crate) trait DynJudge: Send + Sync {
 
     /// Judges one node, a pair, or without `nodes` the whole cluster.
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement;
+
+    fn shows(&self, feature: &str, state: &AnyCluster) -> bool;
 
     fn is_from(&self, index: usize, state: &AnyCluster) -> bool;
 

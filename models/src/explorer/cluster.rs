@@ -72,6 +72,8 @@ pub(crate) fn explore_cluster(
         };
         AnyModel::new(Arc::clone(&check.system), spec, settings, 0).judging_only(check.only)
     });
+    // Messages are declared dead by an argument about the correct version.
+    by_hand.judges_dead = bug.is_none();
     by_hand.recoveries = check.recoveries.clone();
     let own = check.properties.iter().map(|it| (it.name, it.about));
     let judged = own.chain(BUILT_IN).chain([ABOUT_DEAD_MESSAGES]);
@@ -227,7 +229,8 @@ impl ExploredState for ClusterState {
         let models = &self.models;
         let build = || {
             let mut model = models.check.uncached().judging_only(Some(target));
-            model.settings.reductions.dead = target != ABOUT_DEAD_MESSAGES.0;
+            model.settings.reductions.dead =
+                models.bug.is_none() && target != ABOUT_DEAD_MESSAGES.0;
             model.interning(1).with_recoveries(&models.spec, models.bug)
         };
         let mut searches = models.searches.lock();

@@ -1,6 +1,6 @@
 //! Counters that show what a search has done.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
 use thread_local::ThreadLocal;
@@ -58,7 +58,12 @@ pub(crate) struct SearchStats {
     is_stopped: AtomicBool,
     limits: AtomicU32,
     spent: AtomicU32,
+    /// The states that the search may still judge, if they are limited.
+    states_left: Option<AtomicI64>,
 }
+
+/// The flag of [`crate::ModelSystem::OWN_BOUND`], next to those of the limits.
+const OWN_BOUND: u32 = 1 << 31;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct LocalCounts {
@@ -83,6 +88,7 @@ pub(crate) struct Coverage {
     pub(crate) goals: Vec<u64>,
     pub(crate) limits: Vec<Limit>,
     pub(crate) spent: Vec<Limit>,
+    pub(crate) has_hit_own_bound: bool,
 }
 
 #[derive(Debug, Default)]
@@ -96,6 +102,32 @@ struct ThreadCounters {
 pub(crate) const GOALS_MAX: usize = 16;
 
 impl SearchStats {
+    pub(crate) fn with_states_max(states_max: Option<u64>) -> Self {
+        SearchStats {
+            states_left: states_max.map(|most| i64::try_from(most).unwrap_or(i64::MAX).into()),
+            ..SearchStats::default()
+        }
+    }
+
+    /// Ends the search at the first state beyond its limit.
+    pub(crate) fn spend_state(&self) {
+        if let Some(left) = &self.states_left
+            && left.fetch_sub(1, Ordering::Relaxed) == 0
+        {
+            self.set_stopped(true);
+        }
+    }
+
+    pub(crate) fn mark_own_bound(&self) {
+        if !self.has_hit_own_bound() {
+            self.limits.fetch_or(OWN_BOUND, Ordering::Relaxed);
+        }
+    }
+
+    fn has_hit_own_bound(&self) -> bool {
+        self.limits.load(Ordering::Relaxed) & OWN_BOUND != 0
+    }
+
     /// Ends the search: states no longer have actions.
     pub(crate) fn set_stopped(&self, is_stopped: bool) {
         self.is_stopped.store(is_stopped, Ordering::Relaxed);
@@ -176,6 +208,7 @@ impl SearchStats {
             goals: counts.goals.to_vec(),
             limits: all_set(&self.limits),
             spent: all_set(&self.spent),
+            has_hit_own_bound: self.has_hit_own_bound(),
         }
     }
 

@@ -1,6 +1,8 @@
 //! Combines several searches into one check.
 
-use crate::results::report::{ProfileReport, PropertyReport, PropertyResult, Report, Verdict};
+use crate::results::report::{
+    ProfileReport, PropertyKind, PropertyReport, PropertyResult, Report, Verdict,
+};
 
 /// The beginning of [`ProfileReport::why`] for a search that missed a goal.
 pub const NEVER_REACHED: &str = "never reached: ";
@@ -54,6 +56,29 @@ impl Report {
             verdict: verdict(&merged.properties, &profiles),
             profiles,
             ..merged
+        }
+    }
+
+    /// Adds the events and the properties that a further search has tested. The figures and the
+    /// goals stay as they are.
+    pub fn add_tested(&mut self, other: &Report) {
+        self.never.retain(|limit| other.never.contains(limit));
+        self.limits_hit.extend(&other.limits_hit);
+        self.limits_hit.sort_unstable();
+        self.limits_hit.dedup();
+
+        let invariants = self
+            .properties
+            .iter_mut()
+            .filter(|known| known.kind == PropertyKind::Always);
+        for known in invariants {
+            if let Some(same) = other
+                .properties
+                .iter()
+                .find(|property| property.name == known.name)
+            {
+                merge_property(known, same.clone());
+            }
         }
     }
 
@@ -150,6 +175,7 @@ fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
         | (NotReached, Unknown) => {
             *known = other;
         }
+        (Unknown, Unknown) if known.why.is_none() => known.why = other.why,
         (Reached, NotReached) if other.everywhere => *known = other,
         _ => {}
     }

@@ -110,7 +110,8 @@ pub struct PropertyReport {
     pub count: Option<u64>,
     /// For a goal that only asks that some kind of action happens, that kind.
     pub action: Option<ActionKind>,
-    /// The reason for a violation.
+    /// The reason for a violation. For an undecided recovery property, the nodes of a state whose
+    /// judgement was cut.
     pub why: Option<String>,
     /// A common cause of the violation, if the path shows it.
     pub hint: Option<String>,

@@ -50,6 +50,20 @@ impl<T: Hash + Eq + Clone> InternTable<T> {
         Shared::interned(entry)
     }
 
+    /// # Safety
+    ///
+    /// No value of this table may be read again.
+    pub(crate) unsafe fn free(&mut self) {
+        for entry in self
+            .shards
+            .iter_mut()
+            .flat_map(|shard| shard.get_mut().drain())
+        {
+            // SAFETY: the table has each entry once, and the caller promises the rest.
+            unsafe { SharedEntry::free(entry) };
+        }
+    }
+
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         let shards = self.shards.iter();

@@ -12,7 +12,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::hash::Hash;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use thread_local::ThreadLocal;
@@ -96,7 +96,10 @@ pub(crate) struct StepCache {
     pub(crate) histories: InternTable<AnyHistory>,
     pub(crate) ghosts: InternTable<AnyValue>,
     no_op: &'static SharedEntry<AnyReaction>,
-    next_reaction: AtomicU32,
+    /// All reactions, by their numbers.
+    numbered: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
+    /// Whether the interned values end with this cache.
+    frees_values: AtomicBool,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
     recent: ThreadLocal<RefCell<DirectCache<&'static SharedEntry<AnyReaction>>>>,
     /// For a node, the messages that are dead.
@@ -119,13 +122,15 @@ type HistoryKey = (u32, Option<u8>, u32, bool, bool);
 
 impl StepCache {
     pub(crate) fn new(salt: u64, threads: usize) -> Self {
+        let no_op = SharedEntry::leaked(0, 0, AnyReaction::NoOp);
         StepCache {
             nodes: InternTable::new(salt),
             envelopes: InternTable::new(salt),
             histories: InternTable::new(salt),
             ghosts: InternTable::new(salt),
-            no_op: SharedEntry::leaked(0, 0, AnyReaction::NoOp),
-            next_reaction: AtomicU32::new(1),
+            no_op,
+            numbered: Mutex::new(vec![no_op]),
+            frees_values: AtomicBool::new(false),
             reactions: MemoTable::new(threads),
             recent: ThreadLocal::new(),
             dead_messages: FactCache::default(),
@@ -135,6 +140,13 @@ impl StepCache {
             pairs: FactCache::default(),
             handled: Mutex::default(),
         }
+    }
+
+    /// # Safety
+    ///
+    /// No interned value may be read once this cache is dropped.
+    pub(crate) unsafe fn free_values_on_drop(&self) {
+        self.frees_values.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn record_kind(&self, kind: u64, reacts: bool, name: impl FnOnce() -> String) {
@@ -155,13 +167,34 @@ impl StepCache {
         let compute = || match compute() {
             AnyReaction::NoOp => self.no_op,
             reaction => {
-                let number = self.next_reaction.fetch_add(1, Ordering::Relaxed);
-                SharedEntry::leaked(0, number, reaction)
+                let mut numbered = self.numbered.lock();
+                let entry = SharedEntry::leaked(0, numbered.len() as u32, reaction);
+                numbered.push(entry);
+                entry
             }
         };
         let new = || RefCell::new(DirectCache::new(1 << 16));
         let mut recent = self.recent.get_or(new).borrow_mut();
         let reaction = recent.get(key.by_node(), || self.reactions.get(key, compute));
         Shared::interned(reaction)
+    }
+}
+
+impl Drop for StepCache {
+    fn drop(&mut self) {
+        if !*self.frees_values.get_mut() {
+            return;
+        }
+
+        // SAFETY: see `free_values_on_drop`. To drop a handle does not read an interned value.
+        unsafe {
+            for reaction in self.numbered.get_mut().drain(..) {
+                SharedEntry::free(reaction);
+            }
+            self.nodes.free();
+            self.envelopes.free();
+            self.histories.free();
+            self.ghosts.free();
+        }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! - interned: a pointer into a [`super::intern_table::InternTable`], which holds every value once,
 //!   with its hash. Equal values have equal pointers, and reading takes no lock. Interned values
-//!   stay until the process ends.
+//!   stay until the process ends, unless [`crate::check::SearchExtras::free_states`] is used.
 //! - owned: reference-counted, and compared and hashed by content.
 //!
 //! All handles of a model are of the same kind. The hash of an interned value depends only on its
@@ -45,13 +45,21 @@ pub(crate) struct SharedEntry<T> {
 }
 
 impl<T> SharedEntry<T> {
-    /// An entry that lives forever. The caller chooses distinct numbers.
+    /// An entry that lives until it is freed. The caller chooses distinct numbers.
     pub(crate) fn leaked(hash: u64, number: u32, value: T) -> &'static Self {
         Box::leak(Box::new(SharedEntry {
             hash,
             number,
             value,
         }))
+    }
+
+    /// # Safety
+    ///
+    /// The entry must come from [`SharedEntry::leaked`], and never be read again.
+    pub(crate) unsafe fn free(entry: *const Self) {
+        // SAFETY: `leaked` has made it from a box.
+        drop(unsafe { Box::from_raw(entry.cast_mut()) });
     }
 }
 
@@ -73,7 +81,7 @@ impl<T> Shared<T> {
     }
 
     fn as_entry(&self) -> &SharedEntry<T> {
-        // SAFETY: an interned entry lives forever, and this handle keeps an owned one alive.
+        // SAFETY: an interned entry outlives its search, and this handle keeps an owned one alive.
         unsafe { &*self.as_ptr() }
     }
 
@@ -84,7 +92,7 @@ impl<T> Shared<T> {
 
     pub(crate) fn entry(&self) -> &'static SharedEntry<T> {
         assert!(!self.is_owned(), "an owned value stands in no table");
-        // SAFETY: an interned entry lives forever.
+        // SAFETY: an interned entry outlives its search.
         unsafe { self.address.as_ref() }
     }
 

@@ -30,8 +30,10 @@ use stateright::Property as Always;
 use thread_local::ThreadLocal;
 use tribunal_machine::ClockUse;
 
+use crate::checking::dead_audit::DeadAudit;
+use crate::checking::meetings::Meetings;
 use crate::checking::recovery::RecoveryCheck;
-use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
+use crate::definition::bounds::{Bounds, Granularity, Reductions};
 use crate::definition::system::{ModelSystem, Synchrony};
 use crate::engine::{StateHash, ThreadCache};
 use crate::erased::dyn_system::{
@@ -80,6 +82,11 @@ pub(crate) struct AnyModel {
     thread_caches: Arc<ThreadLocal<RefCell<ThreadCache>>>,
     /// The recovery search of each property that needs one. Empty if none is to be judged.
     pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
+    /// Whether it is a violation if a dead message that stays in the network has an effect.
+    pub(crate) judges_dead: bool,
+    // Only the main search of a check has these two; copies do not.
+    pub(crate) audit: Option<Arc<DeadAudit>>,
+    pub(crate) meetings: Option<Arc<Meetings>>,
 }
 
 impl AnyModel {
@@ -110,6 +117,9 @@ impl AnyModel {
             cache: None,
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
+            judges_dead: true,
+            audit: None,
+            meetings: None,
         }
     }
 
@@ -163,6 +173,8 @@ impl AnyModel {
             labels: false,
             stats: Arc::default(),
             thread_caches: Arc::default(),
+            audit: None,
+            meetings: None,
             ..self.clone()
         }
     }
@@ -177,7 +189,7 @@ impl AnyModel {
         }
         let is_beyond = self.system.is_beyond(&self.start, state);
         if is_beyond {
-            self.stats.mark_hit(Limit::Elections);
+            self.stats.mark_own_bound();
         }
         !is_beyond
     }

@@ -31,6 +31,9 @@ impl AnyModel {
 
     fn fill_delta(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
         self.check_dead_message(state, effect, action);
+        if let Some(audit) = &self.audit {
+            audit.note_step(state, action);
+        }
         match action.step {
             ModelStep::Crash { .. } | ModelStep::Break { .. } => effect.had_faults = true,
             ModelStep::Halt { node } => {
@@ -61,7 +64,7 @@ impl AnyModel {
             return;
         };
         let message = state.network.at(slot);
-        let is_checked = !self.settings.reductions.dead && !action.is_no_op();
+        let is_checked = self.judges_dead && !self.settings.reductions.dead && !action.is_no_op();
         if is_checked && self.system.is_dead(message, state.node(to)) {
             self.break_property(effect, self.dead_message_violation(message));
         }
@@ -126,13 +129,25 @@ impl AnyModel {
         traffic
     }
 
-    fn is_dead(&self, envelope: &Shared<AnyEnvelope>, receiver: &Shared<AnyNode>) -> bool {
-        let ask = || self.system.is_dead(envelope, receiver);
+    pub(crate) fn is_dead(
+        &self,
+        envelope: &Shared<AnyEnvelope>,
+        receiver: &Shared<AnyNode>,
+    ) -> bool {
+        let ask = || {
+            let is_dead = self.system.is_dead(envelope, receiver);
+            if is_dead && let Some(audit) = &self.audit {
+                audit.note_drop(envelope, receiver);
+            }
+            is_dead
+        };
         let Some(cache) = &self.cache else {
             return ask();
         };
-        let (node, message) = (receiver.number(), envelope.number());
-        cache.dead_messages.get(node, message, ask)
+
+        // An answer for a recovery path must not hide the drop from the audit.
+        let subject = (receiver.number(), self.audit.is_some());
+        cache.dead_messages.get(subject, envelope.number(), ask)
     }
 
     /// Only the first violation is reported.

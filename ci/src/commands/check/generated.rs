@@ -1,32 +1,31 @@
-//! Searches that nobody wrote: each combines a start with a few features, and every two features
-//! meet in one of them. Most mistakes that the written searches miss need two features at once.
-//!
-//! The first round combines few features and ends each search after a few states. Later rounds
-//! combine them in other ways, with more of both. An unreached goal is no violation here.
+//! Runs the searches of a [`Generator`], one on each core. An unreached goal is no violation here.
 
-use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, OnceLock};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tribunal_search::bounds::START;
+use tribunal_catalog::registered;
+use tribunal_search::bounds::Profile;
+use tribunal_search::check::SearchOutcome;
+use tribunal_search::generator::{GeneratedSearch, Generator, Ingredients, PairCoverage};
 use tribunal_search::registry::System;
-use tribunal_search::search::Order;
-use tribunal_search::{CheckOptions, Limit, Report};
+use tribunal_search::report::{PropertyResult, Verdict};
+use tribunal_search::{CheckError, CheckOptions, Report};
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::with_commas;
 
-use super::{BoundArgs, CheckArgs, LimitArgs};
+use super::eta::EtaCache;
+use super::searches::has_violation;
+use super::stages::{CheckPlan, CheckResults};
+use super::{BoundArgs, CheckArgs, check_error, profile_options, time_and_left};
 
-/// The states of a search in the first round. Each later round allows four times as many.
-const STATES: u64 = 50_000;
-
-/// The features of a search in the first round, besides its start.
-const FEATURES: usize = 2;
-
-const FEATURES_MAX: usize = 4;
+/// The most searches that may leave a recovery undecided. Each takes seconds and the verdict is
+/// unknown already, but a later search may refute the property.
+const UNDECIDED_MAX: usize = 4;
 
 /// What the generated searches covered.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -35,241 +34,300 @@ pub struct GeneratedRun {
     pub searches: u64,
     /// Those that visited all their states.
     pub whole: u64,
+    /// The complete ones that began after a prefix.
+    pub scripted: u64,
     pub states: u64,
+    /// The states of the complete searches.
+    pub whole_states: u64,
     pub seconds: f64,
+    pub pairs: PairCoverage,
+    /// The reason why they ended before the time of `--for` was up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_early: Option<String>,
 }
 
-impl fmt::Display for GeneratedRun {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.searches == 0 {
-            return f.write_str("nothing, since the other searches took all the time");
-        }
-        let [searches, whole, states] = [self.searches, self.whole, self.states].map(with_commas);
-        write!(
-            f,
-            "{states} states of {searches} searches, {whole} of them to the end"
-        )
-    }
+type SearchResult = Result<SearchOutcome, CheckError>;
+
+/// The generated searches of one check.
+pub struct Generation<'a> {
+    plan: &'a CheckPlan<'a>,
+    generator: Generator,
+    run: GeneratedRun,
+    undecided: usize,
 }
 
-/// Something that a search has and another lacks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Feature {
-    From(&'static str),
-    /// One more of what is limited.
-    More(Limit),
-    Node,
-    Set(&'static str, u8),
-}
-
-/// Generates searches until the time is up, or until one refutes the system. Returns that one's
-/// report too, with the command that repeats it.
-pub fn search(
-    system: &dyn System,
-    args: &CheckArgs,
-    time: Duration,
-) -> anyhow::Result<(GeneratedRun, Option<(Report, String)>)> {
-    let first = "no further search begins";
-    let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
-    let (mut line, began) = (ProgressLine::new(), Instant::now());
-    let mut all = GeneratedRun::default();
-    let (starts, features) = (starts(system), features(system));
-    let mut known = BTreeSet::new();
-    let mut refuted = None;
-    let (part, parts) = args.shard.unwrap_or((1, 1));
-    'rounds: for round in 0.. {
-        let most = STATES << (2 * round).min(20);
-        let before = all.searches;
-        let searches = pairwise(&starts, &features, FEATURES + round, round);
-        let mine = searches.into_iter().skip(part - 1).step_by(parts);
-        for search in mine {
-            if began.elapsed() >= time || interrupt.flow().is_break() {
-                break 'rounds;
-            }
-            // What was searched to its end has nothing left to find.
-            if known.contains(&search) {
-                continue;
-            }
-            let args = search_args(system, args, &search);
-            let Ok(options) = args.options(system) else {
-                continue;
-            };
-            let options = CheckOptions {
-                order: Order::BreadthFirst,
-                timeout: Some(time.saturating_sub(began.elapsed())),
-                ..options
-            };
-            let (number, states) = (all.searches + 1, all.states);
-            let report = system.check(&options, &mut |progress| {
-                let now = progress.states_unique;
-                line.show(|| {
-                    let (states, passed) = (with_commas(states + now), began.elapsed().as_secs());
-                    let whole = time.as_secs();
-                    format!("generated search {number}, {states} states in {passed} of {whole} s")
-                });
-                match now > most {
-                    true => ControlFlow::Break(()),
-                    false => interrupt.flow(),
-                }
-            });
-            // Some features exclude each other.
-            let Ok(report) = report else {
-                known.insert(search);
-                continue;
-            };
-            all.searches += 1;
-            all.states += report.states_unique;
-            if !report.is_cut_short {
-                all.whole += 1;
-                known.insert(search);
-            }
-            if report.violated().next().is_some() {
-                refuted = Some((report, args.command_line("")));
-                break 'rounds;
-            }
-        }
-        // With every search at its end there is nothing more to combine.
-        if all.searches == before && round > FEATURES_MAX {
-            break;
-        }
-    }
-    line.finish();
-    all.seconds = began.elapsed().as_secs_f64();
-    Ok((all, refuted))
-}
-
-fn starts(system: &dyn System) -> Vec<Feature> {
-    let prefixes = system.prefixes().into_iter().map(|(name, _)| name);
-    let all = [START].into_iter().chain(prefixes);
-    all.map(Feature::From).collect()
-}
-
-/// Everything that the system accepts, each thing at its smallest.
-fn features(system: &dyn System) -> Vec<Feature> {
-    let limits = Limit::ALL
-        .into_iter()
-        .filter(|limit| *limit != Limit::InFlight && system.lacks(*limit).is_none());
-    let settings = system.settings().iter().flat_map(|setting| {
-        let next = setting.default.saturating_add(1).min(setting.most);
-        let others = BTreeSet::from([setting.least, next]);
-        let others = others.into_iter().filter(|value| *value != setting.default);
-        others.map(|value| Feature::Set(setting.name, value))
-    });
-    let limits = limits.map(Feature::More);
-    limits.chain([Feature::Node]).chain(settings).collect()
-}
-
-/// Searches of a start and `size` features, in which every two features, and each feature and
-/// start, meet at least once. Another `turn` combines them in another order.
-fn pairwise(
-    starts: &[Feature],
-    features: &[Feature],
-    size: usize,
-    turn: usize,
-) -> Vec<Vec<Feature>> {
-    let size = size.min(FEATURES_MAX).min(features.len());
-    let mut all = features.to_vec();
-    all.rotate_left(turn * 5 % features.len().max(1));
-    let meet = |one: Feature, other: Feature| (one.min(other), one.max(other));
-    let among = |index: usize| all[index..].iter().map(move |other| (index, *other));
-    let two = (0..all.len()).flat_map(among);
-    let two = two.map(|(index, other)| meet(all[index], other));
-    let with_start = starts.iter();
-    let with_start = with_start.flat_map(|start| all.iter().map(|it| meet(*start, *it)));
-    let mut left: BTreeSet<(Feature, Feature)> = two.chain(with_start).collect();
-    let mut searches = Vec::new();
-    while let Some(&pair) = left.first() {
-        let new = |search: &[Feature], next: Feature| {
-            let met = search.iter().map(|one| meet(*one, next));
-            met.collect::<BTreeSet<_>>().intersection(&left).count()
+impl<'a> Generation<'a> {
+    /// `written` is the report of the written searches.
+    pub fn new(plan: &'a CheckPlan<'a>, ingredients: Ingredients, written: &Report) -> Self {
+        // A part of a check has run only some of them.
+        let shipped = EtaCache::read(false);
+        let states_of = |name: &str| {
+            let own = written.profiles.iter().find(|search| search.name == name);
+            let usual = shipped.shipped_states(plan.system.name(), name);
+            usual.or(own.map(|search| search.states_unique))
         };
-        let mut search = match pair {
-            (start @ Feature::From(_), other) => vec![start, other],
-            (one, other) => {
-                let start = starts.iter().max_by_key(|it| new(&[one, other], **it));
-                [start.copied().as_slice(), &[one, other]].concat()
-            }
-        };
-        while search.len() <= size {
-            let next = all.iter().rev().max_by_key(|next| new(&search, **next));
-            match next.filter(|next| new(&search, **next) > 0) {
-                Some(next) => search.push(*next),
-                None => break,
-            }
+
+        let mut generator = Generator::new(ingredients, states_of);
+        if plan.args.shard_number() > 1 {
+            generator.skip_rule();
         }
-        for (index, one) in search.iter().enumerate() {
-            for other in &search[index + 1..] {
-                left.remove(&meet(*one, *other));
-            }
+        Generation {
+            plan,
+            generator,
+            run: GeneratedRun::default(),
+            undecided: 0,
         }
-        search.sort_unstable();
-        searches.push(search);
     }
-    searches.sort_by_key(Vec::len);
-    searches
+
+    /// Runs the searches of the rule. If a limit ends them, the check is not complete.
+    pub fn run_usual(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
+        if let Some(why) = self.run_batches(self.plan.options.timeout, results)? {
+            results.doubt(format!("generated searches: {why}"));
+            results.report.is_cut_short = true;
+            results.goes_on = false;
+        }
+        Ok(())
+    }
+
+    /// Goes on with triples and random mixes, until the check has taken this long.
+    pub fn run_until(
+        &mut self,
+        time: Duration,
+        results: &mut CheckResults<'_>,
+    ) -> anyhow::Result<()> {
+        let args = self.plan.args;
+        self.generator
+            .go_on(args.salt.rotate_left(32) ^ args.shard_number() as u64);
+
+        let why = self.run_batches(Some(time), results)?;
+        if self.plan.began.elapsed() < time
+            && let Some(run) = &mut results.generated
+        {
+            run.ended_early = why;
+        }
+        Ok(())
+    }
+
+    /// Returns the limit of the user or of the host that has ended the work, if one has.
+    fn run_batches(
+        &mut self,
+        time: Option<Duration>,
+        results: &mut CheckResults<'_>,
+    ) -> anyhow::Result<Option<String>> {
+        let (interrupt, _runtime) = Interrupt::listen_blocking("no further search begins")?;
+        let line = Mutex::new(ProgressLine::new());
+        let began = Instant::now();
+
+        let mut limit = None;
+        while limit.is_none() && results.goes_on && self.undecided < UNDECIDED_MAX {
+            let searches = self.generator.next_batch();
+            if searches.is_empty() {
+                break;
+            }
+
+            let batch = Batch {
+                plan: self.plan,
+                so_far: &self.run,
+                searches: &searches,
+                time,
+                interrupt: &interrupt,
+                line: &line,
+                needed: AtomicUsize::new(searches.len()),
+            };
+            for (search, result) in searches.iter().zip(batch.run()) {
+                limit = limit.or(self.take(search, result, results)?);
+            }
+            limit = limit.or_else(|| self.reached_limit(time, &interrupt));
+        }
+
+        line.into_inner().expect("no thread has panicked").finish();
+        self.run.seconds += began.elapsed().as_secs_f64();
+        self.run.pairs = self.generator.coverage();
+        if self.run.searches > 0 {
+            results.generated = Some(self.run.clone());
+        }
+        Ok(limit)
+    }
+
+    /// Tiny searches end before they look at their limits.
+    fn reached_limit(&self, time: Option<Duration>, interrupt: &Interrupt) -> Option<String> {
+        if interrupt.is_set() {
+            return Some("the search was interrupted".to_owned());
+        }
+        if time.is_some_and(|time| self.plan.began.elapsed() >= time) {
+            return Some("the time limit ended the search".to_owned());
+        }
+        None
+    }
+
+    /// Adds a search to the results. Returns the limit that cut it, unless that is its own.
+    fn take(
+        &mut self,
+        search: &GeneratedSearch,
+        result: SearchResult,
+        results: &mut CheckResults<'_>,
+    ) -> anyhow::Result<Option<String>> {
+        use CheckError::{Bounds, Endless, PrefixDoesNotFit, PrefixNeeds};
+
+        self.generator.record(search, result.as_ref().ok());
+        let outcome = match result {
+            Ok(outcome) => outcome,
+            // Some features exclude each other. The report lists pairs that never meet.
+            Err(Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. } | Endless { .. }) => {
+                return Ok(None);
+            }
+            Err(error) => return Err(check_error(error)),
+        };
+        let report = outcome.report;
+        let command = || command_of(self.plan.system, self.plan.args, &search.profile);
+        self.run.searches += 1;
+        self.run.states += report.states_unique;
+        if std::env::var_os("SHOW_SEARCHES").is_some() {
+            eprintln!(
+                "GEN {} {} {} {:.3} {} {}",
+                self.run.states,
+                report.states_unique,
+                report.states_on_ways,
+                report.time.as_secs_f64(),
+                report.is_cut_short,
+                command()
+            );
+        } // TUNE
+
+        if has_violation(&report) {
+            results.refute(report, command());
+            return Ok(None);
+        }
+
+        let mut properties = report.properties.iter();
+        let undecided =
+            properties.find(|it| it.result == PropertyResult::Unknown && it.why.is_some());
+        if let Some(property) = undecided {
+            self.undecided += 1;
+            results.doubt(format!(
+                "{} could not be decided in `{}`",
+                property.name,
+                command()
+            ));
+        }
+        if undecided.is_some() || !report.is_cut_short {
+            results.report.add_tested(&report);
+        }
+
+        if !report.is_cut_short {
+            self.run.whole += 1;
+            self.run.scripted += u64::from(report.from.is_some());
+            self.run.whole_states += report.states_unique;
+            results.own_bound = results.own_bound.or(outcome.own_bound);
+        }
+        Ok(match report.verdict {
+            Verdict::Unknown(why) if report.is_cut_short && !outcome.is_too_large => Some(why),
+            _ => None,
+        })
+    }
 }
 
-fn search_args(system: &dyn System, args: &CheckArgs, search: &[Feature]) -> CheckArgs {
-    let usual = system.default_bounds();
-    let mut bounds = BoundArgs {
-        wide: false,
-        nodes: None,
-        limits: LimitArgs(Limit::ALL.into_iter().map(|limit| (limit, 0)).collect()),
-        drift: None,
-        set: Vec::new(),
-    };
-    let limits = &mut bounds.limits.0;
-    limits.insert(Limit::Operations, 1);
-    let mut from = None;
-    for feature in search {
-        match *feature {
-            Feature::From(start) => from = Some(start.to_owned()),
-            Feature::More(limit) => *limits.entry(limit).or_default() += 1,
-            Feature::Node => bounds.nodes = Some(bounds.nodes.unwrap_or(usual.nodes) + 1),
-            Feature::Set(name, value) => bounds.set.push((name.to_owned(), value)),
+/// Searches that run at the same time.
+struct Batch<'a> {
+    plan: &'a CheckPlan<'a>,
+    so_far: &'a GeneratedRun,
+    searches: &'a [GeneratedSearch],
+    /// The time for the whole check.
+    time: Option<Duration>,
+    interrupt: &'a Interrupt,
+    line: &'a Mutex<ProgressLine>,
+    /// The number of searches up to the first with a violation, whichever thread is faster.
+    needed: AtomicUsize,
+}
+
+impl Batch<'_> {
+    fn run(self) -> Vec<SearchResult> {
+        let results: Vec<OnceLock<SearchResult>> =
+            self.searches.iter().map(|_| OnceLock::new()).collect();
+        let next = AtomicUsize::new(0);
+        let work = || loop {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            if !self.is_needed(index) {
+                break;
+            }
+            let result = results[index].get_or_init(|| self.search(index));
+            if result
+                .as_ref()
+                .is_ok_and(|outcome| has_violation(&outcome.report))
+            {
+                self.needed.fetch_min(index + 1, Ordering::Relaxed);
+            }
+        };
+        thread::scope(|scope| {
+            for _ in 0..self.plan.options.threads.min(self.searches.len()) {
+                scope.spawn(work);
+            }
+        });
+
+        let needed = results.into_iter().take(self.needed.into_inner());
+        needed.map_while(OnceLock::into_inner).collect()
+    }
+
+    fn is_needed(&self, index: usize) -> bool {
+        index < self.needed.load(Ordering::Relaxed)
+    }
+
+    fn time_left(&self) -> Option<Duration> {
+        Some(self.time?.saturating_sub(self.plan.began.elapsed()))
+    }
+
+    fn search(&self, index: usize) -> SearchResult {
+        let (system, search) = (self.plan.system, &self.searches[index]);
+        let options = CheckOptions {
+            threads: 1,
+            timeout: self.time_left(),
+            spill: None,
+            ..profile_options(&search.profile, self.plan.options)
+        };
+        let mut extras = search.extras.clone();
+        if !registered::is_own(system.name()) {
+            // SAFETY: no built-in system keeps a state of its model.
+            unsafe { extras.free_states() };
         }
+
+        system.search(&options, &extras, &mut |_| {
+            self.show_progress(index);
+            if !self.is_needed(index) {
+                return ControlFlow::Break(());
+            }
+            self.interrupt.flow()
+        })
     }
-    // A system need not do without more nodes than its own searches stop for good.
-    let own = system.profiles().into_iter();
-    let most = own.map(|it| it.bounds.get(Limit::Halts)).max();
-    if let Some(halts) = limits.get_mut(&Limit::Halts) {
-        *halts = (*halts).min(most.unwrap_or_default());
+
+    fn show_progress(&self, index: usize) {
+        let mut line = self.line.lock().expect("no thread has panicked");
+        line.show(|| {
+            let number = with_commas(self.so_far.searches + index as u64 + 1);
+            let states = with_commas(self.so_far.states);
+            let left = self.plan.args.goes_on.and(self.time_left());
+            let time = time_and_left(self.plan.began.elapsed(), left);
+            format!("generated search {number}, {states} states{time}")
+        });
     }
-    limits.retain(|limit, amount| *limit != Limit::InFlight && *amount != usual.get(*limit));
-    CheckArgs {
-        bounds,
-        from,
+}
+
+/// The command that runs one generated search.
+fn command_of(system: &dyn System, args: &CheckArgs, search: &Profile) -> String {
+    let args = CheckArgs {
+        bounds: BoundArgs::of(system, &search.bounds),
+        from: search.from.map(str::to_owned),
+        property: search.property.map(str::to_owned),
+        seeds: None,
         ..args.clone()
-    }
+    };
+    args.command_line("")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use tribunal_search::Limit;
 
-    #[test]
-    fn every_two_features_meet_in_every_round() {
-        let system = tribunal_catalog::model("raft").unwrap();
-        let (starts, features) = (starts(system.as_ref()), features(system.as_ref()));
-        for round in 0..4 {
-            let searches = pairwise(&starts, &features, FEATURES + round, round);
-            let meet = |one: &Feature, other: &Feature| {
-                let has = |search: &&Vec<Feature>| search.contains(one) && search.contains(other);
-                searches.iter().any(|search| has(&search))
-            };
-            for one in &features {
-                assert!(
-                    features.iter().chain(&starts).all(|other| meet(one, other)),
-                    "{one:?}"
-                );
-            }
-            assert!(
-                searches
-                    .iter()
-                    .all(|search| search.len() <= FEATURES_MAX + 1)
-            );
-        }
-    }
+    use super::*;
 
     fn command(words: &[&str]) -> CheckArgs {
         use clap::Parser;
@@ -283,24 +341,26 @@ mod tests {
     }
 
     #[test]
-    fn the_command_of_a_search_asks_for_its_features_and_nothing_else() {
-        let system = tribunal_catalog::model("raft").unwrap();
-        let args = command(&["raft"]);
-        let search = [
-            Feature::From("elected"),
-            Feature::More(Limit::Crashes),
-            Feature::Set("pre-vote", 1),
-        ];
-        let args = search_args(system.as_ref(), &args, &search);
-        let bounds = args.options(system.as_ref()).unwrap().bounds;
-        let some = |limit: &Limit| bounds.get(*limit) > 0;
-        let some: Vec<Limit> = Limit::ALL.into_iter().filter(some).collect();
-        assert_eq!(some, [Limit::Operations, Limit::Crashes]);
-        let command = args.command_line("");
-        assert!(
-            command.contains("--prefix elected") && command.contains("--set pre-vote=1"),
-            "{command}"
-        );
+    fn the_command_of_a_search_repeats_it() {
+        for name in ["raft", "paxos", "zab", "two-phase", "mvcc"] {
+            let system = tribunal_catalog::model(name).unwrap();
+            let mut generator = Generator::new(system.ingredients().unwrap(), |_| Some(1));
+            generator.go_on(1);
+
+            let plain = command(&[name, "--seed-count", "5"]);
+            for search in generator.next_batch() {
+                let line = command_of(&*system, &plain, &search.profile);
+                let words = shlex::split(&line).unwrap();
+                let again = command(&Vec::from_iter(words[2..].iter().map(String::as_str)));
+                again.validate().unwrap();
+
+                let again = again.options(&*system).unwrap();
+                let first = profile_options(&search.profile, &plain.options(&*system).unwrap());
+                let [first, again] = [first, again]
+                    .map(|it| (it.bounds.named(system.settings()), it.from, it.property));
+                assert_eq!(first, again, "{line}");
+            }
+        }
     }
 
     /// Combinations that once refuted a right version.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tribunal_search::bounds::Profile;
+use tribunal_search::check::SearchExtras;
 use tribunal_search::registry::System;
 use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
 use tribunal_search::search::{Phase, Progress};
@@ -54,6 +55,8 @@ pub struct SearchResults {
     pub refuting: &'static str,
     /// Whether the first search that left the verdict unknown was given up for its size.
     pub has_overgrown: bool,
+    /// The system's own bound, if it has cut a search.
+    pub own_bound: Option<&'static str>,
 }
 
 /// The state of a check between its searches.
@@ -68,6 +71,7 @@ struct Searches<'a> {
     time: Duration,
     growth_max: u64,
     has_overgrown: bool,
+    own_bound: Option<&'static str>,
 }
 
 pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
@@ -84,6 +88,7 @@ pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
         time: Duration::ZERO,
         growth_max: GROWTH_MAX,
         has_overgrown: false,
+        own_bound: None,
     };
 
     let unfit_prefix = searches.run_until_refuted()?;
@@ -184,7 +189,9 @@ impl Searches<'_> {
     fn search(&mut self, index: usize, options: &CheckOptions) -> Result<Report, CheckError> {
         let (states_max, states_left) = (self.states_allowed(index), self.states_left());
         let system = self.plan.system;
-        let mut report = system.check(options, &mut |progress| {
+        let mut extras = SearchExtras::default();
+        extras.skips_liveness = self.plan.profiles[index].skips_liveness;
+        let outcome = system.search(options, &extras, &mut |progress| {
             self.show_progress(index, &progress);
             let is_spent = progress.states_unique > states_max.min(states_left);
             if is_spent && progress.phase == Phase::Exploring {
@@ -193,6 +200,8 @@ impl Searches<'_> {
             self.interrupt.flow()
         })?;
 
+        let mut report = outcome.report;
+        self.own_bound = self.own_bound.or(outcome.own_bound);
         self.states += report.states_unique;
         self.time += report.time;
         if has_violation(&report) {
@@ -269,7 +278,7 @@ impl Searches<'_> {
         if let Some((_, why)) = &unfit_prefix
             && self.reports.is_empty()
         {
-            anyhow::bail!("no search of {} can begin: {why}", self.plan.system.name());
+            refuse!("no search of {} can begin: {why}", self.plan.system.name());
         }
 
         let mut report = Report::of_all(self.reports);
@@ -286,11 +295,12 @@ impl Searches<'_> {
             report,
             refuting,
             has_overgrown: self.has_overgrown,
+            own_bound: self.own_bound,
         })
     }
 }
 
-fn has_violation(report: &Report) -> bool {
+pub fn has_violation(report: &Report) -> bool {
     report.violated().next().is_some()
 }
 

@@ -5,16 +5,19 @@
 
 use std::time::{Duration, Instant};
 
-use tribunal_search::Seeds;
 use tribunal_search::report::Verdict;
+use tribunal_search::{Seeds, System};
 
-use super::{CheckArgs, time_left};
+use super::{CheckArgs, has_bases, time_left};
 use crate::commands::simulate::{self, SeedRun};
 
 /// The seeds with which a check ends, unless the user asks for another number.
 pub const LAST_SEEDS: u64 = 10_000;
 
-/// A check begins with a fifth as many seeds as it ends with, which take about two seconds.
+/// The same for a system with bases of its own. Its generated searches find more in that time.
+const LAST_SEEDS_WITH_BASES: u64 = 2_500;
+
+/// A check begins with a fifth as many seeds as it ends with, which take two seconds at most.
 const FIRST_DIVISOR: u64 = 5;
 
 /// The first seeds leave nine tenths of a time limit to the searches.
@@ -27,16 +30,24 @@ const ENDLESS_SEEDS: u64 = 1 << 48;
 pub struct CheckSeeds<'a> {
     args: &'a CheckArgs,
     began: Instant,
+    /// The number of seeds with which the check ends.
+    last_count: u64,
     /// The lowest seed that is not given out yet, to this part or to another.
     next: u64,
     runs: Vec<SeedRun>,
 }
 
 impl<'a> CheckSeeds<'a> {
-    pub fn new(args: &'a CheckArgs, began: Instant) -> Self {
+    pub fn new(args: &'a CheckArgs, system: &dyn System, began: Instant) -> Self {
+        let usual = if has_bases(system) {
+            LAST_SEEDS_WITH_BASES
+        } else {
+            LAST_SEEDS
+        };
         CheckSeeds {
             args,
             began,
+            last_count: args.seeds.unwrap_or(usual),
             next: 1,
             runs: Vec::new(),
         }
@@ -44,18 +55,18 @@ impl<'a> CheckSeeds<'a> {
 
     pub fn run_first(&mut self) -> anyhow::Result<()> {
         let limit = self.args.timeout.map(|all| all.0 / FIRST_TIME_DIVISOR);
-        self.run(self.args.seeds / FIRST_DIVISOR, limit)
+        self.run(self.last_count / FIRST_DIVISOR, limit)
     }
 
     pub fn run_last(&mut self) -> anyhow::Result<()> {
         let limit = self.args.timeout.map(|all| time_left(all.0, self.began));
-        self.run(self.args.seeds, limit)
+        self.run(self.last_count, limit)
     }
 
     /// Goes on until all seeds of the check have taken this long, but for `left` at most.
     pub fn run_until(&mut self, share: Duration, left: Duration) -> anyhow::Result<()> {
         let limit = share.saturating_sub(self.time()).min(left);
-        if limit.is_zero() || self.args.seeds == 0 {
+        if limit.is_zero() || self.last_count == 0 {
             return Ok(());
         }
         self.run(ENDLESS_SEEDS, Some(limit))

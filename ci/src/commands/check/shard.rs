@@ -2,7 +2,7 @@
 
 use tribunal_report::shard::ShardResult;
 use tribunal_report::summary::{FailureGroup, ResultRow, Summary, system_label};
-use tribunal_search::report::PropertyResult;
+use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::program;
 
@@ -25,7 +25,7 @@ pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> Sh
 /// The same part when it has ended.
 pub fn finish(part: ShardResult, args: &CheckArgs, results: &CheckResults<'_>) -> ShardResult {
     let CheckResults { report, seeds, .. } = results;
-    let time = report.time + seeds.time();
+    let time = results.time();
     let began_unix_ms = part.began_unix_ms;
     let mut summary = Summary::default();
     let mut enter = |verdict, why: &str, row| {
@@ -49,6 +49,24 @@ pub fn finish(part: ShardResult, args: &CheckArgs, results: &CheckResults<'_>) -
         };
         let why = search.why.as_deref().unwrap_or_default();
         enter(to_conclusion(&search.verdict), why, row);
+    }
+    // Otherwise one of the rows above has the verdict.
+    let are_written_valid = report
+        .profiles
+        .iter()
+        .all(|search| search.verdict == Verdict::Valid);
+    if are_written_valid && report.verdict != Verdict::Valid {
+        let row = ResultRow {
+            name: "generated searches".to_owned(),
+            replay: results.repeat.clone(),
+            ..ResultRow::default()
+        };
+        let why = match (&report.verdict, report.violated().next()) {
+            (Verdict::Unknown(why), _) => why.clone(),
+            (_, Some(property)) => format!("violates {}", property.name),
+            (_, None) => "a search could not begin".to_owned(),
+        };
+        enter(to_conclusion(&report.verdict), &why, row);
     }
     if let Some(seeds) = seeds.main_run().filter(|run| run.objection().is_some()) {
         let mut properties = seeds.report.properties.iter();

@@ -16,6 +16,7 @@ use tribunal_terminal::output::{self, CliOutput, Detail, joined, object};
 use tribunal_terminal::program;
 use tribunal_terminal::units::{HumanTime, times, with_commas};
 
+use super::covered::{self, Exemption};
 use super::generated::GeneratedRun;
 use super::stages::CheckResults;
 use super::summary;
@@ -40,6 +41,10 @@ pub struct CheckJson {
     coverage: Value,
     properties: Vec<Value>,
     never_happened: Vec<&'static str>,
+    /// The properties that were judged in only some of the states.
+    exemptions: Vec<Exemption>,
+    /// The searches that judge no recovery property.
+    without_liveness: Vec<&'static str>,
     profiles: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
@@ -72,6 +77,7 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
     let is_other = |one: &&PropertyReport| broken.iter().all(|other| other.name != one.name);
     let properties = report.properties.iter().filter(is_other);
     let properties = properties.chain(broken.iter().copied());
+    let limits_hit = report.limits_hit.iter().map(|limit| limit.name());
     let own = CheckJson {
         system: report.system,
         bug: report.bug,
@@ -88,11 +94,13 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         depth: report.depth,
         memory_bytes: report.memory_peak,
         collision_probability: report.collision_probability(),
-        limits_hit: report.limits_hit.iter().map(|limit| limit.name()).collect(),
+        limits_hit: limits_hit.chain(results.own_bound).collect(),
         coverage: coverage(actions(report), &report.properties),
         properties: properties.map(property_json).collect(),
         never_happened: report.never.iter().map(|limit| limit.name()).collect(),
         profiles: report.profiles.iter().map(profile_json).collect(),
+        exemptions: covered::exemptions(results),
+        without_liveness: results.without_liveness.clone(),
         notes: notes(report),
         repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
         seeds_run: seeds.count(),
@@ -100,8 +108,7 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         generated: results.generated.clone(),
         go_on: go_on.map(str::to_owned),
     };
-    let time = report.time + seeds.time();
-    with_verdict("check", results.verdict(), time, own)
+    with_verdict("check", results.verdict(), results.time(), own)
 }
 
 fn profile_json(profile: &ProfileReport) -> Value {
@@ -173,12 +180,14 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
     });
     if property.result == PropertyResult::Violated {
         object["why"] = json!(property.why);
-        object["shortest"] = json!(property.is_shortest);
+        object["shortest"] = json!(property.is_shortest && scripted_steps(property) == 0);
         if let Some(hint) = &property.hint {
             object["hint"] = json!(hint);
         }
         object["path"] = json!(property.path);
         object["script"] = json!(property.script);
+    } else if let (PropertyResult::Unknown, Some(nodes)) = (property.result, &property.why) {
+        object["undecided_in"] = json!(Vec::from_iter(nodes.lines()));
     }
     object
 }
@@ -202,8 +211,11 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
 
     text += &match detail {
         Detail::Summary => summary::to_text(results),
-        Detail::Full => all_tables(report),
+        Detail::Full => all_tables(report) + &summary::rows_text(&covered::rows(results, detail)),
     };
+    if *results.verdict() != Verdict::Invalid {
+        text += &covered::undecided_text(report);
+    }
     for property in report.violated() {
         text += &path_text(property);
     }
@@ -211,7 +223,7 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
         text += &format!("note: {note}\n");
     }
 
-    let mut covered = coverage_text(report);
+    let mut covered = coverage_text(results);
     if seeds.count() > 0 {
         let count = with_commas(seeds.count());
         covered += &format!(", and {count} seeds of larger clusters");
@@ -223,9 +235,6 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
         repeat,
         picture,
     );
-    if let Some(generated) = &results.generated {
-        text += &format!("\ngenerated: {generated}");
-    }
     if *results.verdict() == Verdict::Valid {
         text += &not_covered(report);
     }
@@ -245,11 +254,13 @@ fn all_tables(report: &Report) -> String {
     table(properties) + &table(figure_rows(report)) + &table(action_rows)
 }
 
-fn coverage_text(report: &Report) -> String {
-    let states = with_commas(report.states_unique);
-    match report.profiles.len() {
+fn coverage_text(results: &CheckResults<'_>) -> String {
+    let report = &results.report;
+    let states = with_commas(covered::state_count(results));
+    let generated = results.generated.as_ref().map_or(0, |run| run.whole);
+    match report.profiles.len() as u64 + generated {
         0 | 1 => describe_bounds(&report.bounds, report.from, report.settings),
-        count => format!("all {states} states of {count} searches"),
+        count => format!("all {states} states of {} searches", with_commas(count)),
     }
 }
 
@@ -390,7 +401,7 @@ pub(crate) fn property_rows(properties: &[PropertyReport], counted_in: CountedIn
             (PropertyKind::Sometimes, Some(count)) => {
                 format!("in {} {reached_in}", with_commas(count))
             }
-            (PropertyKind::Always, Some(count)) if property.why.is_none() => {
+            (PropertyKind::Always, Some(count)) if property.result != PropertyResult::Violated => {
                 format!("from {} {reached_in}", with_commas(count))
             }
             _ => property.why.clone().unwrap_or_default(),
@@ -423,20 +434,19 @@ fn figure_rows(report: &Report) -> Builder {
     let chance = report.collision_probability();
     let chance = format!("probability below {chance:.1e} that a state was skipped");
     row("collisions", chance);
-    if let Some(names) = bounds_reached(report) {
-        row("bounds reached", names);
-    }
     rows
 }
 
 /// The bounds that have kept a search from further states, if any.
-pub(super) fn bounds_reached(report: &Report) -> Option<String> {
+pub(super) fn bounds_reached(results: &CheckResults<'_>) -> Option<String> {
+    let report = &results.report;
     // A bound of 0 is always reached, which says nothing.
     let hit = report.limits_hit.iter().filter(|limit| {
         !report.never.contains(limit)
             && (report.profiles.len() > 1 || !report.bounds.contains(&(limit.name(), 0)))
     });
-    let names = joined(hit.map(|limit| limit.name()), ", ").replace('_', "-");
+    let names =
+        joined(hit.map(|limit| limit.name()).chain(results.own_bound), ", ").replace('_', "-");
     Some(names).filter(|names| !names.is_empty())
 }
 
@@ -450,15 +460,23 @@ pub(crate) fn table(rows: Builder) -> String {
     format!("{}\n\n", output::table(rows))
 }
 
+fn scripted_steps(property: &PropertyReport) -> usize {
+    property.path.iter().filter(|step| step.prefix).count()
+}
+
 pub(crate) fn path_text(property: &PropertyReport) -> String {
-    let path = match property.is_shortest {
-        true => "the shortest counterexample",
-        false => "a counterexample",
-    };
     let (why, steps) = (property.why.as_deref(), property.path.len());
     let why = why.unwrap_or_default();
     let mut text = format!("{} is violated: {why}\n", property.name);
-    text += &format!("{path}, {steps} steps:\n");
+    text += &match (property.is_shortest, scripted_steps(property)) {
+        (true, 0) => {
+            format!("the shortest counterexample within the bounds of its search, {steps} steps:\n")
+        }
+        (true, scripted) if scripted < steps => format!(
+            "a counterexample, {steps} steps ({scripted} scripted, then as few as possible):\n"
+        ),
+        _ => format!("a counterexample, {steps} steps:\n"),
+    };
     for step in &property.path {
         let prefix = if step.prefix { " (prefix)" } else { "" };
         text += &format!("{:>4}.{prefix} {}\n", step.number, step.action);
@@ -522,9 +540,13 @@ mod tests {
 
         let mut args = CheckArgs::plain("raft");
         args.bug = Some("vote-not-persisted".to_owned());
-        let mut seeds = CheckSeeds::new(&args, Instant::now());
+        let mut seeds = CheckSeeds::new(&args, &*system, Instant::now());
         seeds.run_first().unwrap();
         let results = CheckResults {
+            system: &*system,
+            own_bound: None,
+            without_liveness: Vec::new(),
+            of_one_property: Vec::new(),
             report,
             seeds,
             generated: None,

@@ -1,4 +1,5 @@
-//! The order of a check: first seeds, searches, last seeds, generated searches.
+//! The order of a check: first seeds, written searches, generated searches, last seeds; and then
+//! more of the last two, for `--for`.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -10,17 +11,14 @@ use tribunal_search::report::Verdict;
 use tribunal_search::{CheckOptions, Report};
 use tribunal_terminal::units::Time;
 
-use super::generated::{self, GeneratedRun};
+use super::generated::{GeneratedRun, Generation};
 use super::searches::{self, SearchPlan, SearchResults};
 use super::seeds::CheckSeeds;
-use super::{CheckArgs, is_found_by_usual_searches};
+use super::{CheckArgs, has_bases, is_found_by_usual_searches};
 
 /// After one of the first seeds has failed, the searches get this many states, a few seconds' work.
 /// If they find a violation too, its path is shorter.
 const STATES_AFTER_SEED: u64 = 300_000;
-
-/// The time for generated searches of a user's own protocol, if the user gives none.
-const OWN_TIME: Duration = Duration::from_secs(10);
 
 /// A check that is ready to begin.
 pub struct CheckPlan<'a> {
@@ -35,8 +33,15 @@ pub struct CheckPlan<'a> {
 
 /// The results of all stages so far.
 pub struct CheckResults<'a> {
-    /// The reports of all searches as one.
+    pub system: &'a dyn System,
+    /// The reports of all written searches as one, or that of a generated one with a violation.
     pub report: Report,
+    /// The system's own bound, if it has cut a search.
+    pub own_bound: Option<&'static str>,
+    /// The written searches that judge no recovery property.
+    pub without_liveness: Vec<&'static str>,
+    /// The written searches that judge a single property.
+    pub of_one_property: Vec<&'static str>,
     pub seeds: CheckSeeds<'a>,
     pub generated: Option<GeneratedRun>,
     /// The command that repeats the search with the violation, or else the check.
@@ -53,6 +58,30 @@ impl CheckResults<'_> {
         self.seeds.objection().unwrap_or(&self.report.verdict)
     }
 
+    /// The time of all stages.
+    pub fn time(&self) -> Duration {
+        let generated = self.generated.as_ref().map_or(0.0, |run| run.seconds);
+        self.report.time + self.seeds.time() + Duration::from_secs_f64(generated)
+    }
+
+    /// Replaces the results with the violation of a generated search.
+    pub fn refute(&mut self, report: Report, repeat: String) {
+        self.report = report;
+        self.repeat = repeat;
+        self.goes_on = false;
+    }
+
+    /// Makes a valid verdict unknown.
+    pub fn doubt(&mut self, why: String) {
+        if self.report.verdict == Verdict::Valid {
+            self.report.verdict = Verdict::Unknown(why);
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        self.goes_on && self.seeds.objection().is_none()
+    }
+
     /// Whether a limit has ended a search before any violation was found.
     pub fn can_resume(&self) -> bool {
         let is_refuted_by_search = self.report.verdict == Verdict::Invalid;
@@ -62,9 +91,41 @@ impl CheckResults<'_> {
 }
 
 impl<'a> CheckPlan<'a> {
-    /// Runs the searches, with the seeds before and after them.
-    pub fn search_and_simulate(&self) -> anyhow::Result<CheckResults<'a>> {
-        let mut seeds = CheckSeeds::new(self.args, self.began);
+    /// Runs the stages until one settles the verdict.
+    pub fn run(&self) -> anyhow::Result<CheckResults<'a>> {
+        let mut results = self.run_first_seeds_and_written()?;
+        let ingredients = self.system.ingredients();
+        let mut generation = ingredients.map(|all| Generation::new(self, all, &results.report));
+
+        let generates = self.is_own() || has_bases(self.system);
+        if generates
+            && results.is_open()
+            && let Some(generation) = &mut generation
+        {
+            generation.run_usual(&mut results)?;
+        }
+        if results.is_open() && self.system.simulates() {
+            results.seeds.run_last()?;
+        }
+
+        let Some(Time(all)) = self.args.goes_on else {
+            return Ok(results);
+        };
+        if results.is_open() && self.system.simulates() {
+            results
+                .seeds
+                .run_until(all / 2, all.saturating_sub(self.began.elapsed()))?;
+        }
+        if results.is_open()
+            && let Some(generation) = &mut generation
+        {
+            generation.run_until(all, &mut results)?;
+        }
+        Ok(results)
+    }
+
+    fn run_first_seeds_and_written(&self) -> anyhow::Result<CheckResults<'a>> {
+        let mut seeds = CheckSeeds::new(self.args, self.system, self.began);
         if self.begins_with_seeds() {
             seeds.run_first()?;
         }
@@ -73,29 +134,33 @@ impl<'a> CheckPlan<'a> {
             mut report,
             refuting,
             has_overgrown,
+            own_bound,
         } = self.search(seeds.objection())?;
         if report.violated().next().is_some() {
             seeds.withdraw_objection();
         }
+        if std::env::var_os("ONLY_GENERATED").is_some() {
+            report.defer_goals();
+        } // TUNE
         let missed_goals = match self.args.shard {
             Some(_) => report.defer_goals(),
             None => Vec::new(),
         };
 
-        // Seeds may still find what a search that was given up could not.
+        // Later stages may still find what a search that was given up, or left undecided, could not.
         let goes_on = match report.verdict {
             Verdict::Valid => self.args.is_unrestricted(),
-            Verdict::Unknown(_) => has_overgrown,
+            Verdict::Unknown(_) => {
+                has_overgrown || !report.is_cut_short && self.args.is_unrestricted()
+            }
             Verdict::Invalid => false,
         };
-        if goes_on && self.system.simulates() {
-            seeds.run_last()?;
-            if let Some(Time(all)) = self.args.goes_on {
-                seeds.run_until(all / 2, all.saturating_sub(self.began.elapsed()))?;
-            }
-        }
 
         Ok(CheckResults {
+            system: self.system,
+            own_bound,
+            without_liveness: self.names_of(|profile| profile.skips_liveness),
+            of_one_property: self.names_of(|profile| profile.property.is_some()),
             report,
             seeds,
             generated: None,
@@ -105,22 +170,13 @@ impl<'a> CheckPlan<'a> {
         })
     }
 
-    /// Spends the remaining time on generated searches. One that finds a violation replaces the
-    /// other results.
-    pub fn generate_searches(&self, results: &mut CheckResults<'a>) -> anyhow::Result<()> {
-        let is_settled = !results.goes_on || results.seeds.objection().is_some();
-        let Some(time) = self.generation_time().filter(|_| !is_settled) else {
-            return Ok(());
-        };
-
-        let (generated, refuted) = generated::search(self.system, self.args, time)?;
-        results.generated = Some(generated);
-        if let Some((report, repeat)) = refuted {
-            results.report = report;
-            results.repeat = repeat;
-            results.seeds = CheckSeeds::new(self.args, self.began);
+    /// The searches that choose their properties in this way. `--property` overrides their choice.
+    fn names_of(&self, is_meant: fn(&Profile) -> bool) -> Vec<&'static str> {
+        if self.options.property.is_some() {
+            return Vec::new();
         }
-        Ok(())
+        let meant = self.profiles.iter().filter(|profile| is_meant(profile));
+        meant.map(|profile| profile.name).collect()
     }
 
     fn search(&self, objection: Option<&Verdict>) -> anyhow::Result<SearchResults> {
@@ -145,17 +201,9 @@ impl<'a> CheckPlan<'a> {
     fn begins_with_seeds(&self) -> bool {
         let mut bugs = self.system.bugs().iter();
         let bug = bugs.find(|bug| Some(bug.name) == self.args.bug.as_deref());
-        let is_known = bug.is_some_and(is_found_by_usual_searches) && !self.is_own();
+        let is_known =
+            bug.is_some_and(|bug| is_found_by_usual_searches(self.system, bug)) && !self.is_own();
         self.args.is_unrestricted() && self.system.simulates() && !is_known
-    }
-
-    /// The time for generated searches. Protocols without a written list get a little in any case.
-    fn generation_time(&self) -> Option<Duration> {
-        if let Some(Time(all)) = self.args.goes_on {
-            return Some(all.saturating_sub(self.began.elapsed()));
-        }
-        let is_short = self.args.timeout.is_some() || self.args.shard.is_some();
-        (!is_short && self.is_own()).then_some(OWN_TIME)
     }
 
     fn is_own(&self) -> bool {

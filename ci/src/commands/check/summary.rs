@@ -2,10 +2,11 @@
 
 use tribunal_search::Report;
 use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
-use tribunal_terminal::output::{joined, summary_width, wrap_line};
+use tribunal_terminal::output::{Detail, joined, summary_width, wrap_line};
 use tribunal_terminal::units::{HumanTime, with_commas};
 
-use super::show::{bounds_reached, has_only_missed_a_goal};
+use super::covered::{self, Row};
+use super::show::has_only_missed_a_goal;
 use super::stages::CheckResults;
 
 /// The searches without a verdict that are named. After a time limit, all later ones are such.
@@ -24,12 +25,15 @@ pub fn to_text(results: &CheckResults<'_>) -> String {
     }
     rows.extend(properties_text(report, PropertyKind::Always).map(|text| ("properties", text)));
     rows.extend(properties_text(report, PropertyKind::Sometimes).map(|text| ("goals", text)));
-    // With several searches, nearly every bound is reached in one of them.
-    if report.profiles.len() <= 1 {
-        rows.extend(bounds_reached(report).map(|names| ("bounds", format!("reached: {names}"))));
-    }
+    rows.extend(covered::rows(results, Detail::Summary));
     rows.push(("details", "--verbose lists each of these".to_owned()));
+    rows_text(&rows)
+}
 
+pub fn rows_text(rows: &[Row]) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
     let lines = rows
         .iter()
         .map(|(name, text)| format!(" {name:<10}  {text}"));

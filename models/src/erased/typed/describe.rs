@@ -58,7 +58,7 @@ impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
     fn prefix(&self, name: &str) -> Option<AnyPrefix> {
         let prefix = S::prefixes().into_iter().find(|it| it.name == name)?;
         let steps = prefix.cues.into_iter().map(|step| AnyPrefixStep {
-            text: format!("{step:?}"),
+            text: describe_step(&step),
             kind: self.erase_step(step),
         });
         Some(AnyPrefix {
@@ -114,6 +114,16 @@ impl<S: ModelSystem> TypedSystem<S> {
                 StepPattern::Settle(nodes, erase_filter::<S::Machine>(stays))
             }
         }
+    }
+}
+
+/// Leaves out the filters, of which only the addresses could be shown.
+fn describe_step<M: Machine>(step: &PrefixStep<M>) -> String {
+    match step {
+        PrefixStep::Deliver(from, to, _) => format!("Deliver({from}, {to})"),
+        PrefixStep::Lose(from, to, _) => format!("Lose({from}, {to})"),
+        PrefixStep::SettleBefore(nodes, _) => format!("SettleBefore({nodes:?})"),
+        _ => format!("{step:?}"),
     }
 }
 

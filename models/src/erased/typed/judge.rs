@@ -48,6 +48,10 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         }
     }
 
+    fn shows(&self, feature: &str, state: &AnyCluster) -> bool {
+        self.system.shows(feature, Cluster::from_ref(state))
+    }
+
     fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
             Check::Recoverable(recovery) => (recovery.from)(&self.system, Cluster::from_ref(state)),

@@ -1,0 +1,212 @@
+//! The rows of a report that say what its verdict covers, and what it leaves out.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use tribunal_search::Report;
+use tribunal_search::generator::PairCoverage;
+use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
+use tribunal_terminal::output::{Detail, joined};
+use tribunal_terminal::units::{HumanTime, with_commas};
+
+use super::generated::GeneratedRun;
+use super::show::{bounds_reached, bounds_text};
+use super::stages::CheckResults;
+
+/// The pairs that a summary names, about three lines of them.
+const PAIRS_SHOWN_MAX: usize = 8;
+
+/// The reductions of every search; `docs/checking.md` explains them.
+const REDUCTIONS: &str = "lost and dead messages, idle steps, harmless persists, symmetry";
+
+/// A heading and its text.
+pub type Row = (&'static str, String);
+
+/// A property that was judged in only some of the states.
+#[derive(Serialize)]
+pub struct Exemption {
+    property: &'static str,
+    judged: u64,
+    states: u64,
+    /// The cases that the property itself leaves out.
+    reason: Option<&'static str>,
+}
+
+pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
+    let report = &results.report;
+    let mut rows = Vec::new();
+    rows.extend(
+        results
+            .generated
+            .iter()
+            .map(|run| ("generated", generated_text(run))),
+    );
+    if *results.verdict() == Verdict::Invalid {
+        return rows;
+    }
+
+    rows.extend(
+        results
+            .generated
+            .iter()
+            .map(|run| ("pairs", pairs_text(&run.pairs, detail))),
+    );
+    if report.profiles.len() > 1 {
+        rows.push(("scripted", scripted_text(results)));
+        rows.extend(widest_text(report).map(|text| ("widest", text)));
+    }
+    rows.extend(bounds_reached(results).map(|names| ("bounds", format!("reached: {names}"))));
+    if results.system.ingredients().is_some() {
+        rows.push(("reductions", REDUCTIONS.to_owned()));
+    }
+
+    for (index, text) in exempt_texts(results).into_iter().enumerate() {
+        rows.push((if index == 0 { "exempt" } else { "" }, text));
+    }
+    rows
+}
+
+fn generated_text(run: &GeneratedRun) -> String {
+    let [whole, states] = [run.whole, run.whole_states].map(with_commas);
+    let time = HumanTime(Duration::from_secs_f64(run.seconds));
+    let mut text = format!("{whole} complete searches, {states} states in {time}");
+    if run.searches > run.whole {
+        text += &format!("; {} more were cut", with_commas(run.searches - run.whole));
+    }
+    text.extend(run.ended_early.iter().map(|why| format!("; {why}")));
+    text
+}
+
+fn pairs_text(pairs: &PairCoverage, detail: Detail) -> String {
+    let (met, features) = (pairs.met, pairs.features.len());
+    let all = met + pairs.never_met.len();
+    let mut text = format!("{met} of {all} pairs of {features} features met");
+    if detail == Detail::Full {
+        text += &format!(" ({})", pairs.features.join(", "));
+    }
+    if !pairs.never_occurred.is_empty() {
+        text += &format!("; never occurred: {}", pairs.never_occurred.join(", "));
+    }
+
+    let has_occurred = |name: &String| !pairs.never_occurred.contains(name);
+    let apart = pairs
+        .never_met
+        .iter()
+        .filter(|pair| pair.iter().all(has_occurred));
+    let mut apart: Vec<String> = apart.map(|pair| pair.join(" with ")).collect();
+    if detail == Detail::Summary && apart.len() > PAIRS_SHOWN_MAX {
+        let more = apart.split_off(PAIRS_SHOWN_MAX).len();
+        apart.push(format!("and {more} more"));
+    }
+    if !apart.is_empty() {
+        text += &format!("; never met: {}", apart.join(", "));
+    }
+    text
+}
+
+fn scripted_text(results: &CheckResults<'_>) -> String {
+    let searches = results.report.profiles.iter();
+    let written = searches.filter(|search| search.from.is_some()).count();
+    match &results.generated {
+        Some(run) => format!(
+            "{written} written and {} generated searches began after a script",
+            run.scripted
+        ),
+        None => format!("{written} of the searches began after a script"),
+    }
+}
+
+fn widest_text(report: &Report) -> Option<String> {
+    let widest = report
+        .profiles
+        .iter()
+        .max_by_key(|search| search.states_unique)?;
+    let mut text = format!(
+        "`{}`: {}",
+        widest.name,
+        bounds_text(&widest.bounds, report.settings)
+    );
+    text.extend(widest.from.map(|from| format!(", from {from}")));
+    Some(text)
+}
+
+/// The states of all complete searches.
+pub fn state_count(results: &CheckResults<'_>) -> u64 {
+    let generated = results.generated.as_ref().map_or(0, |run| run.whole_states);
+    results.report.states_unique + generated
+}
+
+/// The properties that hold, but were not judged everywhere.
+pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
+    let states = state_count(results);
+    let properties = results.report.properties.iter();
+    let holding = properties
+        .filter(|it| it.kind == PropertyKind::Always && it.result == PropertyResult::Holds);
+
+    let mut exemptions = Vec::new();
+    for property in holding {
+        let reason = results.system.exemption(property.name);
+        // An invariant is asked in every state, but may have a reason to leave out a part of it.
+        if property
+            .count
+            .map_or(reason.is_some(), |judged| judged < states)
+        {
+            exemptions.push(Exemption {
+                property: property.name,
+                judged: property.count.unwrap_or(states),
+                states,
+                reason,
+            });
+        }
+    }
+    exemptions
+}
+
+fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
+    let mut texts = Vec::new();
+    let quoted = |names: &[&str]| joined(names.iter().map(|name| format!("`{name}`")), ", ");
+    if !results.without_liveness.is_empty() {
+        texts.push(format!(
+            "no liveness in {}, where it would take too long",
+            quoted(&results.without_liveness)
+        ));
+    }
+    if !results.of_one_property.is_empty() {
+        texts.push(format!(
+            "only one property in {}",
+            quoted(&results.of_one_property)
+        ));
+    }
+
+    let is_explained = !texts.is_empty();
+    for exemption in exemptions(results) {
+        let [judged, states] = [exemption.judged, exemption.states].map(with_commas);
+        let mut text = format!(
+            "{}: judged in {judged} of {states} states",
+            exemption.property
+        );
+        match exemption.reason {
+            Some(reason) => text += &format!("; not {reason}"),
+            None if is_explained => {}
+            None => text += "; not where its precondition is false",
+        }
+        texts.push(text);
+    }
+    texts
+}
+
+/// For each undecided recovery property, a state whose judgement was cut.
+pub fn undecided_text(report: &Report) -> String {
+    let mut text = String::new();
+    for property in &report.properties {
+        if let (PropertyResult::Unknown, Some(nodes)) = (property.result, &property.why) {
+            text += &format!(
+                "{} is undecided here: no recovery was found, but not all paths could be tried\n",
+                property.name
+            );
+            text.extend(nodes.lines().map(|node| format!("        {node}\n")));
+            text.push('\n');
+        }
+    }
+    text
+}

@@ -1,0 +1,63 @@
+//! The options and results of a search that [`crate::CheckOptions`] and [`Report`] lack.
+
+use crate::definition::bounds::Limit;
+use crate::results::report::Report;
+
+/// Further options of a search.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct SearchExtras {
+    /// Whether recovery properties are left out, unless the options name one.
+    pub skips_liveness: bool,
+    /// The search is cut after this many states. With one thread, they are always the same ones.
+    pub states_max: Option<u64>,
+    pub(crate) watched: Vec<WatchedFeature>,
+    pub(crate) frees_states: bool,
+}
+
+impl SearchExtras {
+    /// Frees the components of all states after the search. Otherwise they stay until the process
+    /// ends, which adds up over thousands of searches.
+    ///
+    /// # Safety
+    ///
+    /// The system must not keep a copy of a [`crate::Cluster`] beyond the search.
+    pub unsafe fn free_states(&mut self) {
+        self.frees_states = true;
+    }
+}
+
+/// A feature whose occurrences a search notes.
+#[derive(Clone, Debug)]
+pub(crate) struct WatchedFeature {
+    pub(crate) name: String,
+    /// The feature's bit in the sets of [`SearchOutcome::meetings`].
+    pub(crate) bit: u64,
+    /// The events that must have happened since the start of the search, and how often.
+    pub(crate) events: Vec<(Limit, u8)>,
+}
+
+/// The result of a search with [`SearchExtras`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SearchOutcome {
+    /// The report.
+    pub report: Report,
+    /// [`crate::ModelSystem::OWN_BOUND`], if it kept the search from further states.
+    pub own_bound: Option<&'static str>,
+    /// Whether the search was cut for its size or its depth, rather than by time, memory or a user.
+    pub is_too_large: bool,
+    /// Sets of watched features that occurred in one state.
+    pub(crate) meetings: Vec<u64>,
+}
+
+impl From<Report> for SearchOutcome {
+    fn from(report: Report) -> Self {
+        SearchOutcome {
+            report,
+            own_bound: None,
+            is_too_large: false,
+            meetings: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Looks for a recovery among the *calm* paths, on which the cluster comes to rest before each
+//! timeout or request.
+//!
+//! Messages arrive and persists complete in one fixed order, so only the timeouts branch. Paths with
+//! fewer of them come first. Nearly every state recovers on such a path, at a tiny part of the cost
+//! of trying all orders. Finding none proves nothing.
+
+use std::collections::VecDeque;
+
+use rustc_hash::FxHashSet;
+
+use super::{RecoveryCheck, state_hash};
+use crate::definition::bounds::Limit;
+use crate::results::coverage::ActionKind;
+use crate::state::cluster::AnyCluster;
+use crate::steps::action::{Action, ModelStep};
+
+/// The most states of one search. Nine nodes with pre-votes need a few thousand for an election.
+const STATES_MAX: usize = 30_000;
+
+/// A cluster that is not at rest after this many steps is taken as it is: its messages may go round
+/// forever. An election of nine nodes takes a few hundred.
+const STEPS_TO_REST_MAX: usize = 1_000;
+
+pub(super) struct CalmSearch<'a> {
+    check: &'a RecoveryCheck,
+    seen: FxHashSet<u64>,
+    /// The hash of each visited state, with the place of its predecessor in this list.
+    trail: Vec<(u64, Option<usize>)>,
+    /// The states at rest whose timeouts are still to be tried, with their places in `trail`.
+    resting: VecDeque<(AnyCluster, usize)>,
+}
+
+impl<'a> CalmSearch<'a> {
+    pub(super) fn new(check: &'a RecoveryCheck) -> Self {
+        CalmSearch {
+            check,
+            seen: FxHashSet::default(),
+            trail: Vec::new(),
+            resting: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn state_count(&self) -> u64 {
+        self.trail.len() as u64
+    }
+
+    pub(super) fn finds_path(&mut self, start: AnyCluster, is_stopped: &dyn Fn() -> bool) -> bool {
+        if self.come_to_rest(start, None) {
+            return true;
+        }
+
+        let model = &self.check.model;
+        while let Some((state, place)) = self.resting.pop_front() {
+            if self.trail.len() > STATES_MAX || is_stopped() {
+                return false;
+            }
+            for action in self.triggers(&state) {
+                if self.come_to_rest(model.successor(&state, &action), Some(place)) {
+                    return true;
+                }
+            }
+
+            // A lease may need a long wait, and a deadline a short one.
+            let granted = model.settings.bounds.get(Limit::Ticks);
+            for ticks in [granted, granted.min(state.size() as u8)] {
+                if ticks > 0 && self.come_to_rest(self.after_ticks(&state, ticks), Some(place)) {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    /// Takes the steps that need no trigger. Returns whether they lead to a recovery.
+    fn come_to_rest(&mut self, mut state: AnyCluster, mut before: Option<usize>) -> bool {
+        let RecoveryCheck { model, known, .. } = self.check;
+        for steps in 1.. {
+            // With full budgets, a state on this path equals the start of another one.
+            state.reset_budget(&model.settings.bounds);
+            let hash = state_hash(&state);
+            if state.broken.is_some() || !self.seen.insert(hash) {
+                break;
+            }
+
+            let place = self.trail.len();
+            self.trail.push((hash, before));
+            if known.get(hash) == Some(true) || model.system.is_to(self.check.index, &state) {
+                self.record_path(place);
+                return true;
+            }
+
+            match self.next_step(&state) {
+                Some(step) if steps < STEPS_TO_REST_MAX => {
+                    state = model.successor(&state, &model.action(&state, step));
+                    before = Some(place);
+                }
+                _ => {
+                    self.resting.push_back((state, place));
+                    break;
+                }
+            }
+        }
+        false
+    }
+
+    fn record_path(&self, end: usize) {
+        let mut place = Some(end);
+        while let Some((hash, before)) = place.map(|place| self.trail[place]) {
+            self.check.known.insert(hash, true);
+            place = before;
+        }
+    }
+
+    /// The first persist, delivery or report of a session that is pending.
+    fn next_step(&self, state: &AnyCluster) -> Option<ModelStep> {
+        for node in state.running() {
+            let count = state.node(node).outstanding;
+            if count > 0 {
+                return Some(ModelStep::Persist { node, count });
+            }
+        }
+        if let Some((slot, envelope)) = state.network.deliverable().next() {
+            return Some(ModelStep::Deliver {
+                slot,
+                to: envelope.to,
+                copy: false,
+            });
+        }
+        if state.network.is_bag() {
+            return None;
+        }
+
+        let mut events = state.network.link_events();
+        let (node, peer, up) =
+            events.find(|(node, peer, up)| state.may_notify(*node, *peer, *up))?;
+        Some(ModelStep::Tell { node, peer, up })
+    }
+
+    /// The timeouts and requests. Heartbeats come before elections, which lead to many new states.
+    fn triggers(&self, state: &AnyCluster) -> Vec<Action> {
+        let mut actions = self.check.steps(state);
+        actions.retain(|action| action.kind() != ActionKind::Tick);
+        actions.sort_by_key(|action| match action.step.spent_limit() {
+            Some(Limit::Timers) => 0,
+            Some(Limit::Elections) => 1,
+            _ => 2,
+        });
+        actions
+    }
+
+    /// Lets the clocks tick in turn, as far as they may.
+    fn after_ticks(&self, state: &AnyCluster, ticks: u8) -> AnyCluster {
+        let model = &self.check.model;
+        let running: Vec<_> = state.running().collect();
+        let mut state = state.clone();
+        for &node in running.iter().cycle().take(ticks.into()) {
+            if model.may_tick(&state, node) {
+                state = model.successor(&state, &model.action(&state, ModelStep::Tick { node }));
+            }
+        }
+        state
+    }
+}

@@ -1,0 +1,60 @@
+//! The pairs of features that have met.
+
+use serde::Serialize;
+
+use super::Ingredients;
+
+/// The pairs of features that occurred in one state of a complete search.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct PairCoverage {
+    /// The names of all features.
+    pub features: Vec<String>,
+    /// The number of pairs that met.
+    pub met: usize,
+    /// The other pairs. Two values of one setting are no pair.
+    pub never_met: Vec<[String; 2]>,
+    /// The features that occurred in no complete search at all.
+    pub never_occurred: Vec<String>,
+}
+
+/// For each feature, a bit set of those that it has met, including itself.
+pub(super) struct MetPairs(Vec<u64>);
+
+impl MetPairs {
+    pub(super) fn none_of(features: usize) -> Self {
+        MetPairs(vec![0; features])
+    }
+
+    /// Adds a bit set of features that occurred in one state.
+    pub(super) fn add(&mut self, meeting: u64) {
+        for (index, partners) in self.0.iter_mut().enumerate() {
+            if meeting >> index & 1 != 0 {
+                *partners |= meeting;
+            }
+        }
+    }
+
+    pub(super) fn have_met(&self, one: usize, other: usize) -> bool {
+        self.0[one] >> other & 1 != 0
+    }
+
+    pub(super) fn coverage(&self, ingredients: &Ingredients) -> PairCoverage {
+        let name = |index: usize| ingredients.features[index].name.clone();
+        let mut coverage = PairCoverage::default();
+        for one in 0..self.0.len() {
+            coverage.features.push(name(one));
+            if !self.have_met(one, one) {
+                coverage.never_occurred.push(name(one));
+            }
+            for other in one + 1..self.0.len() {
+                if self.have_met(one, other) {
+                    coverage.met += 1;
+                } else if !ingredients.are_exclusive(one, other) {
+                    coverage.never_met.push([name(one), name(other)]);
+                }
+            }
+        }
+        coverage
+    }
+}
