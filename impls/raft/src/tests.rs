@@ -542,3 +542,21 @@ fn the_only_voter_leads_alone() {
         "#]],
     );
 }
+
+#[test]
+fn the_refusal_of_an_earlier_term_confirms_no_round_of_reads() {
+    let heartbeat = |term| Message::Append {
+        term,
+        previous: at(0, 0),
+        entries: Vec::new(),
+        commit: 0,
+        round: 7,
+    };
+    let inputs = vec![from(A, heartbeat(1)), from(A, heartbeat(2))];
+    check(
+        &config(B),
+        &durable(2, Some(A), &[]),
+        inputs,
+        &expect![[""]],
+    );
+}

@@ -71,6 +71,34 @@ fn what_a_read_showed_must_be_durable_too() {
     assert!(breaks("follower-acks-before-sync", property, options));
 }
 
+#[test]
+fn a_false_belief_shows_before_any_harm() {
+    let one_election = Bounds::of(3).with(Limit::Elections, 1);
+    for (bug, property) in [
+        ("vote-not-persisted", "Counted Votes Are True"),
+        ("follower-acks-before-sync", "Match Indexes Are True"),
+        (
+            "leader-counts-itself-before-sync",
+            "Commit Indexes Are True",
+        ),
+    ] {
+        assert!(
+            breaks(bug, property, CheckOptions::new(one_election)),
+            "{bug}"
+        );
+    }
+
+    let two_winners = CheckOptions {
+        from: Some("contested".to_owned()),
+        ..CheckOptions::new(Bounds::of(3).with(Limit::Crashes, 1))
+    };
+    assert!(breaks(
+        "vote-not-persisted",
+        "Known Leaders Are True",
+        two_winners
+    ));
+}
+
 /// The fourth node is no member, so it need not catch up.
 #[test]
 fn a_spare_node_keeps_no_client_waiting() {

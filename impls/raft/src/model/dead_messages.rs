@@ -5,19 +5,9 @@
 //! that has no role in it never gets one. A term that is only in memory proves nothing: after a
 //! crash, the node can campaign in it again.
 
-use crate::{Config, Durable, Message, Raft, Role, Wrong};
+use crate::{Durable, Message, Raft, Role};
 
-pub(super) fn is_dead(
-    config: &Config,
-    message: &Message,
-    receiver: &Raft,
-    durable: &Durable,
-) -> bool {
-    // Every rule below needs terms that never go back.
-    if config.breaks(Wrong::SnapshotLowersTerm) {
-        return false;
-    }
-
+pub(super) fn is_dead(message: &Message, receiver: &Raft, durable: &Durable) -> bool {
     // A reply of a later term than the durable one may still raise the receiver's term.
     match *message {
         Message::PreVoteReply {
@@ -25,14 +15,11 @@ pub(super) fn is_dead(
             asked,
             granted,
         } => {
-            let may_count = asked > durable.term
-                || config.breaks(Wrong::PrevoteReplyCountedAsVote)
-                    && is_candidate_in(receiver, asked);
+            let may_count = asked > durable.term;
             term <= durable.term && !(granted && may_count)
         }
         Message::VoteReply { term, granted } => {
-            let may_count =
-                is_candidate_in(receiver, term) || config.breaks(Wrong::StaleVoteReplyCounted);
+            let may_count = is_candidate_in(receiver, term);
             term <= durable.term && !(granted && may_count)
         }
         Message::AppendReply { term, .. } | Message::InstallReply { term, .. } => {

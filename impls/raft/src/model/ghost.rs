@@ -25,7 +25,7 @@ pub struct Ghost {
 }
 
 impl Ghost {
-    fn commit(&self) -> u64 {
+    pub(super) fn commit(&self) -> u64 {
         let last = self.committed.last_key_value();
         last.map_or(0, |(index, _)| *index)
     }

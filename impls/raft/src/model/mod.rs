@@ -1,9 +1,12 @@
 //! Raft as a system to check.
 
+mod beliefs;
 mod card;
 mod dead_messages;
 mod describe;
+mod features;
 mod ghost;
+mod liveness;
 mod prefixes;
 mod profiles;
 mod properties;
@@ -21,13 +24,13 @@ use tribunal_machine::bugs::Bug;
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{NodeId, Outcome, View};
 use tribunal_machine::object::{Operation, Store};
-use tribunal_machine::quorum::majority;
 
 use self::ghost::Ghost;
 pub use self::scope::{Elections, Scope, Whole};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
+use tribunal_search::features::Feature;
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
@@ -93,6 +96,16 @@ impl<A: Scope> RaftModel<A> {
         (1..=self.bounds.nodes).map(NodeId)
     }
 
+    fn checks_only_elections(&self) -> bool {
+        self.is_election_only || A::PART_OF.is_some()
+    }
+
+    /// Whether beliefs are judged only on request. A broken rule is there to show the harm that the
+    /// catalogue lists, and a false belief would end the search before that.
+    fn waits_for_harm(&self) -> bool {
+        self.config.bug.is_some()
+    }
+
     /// The voters of the first membership.
     fn first_voters(&self) -> &BTreeSet<NodeId> {
         &self.config.voters
@@ -147,6 +160,29 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         A::profiles()
     }
 
+    fn bases() -> Vec<Profile> {
+        match A::PART_OF {
+            None => features::bases(),
+            Some(_) => Vec::new(),
+        }
+    }
+
+    fn server_settings() -> &'static [(&'static str, u8)] {
+        features::SERVER_SETTINGS
+    }
+
+    fn features() -> Vec<Feature> {
+        features::features()
+    }
+
+    fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
+        features::shows(self, feature, cluster)
+    }
+
+    fn exemption(property: &str) -> Option<&'static str> {
+        liveness::exemption(property)
+    }
+
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
@@ -162,15 +198,17 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
             register::REPLICA_AGREEMENT,
         ]
         .contains(&property)
+            || beliefs::NAMES.contains(&property)
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        vec![
-            properties::catches_up(),
-            properties::answers_clients(),
-            properties::goes_on(),
-            properties::left_behind(),
-        ]
+        if self.checks_only_elections() {
+            return liveness::properties().into();
+        }
+        if self.waits_for_harm() {
+            return beliefs::properties().into();
+        }
+        Vec::new()
     }
 
     fn settings() -> &'static [Setting] {
@@ -265,10 +303,16 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        match self.is_election_only {
-            true => scope::election_properties(),
-            false => A::properties(),
+        if self.checks_only_elections() {
+            return scope::election_properties();
         }
+
+        let mut all = A::properties();
+        if !self.waits_for_harm() {
+            all.extend(beliefs::properties());
+        }
+        all.extend(liveness::properties());
+        all
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
@@ -292,7 +336,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn is_dead_at(&self, message: &Message, receiver: &Raft, durable: &Durable) -> bool {
-        dead_messages::is_dead(&self.config, message, receiver, durable)
+        dead_messages::is_dead(message, receiver, durable)
     }
 
     fn draws() -> SeedParams {
@@ -311,31 +355,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         }
     }
 
-    /// The core needs a majority of every membership that a node knows or may still learn: an
-    /// uncommitted entry may be committed or lost.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        // A missing snapshot contains no members.
-        let are_enough = |voters: &BTreeSet<NodeId>| {
-            let healed = core.iter().filter(|node| voters.contains(node));
-            voters.is_empty() || healed.count() >= majority(voters.len())
-        };
-        let suffices = |membership: &Membership| are_enough(&membership.voters);
-        let configured = |log: &[Entry]| log.iter().filter_map(membership_in).all(suffices);
-        let knows = |node: NodeId| {
-            let (machine, durable) = (cluster.believed(node), cluster.durable(node));
-            suffices(machine.membership())
-                && configured(machine.log().entries())
-                && configured(durable.log.entries())
-                && suffices(&durable.snapshot.head.membership)
-        };
-        let tells = |message: &Message| match message {
-            Message::Append { entries, .. } => configured(entries),
-            Message::Install { chunk, .. } => suffices(&chunk.head.membership),
-            _ => true,
-        };
-        are_enough(self.first_voters())
-            && cluster.nodes().all(knows)
-            && cluster.messages().all(|envelope| tells(&envelope.message))
+        liveness::has_majorities(cluster, core)
     }
 
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {

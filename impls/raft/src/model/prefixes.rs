@@ -6,7 +6,7 @@ use tribunal_machine::NodeId;
 
 use tribunal_search::bounds::Limit;
 use tribunal_search::system::PrefixStep::{
-    Administer, Crash, Deliver, Expire, Lose, LoseAll, Persist, Request, Settle,
+    Administer, Crash, Deliver, Expire, Lose, LoseAll, Persist, Request, Settle, SettleBefore,
 };
 use tribunal_search::system::{ModelSystem, Prefix, PrefixStep};
 
@@ -32,9 +32,9 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
             "late-grant",
             "n1 is a candidate in term 2, and n2's vote for term 1 is in flight to it",
         )
-        .then([Expire(N1, Timer::Election)])
+        .then(stand(N1, N2))
         .then([Deliver(N1, N2, is_vote), Lose(N1, N3, any)])
-        .then([Expire(N1, Timer::Election)]),
+        .then(stand(N1, N2)),
         Prefix::new(
             "rivals",
             "n1 led term 1 and n2 leads term 2, each with an entry that no other \
@@ -74,8 +74,8 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
             "contested",
             "n1 and n3 are candidates in term 1; n2 has voted for n1, and does not know of n3 yet",
         )
-        .then([Expire(N1, Timer::Election)])
-        .then([Expire(N3, Timer::Election)])
+        .then(stand(N1, N2))
+        .then(stand(N3, N2))
         .then([Persist(N1), Persist(N3)])
         .then([Deliver(N1, N2, is_vote), Persist(N2)])
         .then([Lose(N1, N3, any), Lose(N3, N1, any)]),
@@ -213,7 +213,21 @@ fn pre_vote(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
 
 /// `voter` elects `node`, whose other requests and first appends stay in transit.
 fn elect(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
-    [vec![Expire(node, Timer::Election)], vote(node, voter)].concat()
+    [stand(node, voter), vote(node, voter)].concat()
+}
+
+/// `node` becomes a candidate. If it holds a pre-vote first, `voter` grants it.
+fn stand(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
+    let is_other = |message: &Message| {
+        !matches!(
+            message,
+            Message::PreVote { .. } | Message::PreVoteReply { .. }
+        )
+    };
+    vec![
+        Expire(node, Timer::Election),
+        SettleBefore(vec![node, voter], is_other),
+    ]
 }
 
 fn vote(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {

@@ -4,7 +4,7 @@ use super::{
     BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, RaftElectionSystem, RaftSystem, SESSIONS, SPARES,
 };
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use tribunal_search::system::{CATCHES_UP, GOES_ON, IS_ANSWERED, LEFT_BEHIND, ModelSystem as _};
+use tribunal_search::system::ModelSystem as _;
 
 fn nodes(nodes: u8) -> Bounds {
     Bounds::of(nodes).with(Limit::Elections, 1)
@@ -104,22 +104,17 @@ pub(super) fn whole() -> Vec<Profile> {
             .finds("two membership changes are committed by separate majorities"),
         Profile::new("promoted", set(promoted, &SPARES, 1))
             .behind("joined")
-            .judging(GOES_ON)
             .finds("a majority cannot elect a leader after a membership change"),
         Profile::new("answers", asked)
             .behind("elected")
-            .judging(IS_ANSWERED)
             .finds("a client never receives a response"),
         Profile::new("forgotten", asked)
             .behind("deposed")
-            .judging(IS_ANSWERED)
             .finds("a replaced leader never answers its open requests"),
         Profile::new("catching-up", clients(1, 0).with(Limit::Compactions, 1))
-            .judging(CATCHES_UP)
             .finds("a node that missed messages never catches up"),
         Profile::new("left-behind", missed.with(Limit::Compactions, 1))
             .behind("behind")
-            .judging(LEFT_BEHIND)
             .finds("a follower stays behind for as long as its leader stays in office"),
         Profile::new(WHOLE, RaftSystem::default_bounds()).finds("crashes between any two steps"),
     ]

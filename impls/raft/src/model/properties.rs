@@ -1,19 +1,17 @@
 //! The properties of a Raft cluster, with the names of the paper's Figure 3, and the goals.
 
 use std::cmp::Ordering;
+use std::ops::RangeInclusive;
 
 use crate::{Durable, Entry, Raft};
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::majority;
 
-use super::scope::{election_bounds, has_founding_membership};
 use super::{RaftModel, RaftSystem, Scope, steps};
-use tribunal_search::bounds::{Bounds, Limit};
+use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
-use tribunal_search::system::{
-    CATCHES_UP, Check, GOES_ON, Goal, IS_ANSWERED, Judgement, ModelSystem as _, Property, Recovery,
-};
+use tribunal_search::system::{Check, Goal, Judgement, Property};
 
 pub(super) fn properties() -> Vec<Property<RaftSystem>> {
     let own = [
@@ -42,97 +40,6 @@ pub(super) fn properties() -> Vec<Property<RaftSystem>> {
     ];
     let own = own.into_iter().chain(steps::properties(false));
     own.chain(register::properties()).collect()
-}
-
-/// This takes a search from every state, so it is checked only in small ones.
-pub(super) fn catches_up<A: Scope>() -> Property<RaftModel<A>> {
-    Property {
-        name: CATCHES_UP,
-        about: "once all faults have ended, all nodes can catch up with their leader, and commit \
-                its whole log",
-        check: Check::Recoverable(Recovery {
-            from: has_founding_membership,
-            to: all_caught_up,
-            goal: "a cluster in which all have committed the same",
-            grant: |bounds| heartbeat_bounds(bounds).with(Limit::Elections, 2),
-            repairs: true,
-            exists: true,
-        }),
-    }
-}
-
-/// No client waits forever while a leader stays in office. Another election would give it the
-/// answer that the outcome is unknown.
-pub(super) fn answers_clients<A: Scope>() -> Property<RaftModel<A>> {
-    Property {
-        name: IS_ANSWERED,
-        about: "once all faults have ended, the leader of the latest term can answer all waiting \
-                clients, and commit its whole log, without another election",
-        check: Check::Recoverable(Recovery {
-            from: has_latest_leader,
-            to: |system, cluster| all_caught_up(system, cluster) && !cluster.is_awaited(),
-            goal: "a cluster in which all have committed the same and no client waits",
-            grant: heartbeat_bounds,
-            repairs: true,
-            exists: true,
-        }),
-    }
-}
-
-pub(super) fn left_behind<A: Scope>() -> Property<RaftModel<A>> {
-    Property::left_behind(has_latest_leader, heartbeat_bounds)
-}
-
-fn heartbeat_bounds(bounds: Bounds) -> Bounds {
-    let bounds = bounds.with(Limit::Elections, 0);
-    bounds.with(Limit::Timers, 2 * bounds.nodes)
-}
-
-pub(super) fn goes_on<A: Scope>() -> Property<RaftModel<A>> {
-    Property {
-        name: GOES_ON,
-        about: "while some nodes are stopped, a majority of all possible memberships can elect a \
-                leader, and commit its whole log",
-        check: Check::Recoverable(Recovery {
-            from: |system, cluster| {
-                let core: Vec<_> = cluster.running().collect();
-                core.len() < cluster.size() && system.must_progress(cluster, &core)
-            },
-            to: |_, cluster| {
-                let mut shown = cluster.running().filter_map(|node| cluster.shown(node));
-                shown.any(|node| {
-                    let last = node.log().last();
-                    node.leads() && last.term == node.term() && last.index == node.commit()
-                })
-            },
-            goal: "a leader that has committed its whole log",
-            grant: election_bounds,
-            repairs: false,
-            exists: true,
-        }),
-    }
-}
-
-/// Whether the first voters have a leader, and no node is in a later term.
-fn has_latest_leader<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
-    let latest = cluster.nodes().map(|node| cluster.believed(node).term());
-    let latest = latest.max();
-    let mut shown = cluster.nodes().filter_map(|node| cluster.shown(node));
-    has_founding_membership(system, cluster)
-        && shown.any(|node| node.leads() && Some(node.term()) == latest)
-}
-
-/// Whether all members have committed the whole log of the latest leader.
-fn all_caught_up<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
-    let shown = || cluster.nodes().filter_map(|node| cluster.shown(node));
-    let leader = shown().filter(|node| node.leads());
-    let Some(leader) = leader.max_by_key(|node| node.term()) else {
-        return false;
-    };
-    let (term, last) = (leader.term(), leader.log().last_index());
-    let is_level = |node: &Raft| node.term() == term && node.commit() == last;
-    let mut members = leader.membership().members();
-    members.all(|node| cluster.shown(node).is_some_and(is_level))
 }
 
 pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
@@ -263,11 +170,21 @@ fn has_entry(node: &Raft, index: u64, entry: &Entry) -> bool {
     }
 }
 
+fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
+    are_durable(system, cluster, 1..=cluster.ghost().acknowledged)
+        .map_err(|why| format!("a client received the response for {why}"))
+}
+
 /// Consecutive memberships have majorities of different sizes. A commit by one is safe if every
 /// majority of the other overlaps with the nodes that have the entry.
-fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
+pub(super) fn are_durable<A: Scope>(
+    system: &RaftModel<A>,
+    cluster: &Cluster<RaftModel<A>>,
+    indices: RangeInclusive<u64>,
+) -> Judgement {
     let ghost = cluster.ghost();
-    if ghost.acknowledged == 0 {
+    let (first, last) = indices.into_inner();
+    if last == 0 {
         return Ok(());
     }
 
@@ -275,22 +192,24 @@ fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
     let membership = ghost.membership();
     let voters = membership.map_or(founding, |membership| &membership.voters);
     let majority = majority(voters.len());
+    // A prefix may have changed the membership, whatever the bounds say.
+    let is_changed = |node| cluster.believed(node).memberships.latest().0 > 0;
     let needed = match system.bounds.get(Limit::Changes) {
-        0 => majority,
+        0 if !cluster.nodes().any(is_changed) => majority,
         _ => voters.len() - majority + 1,
     };
 
     let disks: Vec<&Durable> = voters.iter().map(|node| cluster.durable(*node)).collect();
     let compacted = |disk: &Durable| disk.snapshot.head.last.index;
     let in_all = disks.iter().map(|disk| compacted(disk)).min().unwrap_or(0);
-    for (index, each) in ghost.committed.range(in_all + 1..=ghost.acknowledged) {
+    for (index, each) in ghost.committed.range(first.max(in_all + 1)..=last) {
         let holds = |disk: &&&Durable| {
             compacted(disk) >= *index || disk.log.get(*index) == Some(&each.entry)
         };
         let holders = disks.iter().filter(holds).take(needed).count();
         if holders < needed {
             return Err(format!(
-                "a client received the response for index {index}, but only {holders} of {} disks have the entry",
+                "index {index}, but only {holders} of {} disks have the entry",
                 voters.len()
             ));
         }

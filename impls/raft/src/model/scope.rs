@@ -9,12 +9,10 @@ use std::fmt::Debug;
 use crate::{BUGS, ELECTION_BUGS, Raft};
 use tribunal_machine::Machine;
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::quorum::majority;
 
-use super::{PRE_VOTE, RaftModel, RaftSystem, profiles, properties, steps};
+use super::{RaftModel, RaftSystem, liveness, profiles, properties, steps};
 use tribunal_search::bounds::{Bounds, Limit, Profile};
-use tribunal_search::cluster::Cluster;
-use tribunal_search::system::{Check, Goal, ModelSystem as _, Property, Recovery};
+use tribunal_search::system::{Goal, Property};
 
 /// The part of Raft that is checked.
 pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
@@ -127,19 +125,7 @@ pub(super) fn election_properties<A: Scope>() -> Vec<Property<RaftModel<A>>> {
             "a node never votes for two candidates in the same term (§5.2)",
         ),
         properties::completeness(),
-        Property {
-            name: "Termination",
-            about: "once all faults have ended, a leader can be elected that a majority \
-                        follows",
-            check: Check::Recoverable(Recovery {
-                from: has_founding_membership,
-                to: has_leader,
-                goal: "a leader that a majority follows",
-                grant: election_bounds,
-                repairs: false,
-                exists: true,
-            }),
-        },
+        liveness::termination(),
     ];
     own.into_iter().chain(steps::properties(true)).collect()
 }
@@ -166,47 +152,4 @@ pub(super) fn election_goals<A: Scope>() -> Vec<Goal<RaftModel<A>>> {
         },
         properties::transferred(),
     ]
-}
-
-/// Elections do not check membership changes.
-pub(super) fn has_founding_membership<A: Scope>(
-    system: &RaftModel<A>,
-    cluster: &Cluster<RaftModel<A>>,
-) -> bool {
-    let founding = system.first_voters();
-    let mut nodes = cluster.nodes();
-    nodes.all(|node| cluster.believed(node).membership().voters == *founding)
-}
-
-/// Whether a majority, with the leader, is in the leader's term and knows the leader.
-fn has_leader<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
-    let founding = system.first_voters();
-    cluster.nodes().any(|leader| {
-        let Some(raft) = cluster.shown(leader).filter(|raft| raft.leads()) else {
-            return false;
-        };
-        let follows = |node: &&Raft| node.term() == raft.term() && node.leader() == Some(leader);
-        let shown = founding.iter().filter_map(|node| cluster.shown(*node));
-        shown.filter(follows).count() >= majority(founding.len())
-    })
-}
-
-/// The number of events that a healed core needs to elect a leader.
-///
-/// Without pre-votes, one election spreads the latest term; then the node with the best log wins
-/// another. With pre-votes, only nodes that ask learn of a later term, and nodes that know a leader
-/// refuse. So first, each leader sends one heartbeat: the others follow the latest, and earlier
-/// ones step down. If there is no leader, the node with the best log asks, to learn of later terms.
-/// Then the others time out and forget their leader, and it asks again and stands for election.
-pub(super) fn election_bounds(bounds: Bounds) -> Bounds {
-    // If only the stopped node knew the latest term, two leaders need a heartbeat to notice.
-    let unheard = u8::from(bounds.get(Limit::Halts) > 0);
-    match bounds.setting(RaftSystem::settings(), PRE_VOTE.name) {
-        0 => bounds
-            .with(Limit::Elections, 2 + unheard)
-            .with(Limit::Timers, unheard),
-        _ => bounds
-            .with(Limit::Elections, bounds.nodes + 1)
-            .with(Limit::Timers, bounds.nodes),
-    }
 }

@@ -176,8 +176,9 @@ pub fn the_correct_machine_is_valid_with_the_same_arguments<S: ModelSystem>() {
     }
 }
 
-/// A plain `check` goes everywhere that the arguments of an entry go, and asks as much.
-pub fn the_usual_searches_include_the_arguments<S: ModelSystem>() {
+/// A plain `check` goes everywhere that the arguments of an entry go, and asks as much. The
+/// bugs in `generated` are left to its generated searches.
+pub fn the_usual_searches_include_the_arguments<S: ModelSystem>(generated: &[&str]) {
     let options_of = |profile: &Profile| CheckOptions {
         granularity: Granularity::Staged,
         from: start_of::<S>(profile),
@@ -189,7 +190,13 @@ pub fn the_usual_searches_include_the_arguments<S: ModelSystem>() {
     for bug in S::bugs().iter().filter(|bug| hosts(bug).next().is_some()) {
         let asked = options::<S>(bug, Granularity::Staged);
         let is_included = usual.iter().any(|search| includes(search, &asked));
-        assert!(is_included, "{}: add a search for {}", S::NAME, bug.name);
+        assert_ne!(
+            is_included,
+            generated.contains(&bug.name),
+            "{}: {}",
+            S::NAME,
+            bug.name
+        );
     }
 }
 

@@ -1,17 +1,18 @@
-//! Dropping dead messages changes nothing but the network, with and without seeded bugs.
+//! Dropping dead messages changes nothing but the network. Where a seeded bug gives one an effect, a
+//! check notices, and keeps them.
 
 use std::collections::HashSet;
 
 use stateright::Model as _;
-use tribunal_machine::{Clock, Context, Machine, NodeId, Outputs};
 use tribunal_paxos::model::PaxosSystem;
 use tribunal_raft::model::RaftSystem;
+use tribunal_search::judge::NO_PANIC;
 use tribunal_search::model::{Model, Settings};
 use tribunal_search::network::Envelope;
 use tribunal_search::shared::content_hash;
-use tribunal_search::{Bounds, Cluster, Granularity, Limit, ModelSystem, Reductions};
+use tribunal_search::{Bounds, CheckOptions, Cluster, Granularity, Limit, ModelSystem, Reductions};
 
-use crate::models::catalogue::with;
+use crate::models::catalogue::{checked, with};
 
 /// The reachable states of a model.
 struct StateSpace {
@@ -44,7 +45,7 @@ fn is_dead<S: ModelSystem>(
     system.is_dead_at(&envelope.message, receiver, cluster.durable(envelope.to))
 }
 
-/// Visits every state, and panics if a step revives a dead message.
+/// Visits every state, and panics if a step of the correct version revives a dead message.
 fn explore<S: ModelSystem>(
     bounds: Bounds,
     bug: Option<&'static str>,
@@ -73,7 +74,7 @@ fn explore<S: ModelSystem>(
         space.has_dead_messages |= !dead.is_empty();
 
         for next in model.next_states(&state) {
-            for envelope in &dead {
+            for envelope in dead.iter().filter(|_| bug.is_none()) {
                 let stays_dead = is_dead(&system, &next, envelope);
                 assert!(stays_dead, "{bug:?}: {envelope:?} is revived in {next:?}");
             }
@@ -94,6 +95,11 @@ fn assert_same_cores<S: ModelSystem>(bounds: Bounds, bug: Option<&'static str>) 
     let reduced = explore::<S>(bounds, bug, Reductions::ALL);
 
     let differences = full.cores.symmetric_difference(&reduced.cores).count();
+    if bug.is_some() && differences > 0 {
+        let options = CheckOptions::new(bounds);
+        assert!(keeps_dead_messages::<S>(options, bug), "{bug:?} {bounds:?}");
+        return;
+    }
     assert_eq!(differences, 0, "{bug:?} {bounds:?}");
     assert!(!reduced.has_dead_messages, "{bug:?} {bounds:?}");
 
@@ -101,6 +107,23 @@ fn assert_same_cores<S: ModelSystem>(bounds: Bounds, bug: Option<&'static str>) 
     if bug.is_none() {
         assert!(full.has_dead_messages, "nothing to drop in {bounds:?}");
     }
+}
+
+/// Whether a check visits as many states as one without the reduction.
+fn keeps_dead_messages<S: ModelSystem>(options: CheckOptions, bug: Option<&str>) -> bool {
+    let [reduced, full] = [true, false].map(|dead| {
+        let report = checked::<S>(&CheckOptions {
+            bug: bug.map(str::to_owned),
+            property: Some(NO_PANIC.to_owned()),
+            reductions: Reductions {
+                dead,
+                ..Reductions::ALL
+            },
+            ..options.clone()
+        });
+        report.states_unique
+    });
+    reduced == full
 }
 
 fn assert_same_cores_with_every_bug<S: ModelSystem>(bounds: Bounds) {
@@ -177,27 +200,17 @@ fn paxos_reaches_the_same_states() {
     assert_same_cores::<PaxosSystem>(with_quorum_checks::<PaxosSystem>(elections(2, 2)), None);
 }
 
-/// A term goes back only after a long prefix, so the comparisons do not get there.
 #[test]
-fn an_old_reply_stays_alive_if_terms_can_go_back() {
-    let reply = tribunal_raft::Message::VoteReply {
-        term: 2,
-        granted: false,
+fn a_message_that_the_prefix_dropped_is_kept_if_it_has_an_effect() {
+    let options = || CheckOptions {
+        from: Some("late-grant".to_owned()),
+        ..CheckOptions::new(Bounds::of(3))
     };
-    let durable = tribunal_raft::Durable {
-        term: 3,
-        ..Default::default()
-    };
-
-    for (bug, is_dead) in [(None, true), (Some("snapshot-lowers-term"), false)] {
-        let system = RaftSystem::new(&Bounds::of(3), bug);
-        let context = Context {
-            config: &system.config(NodeId(1)),
-            clock: Clock(0),
-        };
-        let receiver = tribunal_raft::Raft::recover(context, &durable, &mut Outputs::new());
-        assert_eq!(system.is_dead_at(&reply, &receiver, &durable), is_dead);
-    }
+    assert!(keeps_dead_messages::<RaftSystem>(
+        options(),
+        Some("stale-vote-reply-counted")
+    ));
+    assert!(!keeps_dead_messages::<RaftSystem>(options(), None));
 }
 
 mod sweeps {

@@ -17,12 +17,16 @@ use crate::models::interning;
 /// shows that the correct machine is valid wherever a wrong version is refuted.
 #[test]
 fn the_usual_searches_include_the_arguments_of_wrong_versions() {
-    catalogue::the_usual_searches_include_the_arguments::<RaftSystem>();
-    catalogue::the_usual_searches_include_the_arguments::<RaftElectionSystem>();
-    catalogue::the_usual_searches_include_the_arguments::<ZabElectionSystem>();
-    catalogue::the_usual_searches_include_the_arguments::<HeartbeatSystem>();
-    catalogue::the_usual_searches_include_the_arguments::<ObserverSystem>();
-    catalogue::the_usual_searches_include_the_arguments::<AccrualSystem>();
+    catalogue::the_usual_searches_include_the_arguments::<RaftSystem>(&[
+        "learner-ahead-of-voters",
+        "refusal-confirms-read-round",
+        "restarted-leaver-never-stands",
+    ]);
+    catalogue::the_usual_searches_include_the_arguments::<RaftElectionSystem>(&[]);
+    catalogue::the_usual_searches_include_the_arguments::<ZabElectionSystem>(&[]);
+    catalogue::the_usual_searches_include_the_arguments::<HeartbeatSystem>(&[]);
+    catalogue::the_usual_searches_include_the_arguments::<ObserverSystem>(&[]);
+    catalogue::the_usual_searches_include_the_arguments::<AccrualSystem>(&[]);
 }
 
 #[test]

@@ -9,7 +9,7 @@
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
 //! | `elections` | those of Raft and of Zab |
 //! | `dead_messages` | Raft and Paxos with and without the messages that they declare dead |
-//! | `after_faults`, `driver`, `examples`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
+//! | `after_faults`, `driver`, `examples`, `generator`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
 
 mod after_faults;
 mod catalogue;
@@ -22,6 +22,7 @@ mod elections;
 mod example_systems;
 mod examples;
 mod explore;
+mod generator;
 mod interning;
 mod long_sweeps;
 #[path = "../../../../paxos/tests/model.rs"]

@@ -374,5 +374,7 @@ mod sweeps {
         };
         assert!(why.contains("could not be decided"), "{why}");
         assert_eq!(everybody_knows(&report).result, PropertyResult::Unknown);
+        let shown = everybody_knows(&report).why.as_deref().unwrap_or_default();
+        assert!(shown.contains("n3: Herald"), "{shown}");
     }
 }

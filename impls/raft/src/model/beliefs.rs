@@ -1,0 +1,172 @@
+//! What a node believes of others, compared with their disks. A restart takes all else, so nothing
+//! else may be relied on. A false belief shows long before it does harm.
+//!
+//! | belief | property |
+//! |---|---|
+//! | a candidate's votes, and a leader's majority | Counted Votes Are True |
+//! | the leader of a term | Known Leaders Are True |
+//! | a follower's match index, on which a transfer and a promotion rest too | Match Indexes Are True |
+//! | a follower's round of reads, and that it was heard | Confirmed Rounds Are True |
+//! | the commit index | Commit Indexes Are True |
+//!
+//! A pre-vote, the next index, and the arrived parts of a snapshot are only guesses (diss. §9.6;
+//! §5.3). A restart or a late reply may make them false, so the recovery properties cover them.
+
+use tribunal_machine::NodeId;
+use tribunal_machine::quorum::majority;
+use tribunal_search::cluster::Cluster;
+use tribunal_search::system::{Check, Judgement, Property};
+
+use super::{RaftModel, Scope, properties};
+use crate::{Durable, Raft, Role};
+
+const VOTES: &str = "Counted Votes Are True";
+const LEADERS: &str = "Known Leaders Are True";
+const MATCHES: &str = "Match Indexes Are True";
+const ROUNDS: &str = "Confirmed Rounds Are True";
+const COMMITS: &str = "Commit Indexes Are True";
+
+pub(super) const NAMES: [&str; 5] = [VOTES, LEADERS, MATCHES, ROUNDS, COMMITS];
+
+pub(super) fn properties<A: Scope>() -> [Property<RaftModel<A>>; 5] {
+    [
+        Property {
+            name: VOTES,
+            about: "each vote that a candidate counts, and a majority for each leader, is on the \
+                    voter's disk until it enters a later term (§5.2)",
+            check: Check::Cluster(|_, cluster| judge_each(cluster, counted_votes)),
+        },
+        Property {
+            name: LEADERS,
+            about: "a node that another takes for the leader of a term has won that term (§5.2)",
+            check: Check::Cluster(|_, cluster| judge_each(cluster, known_leader)),
+        },
+        Property {
+            name: MATCHES,
+            about: "a follower's disk has the leader's log up to its match index, until it enters \
+                    a later term (§5.3)",
+            check: Check::Cluster(|_, cluster| judge_each(cluster, match_indexes)),
+        },
+        Property {
+            name: ROUNDS,
+            about: "a leader counts a follower as heard only once that is in its term, and only \
+                    for rounds of reads that have begun (diss. §6.2, §6.4)",
+            check: Check::Cluster(|_, cluster| judge_each(cluster, confirmed_rounds)),
+        },
+        Property {
+            name: COMMITS,
+            about: "the last entry that a node takes for committed is as durable as an \
+                    acknowledged write (§5.3)",
+            check: Check::Cluster(commit_index),
+        },
+    ]
+}
+
+/// Judges the beliefs of one node. An error continues a sentence that begins with its name.
+type BeliefRule<A> = fn(&Cluster<RaftModel<A>>, NodeId, &Raft) -> Judgement;
+
+fn judge_each<A: Scope>(cluster: &Cluster<RaftModel<A>>, rule: BeliefRule<A>) -> Judgement {
+    for id in cluster.nodes() {
+        if let Some(node) = cluster.shown(id) {
+            rule(cluster, id, node).map_err(|why| format!("{id} {why}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether the disk rules out a vote for another candidate in this term.
+fn is_bound_to(disk: &Durable, candidate: NodeId, term: u64) -> bool {
+    disk.term > term || (disk.term, disk.vote) == (term, Some(candidate))
+}
+
+fn counted_votes<A: Scope>(cluster: &Cluster<RaftModel<A>>, id: NodeId, node: &Raft) -> Judgement {
+    let term = node.term;
+    let has_voted = |voter: &&NodeId| is_bound_to(cluster.durable(**voter), id, term);
+    if let Role::Candidate(grants) = &node.role
+        && let Some(voter) = grants.iter().find(|voter| !has_voted(voter))
+    {
+        return Err(format!(
+            "counts a vote in term {term} that the disk of {voter} lacks"
+        ));
+    }
+
+    // A leader keeps the membership that elected it until its first commit (diss. §4.1).
+    if node.leads() && !node.has_committed_own_term() {
+        let voters = &node.membership().voters;
+        let (votes, all) = (voters.iter().filter(has_voted).count(), voters.len());
+        if votes < majority(all) {
+            return Err(format!(
+                "leads term {term}, but only {votes} of {all} disks have a vote for it"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn known_leader<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raft) -> Judgement {
+    let (Some(leader), term) = (node.leader, node.term) else {
+        return Ok(());
+    };
+    let has_won = match cluster.ghost().leaders.get(&term) {
+        Some(winner) => *winner == leader,
+        // Its appends can leave before it is shown as a leader.
+        None => is_bound_to(cluster.durable(leader), leader, term),
+    };
+    if !has_won {
+        return Err(format!("follows {leader}, which has not won term {term}"));
+    }
+    Ok(())
+}
+
+fn match_indexes<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raft) -> Judgement {
+    let Role::Leader(leadership) = &node.role else {
+        return Ok(());
+    };
+    for (follower, progress) in leadership.followers.iter() {
+        let (disk, index) = (cluster.durable(*follower), progress.matched);
+        let has_entry = match node.log.term_at(index) {
+            _ if index <= disk.snapshot.head.last.index => true,
+            Some(term) => disk.log.term_at(index) == Some(term),
+            // The leader has compacted the entry.
+            None => index <= disk.log.last_index(),
+        };
+        if index > node.log.last_index() || !has_entry && disk.term <= node.term {
+            return Err(format!(
+                "believes that the disk of {follower} has its log up to index {index}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn confirmed_rounds<A: Scope>(
+    cluster: &Cluster<RaftModel<A>>,
+    _: NodeId,
+    node: &Raft,
+) -> Judgement {
+    let Role::Leader(leadership) = &node.role else {
+        return Ok(());
+    };
+    for (follower, progress) in leadership.followers.iter() {
+        let (round, term) = (progress.round, node.term);
+        if round > leadership.round {
+            return Err(format!(
+                "counts {follower} for round {round} of term {term}, which has not begun"
+            ));
+        }
+
+        let is_heard = || round > 0 || leadership.roll.clone().call().contains(follower);
+        if cluster.durable(*follower).term < term && is_heard() {
+            return Err(format!(
+                "counts {follower} as heard in term {term}, which that has not entered"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn commit_index<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> Judgement {
+    let last = cluster.ghost().commit();
+    properties::are_durable(system, cluster, last..=last)
+        .map_err(|why| format!("a node has committed {why}"))
+}

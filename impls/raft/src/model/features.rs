@@ -1,0 +1,69 @@
+//! The bases and the features of Raft's generated searches.
+
+use tribunal_search::bounds::{Bounds, Limit, Profile};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::features::Feature;
+
+use super::{
+    BATCH, CHECK_QUORUM, CHUNK, COMPACT_AFTER, KEEP, PRE_VOTE, RaftModel, SESSIONS, SETTINGS,
+    SPARES, Scope,
+};
+
+pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(PRE_VOTE.name, 1), (CHECK_QUORUM.name, 1)];
+
+/// None has a write, because each leader adds an entry anyway.
+pub(super) fn bases() -> Vec<Profile> {
+    let pair = Bounds::of(2)
+        .with(Limit::Elections, 1)
+        .with(Limit::Timers, 1);
+    vec![
+        Profile::new("pair", pair),
+        Profile::new("growing", pair.with_setting(SETTINGS, SPARES.name, 1)),
+        Profile::new("elected", Bounds::of(3)).behind("elected"),
+        Profile::new("fallen", Bounds::of(3).with(Limit::Elections, 1)).behind("fallen"),
+    ]
+}
+
+pub(super) fn features() -> Vec<Feature> {
+    vec![
+        Feature::event(Limit::Retries).needing(Limit::Operations, 1),
+        Feature::named(PRE_VOTE.name)
+            .setting(PRE_VOTE.name, 1)
+            .needing(Limit::Elections, 1),
+        Feature::named(CHECK_QUORUM.name)
+            .setting(CHECK_QUORUM.name, 1)
+            .needing(Limit::Timers, 1),
+        // Real servers compact by themselves, and keep some entries.
+        Feature::named(COMPACT_AFTER.name)
+            .setting(COMPACT_AFTER.name, 2)
+            .setting(KEEP.name, 1)
+            .needing(Limit::Operations, 1),
+        Feature::named(CHUNK.name)
+            .setting(CHUNK.name, 1)
+            .setting(BATCH.name, 1)
+            .setting(SESSIONS.name, 2)
+            .needing(Limit::Compactions, 1),
+    ]
+}
+
+pub(super) fn shows<A: Scope>(
+    system: &RaftModel<A>,
+    feature: &str,
+    cluster: &Cluster<RaftModel<A>>,
+) -> bool {
+    let mut nodes = cluster.nodes().map(|id| (id, cluster.believed(id)));
+    if feature == PRE_VOTE.name {
+        // A single voter asks nobody.
+        system.first_voters().len() > 1
+    } else if feature == CHECK_QUORUM.name {
+        // A leader has stepped down, although it knows of no later term.
+        nodes
+            .any(|(id, node)| !node.leads() && cluster.ghost().leaders.get(&node.term) == Some(&id))
+    } else if feature == COMPACT_AFTER.name {
+        nodes.any(|(_, node)| node.snapshot.head.last.index > node.log.base().index)
+    } else if feature == CHUNK.name {
+        nodes.any(|(_, node)| node.arriving.is_some())
+    } else {
+        true
+    }
+}

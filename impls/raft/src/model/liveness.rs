@@ -1,0 +1,213 @@
+//! The recovery properties of Raft, and the states in which they apply.
+
+use tribunal_machine::NodeId;
+use tribunal_search::bounds::{Bounds, Limit};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::system::{
+    CATCHES_UP, Check, GOES_ON, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, Property, Recovery,
+};
+
+use super::{PRE_VOTE, RaftModel, SETTINGS, Scope, membership_in};
+use crate::{Entry, Membership, Message, Raft};
+
+const TERMINATION: &str = "Termination";
+
+pub(super) fn properties<A: Scope>() -> [Property<RaftModel<A>>; 4] {
+    [
+        catches_up(),
+        answers_clients(),
+        goes_on(),
+        Property::left_behind(has_latest_leader, heartbeat_bounds),
+    ]
+}
+
+pub(super) fn exemption(property: &str) -> Option<&'static str> {
+    match property {
+        IS_ANSWERED | LEFT_BEHIND => Some("while an election is needed, or a majority is missing"),
+        GOES_ON => Some("while all nodes run, or no majority does"),
+        TERMINATION => Some("without a majority"),
+        LEADER_STAYS => {
+            Some("without a majority, or if a node has missed its removal and holds no pre-votes")
+        }
+        _ => None,
+    }
+}
+
+fn catches_up<A: Scope>() -> Property<RaftModel<A>> {
+    Property {
+        name: CATCHES_UP,
+        about: "once all faults have ended, all members can catch up with a leader, and commit its \
+                whole log",
+        check: Check::Recoverable(Recovery {
+            from: |_, _| true,
+            to: all_caught_up,
+            goal: "a cluster in which all have committed the same",
+            grant: |bounds| election_bounds(bounds).with(Limit::Timers, 2),
+            repairs: true,
+            exists: true,
+        }),
+    }
+}
+
+/// No client waits forever while a leader stays in office. Another election would give it the
+/// answer that the outcome is unknown.
+fn answers_clients<A: Scope>() -> Property<RaftModel<A>> {
+    Property {
+        name: IS_ANSWERED,
+        about: "once all faults have ended, the leader of the latest term can answer all waiting \
+                clients, and commit its whole log, without another election",
+        check: Check::Recoverable(Recovery {
+            from: has_latest_leader,
+            to: |system, cluster| all_caught_up(system, cluster) && !cluster.is_awaited(),
+            goal: "a cluster in which all have committed the same and no client waits",
+            grant: heartbeat_bounds,
+            repairs: true,
+            exists: true,
+        }),
+    }
+}
+
+fn goes_on<A: Scope>() -> Property<RaftModel<A>> {
+    Property {
+        name: GOES_ON,
+        about: "while some nodes are stopped, a majority of the committed membership and of all \
+                later ones can follow a leader, and commit its whole log",
+        check: Check::Recoverable(Recovery {
+            from: |system, cluster| {
+                cluster.running().count() < cluster.size() && majorities_run(system, cluster)
+            },
+            to: |_, cluster| followed_leaders(cluster).any(takes_writes),
+            goal: "a leader that a majority follows, and that has committed its whole log",
+            grant: election_bounds,
+            repairs: false,
+            exists: true,
+        }),
+    }
+}
+
+pub(super) fn termination<A: Scope>() -> Property<RaftModel<A>> {
+    Property {
+        name: TERMINATION,
+        about: "once all faults have ended, a leader can be elected that a majority follows",
+        check: Check::Recoverable(Recovery {
+            from: majorities_run,
+            to: |_, cluster| followed_leaders(cluster).next().is_some(),
+            goal: "a leader that a majority follows",
+            grant: election_bounds,
+            repairs: false,
+            exists: true,
+        }),
+    }
+}
+
+fn majorities_run<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
+    has_majorities(cluster, &Vec::from_iter(cluster.running()))
+}
+
+/// Whether the core has a majority of the latest committed membership, and of every later one that
+/// a node knows or may still learn: an uncommitted entry may be committed or lost (diss. §4.1).
+pub(super) fn has_majorities<A: Scope>(cluster: &Cluster<RaftModel<A>>, core: &[NodeId]) -> bool {
+    if core.len() == cluster.size() {
+        return true;
+    }
+
+    // The ghost misses an entry that is committed and compacted in one step, but a snapshot has it.
+    let entries = cluster.ghost().committed.iter();
+    let in_entries =
+        entries.filter_map(|(index, each)| Some((*index, membership_in(&each.entry)?)));
+    let machines = || cluster.nodes().map(|node| cluster.believed(node));
+    let in_machines = machines().map(|node| node.memberships.up_to(node.commit));
+    let latest = in_entries
+        .chain(in_machines)
+        .max_by_key(|(index, _)| *index);
+    let (committed_at, committed) = latest.expect("a cluster has a node");
+
+    let suffices = |membership: &Membership| membership.is_majority(core.iter().copied());
+    let suffices_after = |previous: u64, entries: &[Entry]| {
+        let later = entries
+            .iter()
+            .skip(committed_at.saturating_sub(previous) as usize);
+        later.filter_map(membership_in).all(suffices)
+    };
+    let on_disks = cluster.nodes().map(|node| &cluster.durable(node).log);
+    let mut logs = machines().map(Raft::log).chain(on_disks);
+
+    suffices(committed)
+        && logs.all(|log| suffices_after(log.base().index, log.entries()))
+        && cluster.messages().all(|envelope| match &envelope.message {
+            Message::Append {
+                previous, entries, ..
+            } => suffices_after(previous.index, entries),
+            _ => true,
+        })
+}
+
+/// Whether there is a leader that has not removed itself, and no node is in a later term.
+fn has_latest_leader<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
+    let latest = cluster
+        .nodes()
+        .map(|node| cluster.believed(node).term())
+        .max();
+    cluster.nodes().any(|id| {
+        cluster.shown(id).is_some_and(|node| {
+            node.leads() && Some(node.term()) == latest && node.membership().voters.contains(&id)
+        })
+    })
+}
+
+/// The running leaders that a running majority knows as the leader of its term.
+fn followed_leaders<A: Scope>(cluster: &Cluster<RaftModel<A>>) -> impl Iterator<Item = &Raft> {
+    cluster.running().filter_map(|id| {
+        let leader = cluster.shown(id).filter(|node| node.leads())?;
+        let follows = |node: &Raft| node.term() == leader.term() && node.leader() == Some(id);
+        let followers = cluster
+            .running()
+            .filter(|node| cluster.shown(*node).is_some_and(follows));
+        leader.membership().is_majority(followers).then_some(leader)
+    })
+}
+
+/// Whether a leader has committed its whole log, and accepts more.
+fn takes_writes(leader: &Raft) -> bool {
+    leader.has_committed_own_term()
+        && leader.commit() == leader.log().last_index()
+        && !leader.is_transferring()
+}
+
+/// Whether the latest leader takes writes, and all members have committed its whole log.
+fn all_caught_up<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
+    let shown = cluster.nodes().filter_map(|node| cluster.shown(node));
+    let Some(leader) = shown
+        .filter(|node| node.leads())
+        .max_by_key(|node| node.term())
+    else {
+        return false;
+    };
+    let is_level = |node: &Raft| node.term() == leader.term() && node.commit() == leader.commit();
+    let mut members = leader.membership().members();
+    takes_writes(leader) && members.all(|node| cluster.shown(node).is_some_and(is_level))
+}
+
+fn heartbeat_bounds(bounds: Bounds) -> Bounds {
+    bounds.with(Limit::Elections, 0).with(Limit::Timers, 2)
+}
+
+/// The number of events that a healed core needs to elect a leader.
+///
+/// Without pre-votes, one election spreads the latest term; then the node with the best log wins
+/// another. With pre-votes, only nodes that ask learn of a later term, and nodes that know a leader
+/// refuse. So first, each leader sends one heartbeat: the others follow the latest, and earlier
+/// ones step down. If there is no leader, the node with the best log asks, to learn of later terms.
+/// Then the others time out and forget their leader, and it asks again and stands for election.
+fn election_bounds(bounds: Bounds) -> Bounds {
+    // If only the stopped node knew the latest term, two leaders need a heartbeat to notice.
+    let unheard = u8::from(bounds.get(Limit::Halts) > 0);
+    match bounds.setting(SETTINGS, PRE_VOTE.name) {
+        0 => bounds
+            .with(Limit::Elections, 2 + unheard)
+            .with(Limit::Timers, 1),
+        _ => bounds
+            .with(Limit::Elections, bounds.nodes + 1)
+            .with(Limit::Timers, bounds.nodes),
+    }
+}

@@ -1,0 +1,108 @@
+//! The generated searches: what they count as covered, and what they find.
+
+use std::ops::ControlFlow;
+
+use tribunal_search::bounds::START;
+use tribunal_search::check::{SearchExtras, SearchOutcome};
+use tribunal_search::generator::{GeneratedSearch, Generator};
+use tribunal_search::report::Verdict;
+use tribunal_search::{Bounds, CheckOptions, Limit, System};
+
+use crate::models::catalogue::named;
+
+fn run(system: &dyn System, search: &GeneratedSearch) -> Option<SearchOutcome> {
+    let options = CheckOptions {
+        from: search
+            .profile
+            .from
+            .filter(|from| *from != START)
+            .map(str::to_owned),
+        threads: 1,
+        ..CheckOptions::new(search.profile.bounds)
+    };
+    system
+        .search(&options, &search.extras, &mut |_| ControlFlow::Continue(()))
+        .ok()
+}
+
+/// The features that have not occurred after the bases and their first features. `change`
+/// alters each search before it runs, and `spoil` its outcome before it is recorded.
+fn never_occurred(change: fn(&mut GeneratedSearch), spoil: fn(&mut SearchOutcome)) -> Vec<String> {
+    let raft = named("raft");
+    let mut generator = Generator::new(raft.ingredients().unwrap(), |_| None);
+    for _ in 0..2 {
+        for mut search in generator.next_batch() {
+            search.extras.states_max = Some(300);
+            change(&mut search);
+            let mut outcome = run(&*raft, &search);
+            outcome.iter_mut().for_each(spoil);
+            generator.record(&search, outcome.as_ref());
+        }
+    }
+    generator.coverage().never_occurred
+}
+
+#[test]
+fn a_feature_counts_only_where_it_occurs_in_a_complete_search() {
+    let changes = Limit::Changes.name().to_owned();
+    assert!(!never_occurred(|_| {}, |_| {}).contains(&changes));
+
+    let cut = |outcome: &mut SearchOutcome| outcome.report.is_cut_short = true;
+    assert!(never_occurred(|_| {}, cut).contains(&changes));
+
+    // The bounds still allow a change, but no leader could accept one.
+    let leaderless = |search: &mut GeneratedSearch| {
+        search.profile.bounds = search.profile.bounds.with(Limit::Elections, 0);
+        search.profile.from = None;
+    };
+    assert!(never_occurred(leaderless, |_| {}).contains(&changes));
+}
+
+#[test]
+fn a_written_search_gets_its_neighbours() {
+    let raft = named("raft");
+    let written = raft
+        .profiles()
+        .into_iter()
+        .find(|it| it.name == "promoted")
+        .unwrap();
+    let mut generator = Generator::new(raft.ingredients().unwrap(), |name| {
+        (name == written.name).then_some(10)
+    });
+
+    let batch = generator.next_batch();
+    for limit in [Limit::Elections, Limit::Timers, Limit::Crashes] {
+        let wanted = (written.bounds.with(limit, 1), written.from);
+        assert!(
+            batch
+                .iter()
+                .any(|it| (it.profile.bounds, it.profile.from) == wanted),
+            "{limit}"
+        );
+    }
+}
+
+#[test]
+fn a_limit_on_states_cuts_a_search_at_the_same_place_each_time() {
+    let search = |states_max| {
+        let options = CheckOptions {
+            threads: 1,
+            ..CheckOptions::new(Bounds::of(3).with(Limit::Elections, 1))
+        };
+        let mut extras = SearchExtras::default();
+        extras.states_max = states_max;
+        // SAFETY: Raft's model keeps no state.
+        unsafe { extras.free_states() };
+        named("raft")
+            .search(&options, &extras, &mut |_| ControlFlow::Continue(()))
+            .unwrap()
+    };
+
+    let all = search(None).report.states_unique;
+    assert_eq!(search(Some(all)).report.verdict, Verdict::Valid);
+    let cut = search(Some(all - 1));
+    assert!(cut.is_too_large && matches!(cut.report.verdict, Verdict::Unknown(_)));
+
+    let [one, other] = [20, 20].map(|most| search(Some(most)).report.states_unique);
+    assert!(one == other && one < all, "{one} {other} {all}");
+}
