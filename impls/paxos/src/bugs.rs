@@ -1,9 +1,13 @@
 //! The wrong versions of Multi-Paxos: the rule that each breaks, its source, and how to find it.
-//! Each is a single guarded expression, which uses its variant of [`Wrong`].
+//! Each is a single guarded expression, which uses its variant of [`Wrong`], or its [`LaterBug`].
 
 use tribunal_machine::bugs::{
-    ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, STAGED, STAGED_AND_RUN, wrong_versions,
+    ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, SEEDS, STAGED, STAGED_AND_RUN, wrong_versions,
 };
+use tribunal_machine::later_bugs::LaterBug;
+
+pub(crate) const RENEWS_LEASE: LaterBug = LaterBug::new(0, "lease-renewed-without-quorum");
+pub(crate) const LATER_BUGS: &[LaterBug] = &[RENEWS_LEASE];
 
 wrong_versions! {
     /// The catalogue, by name.
@@ -127,6 +131,12 @@ wrong_versions! {
             property: "Linearizability",
             check_args: "--profile succession",
         }
+        "lease-renewed-without-quorum" {
+            about: "a leader that reaches too few nodes to decide anything keeps renewing its lease with them, so no other node can lead",
+            source: "own: Tribunal's Paxos up to 0.4.0",
+            property: "A Connected Majority Takes Writes",
+            hosts: SEEDS,
+        }
         LocalReadAtFollower = "local-read-at-follower" {
             about: "every node answers reads from its own copy of the data",
             source: "xnnyygn/xraft#39, #40 (in Raft)",
@@ -249,7 +259,7 @@ mod tests {
 
     #[test]
     fn the_catalogue_and_the_rules_are_of_one_mind() {
-        tribunal_machine::bugs::check_catalogue(BUGS, Wrong::named);
+        tribunal_machine::later_bugs::check_catalogue_with(BUGS, Wrong::named, LATER_BUGS);
         assert_eq!(Wrong::named("no-such-bug"), None);
     }
 }

@@ -18,6 +18,9 @@
 //! cannot lead, because the other nodes have granted a lease. The leader need not give up: it
 //! raises its own ballot, which they promise ("Paxos Made Live", §5.2).
 //!
+//! Too few nodes to decide anything can still block every other leader, as two of four do. So a
+//! leader that has not heard from a quorum lets its lease run out.
+//!
 //! Only the length of the longest granted lease is on disk. A restarted node behaves as if it had
 //! just granted a lease of this length.
 
@@ -93,6 +96,19 @@ impl<'de> Deserialize<'de> for MaxLease {
     }
 }
 
+/// A field whose default value has no hash. Traces have hashes of nodes, and those of releases
+/// without the field must still match.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct HashedIfSet<T>(pub(super) T);
+
+impl<T: Default + Eq + Hash> Hash for HashedIfSet<T> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if self.0 != T::default() {
+            self.0.hash(state);
+        }
+    }
+}
+
 impl Paxos {
     /// Whether a lease prevents this node from promising another node's ballot. The lease belongs
     /// to the leader of the ballot that it promised last.
@@ -116,6 +132,10 @@ impl Paxos {
 
     /// A leader grants itself a lease, and returns the one to request from the others, if any.
     pub(super) fn extend_lease(&mut self, step: &mut Step<'_>) -> Option<Lease> {
+        if matches!(&self.role, Role::Leader(leadership) if leadership.has_lost_quorum.0) {
+            return None;
+        }
+
         let lease = Lease {
             length: step.config.lease?,
             asked: step.clock.0,

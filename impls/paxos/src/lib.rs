@@ -65,6 +65,7 @@ pub use self::log::{Accepted, Command, Log, Slot};
 pub use self::message::Message;
 pub use self::server::SERVER;
 pub use self::snapshot::{Chunk, Snapshot};
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{
     Channel, Clock, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId,
     Span, View,
@@ -132,6 +133,10 @@ impl Config {
 
     fn breaks(&self, rule: Wrong) -> bool {
         self.bug == Some(rule)
+    }
+
+    fn has_bug(&self, bug: LaterBug) -> bool {
+        bug.is_in(self.compact_keep)
     }
 }
 

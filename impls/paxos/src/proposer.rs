@@ -11,6 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
+use super::bugs::RENEWS_LEASE;
+use super::lease::HashedIfSet;
 use super::{Accepted, Ballot, Command, Lease, Message, Paxos, Role, Slot, Step, Timer, Wrong};
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::quorum::Phase;
@@ -37,6 +39,8 @@ pub(super) struct Leadership {
     heard: BTreeSet<NodeId>,
     /// The end of the lease that each node has granted, by this node's clock.
     pub(super) leases: Map<NodeId, u64>,
+    /// Whether the last [`Timer::Quorum`] found no quorum, so that only a lease keeps it in office.
+    pub(super) has_lost_quorum: HashedIfSet<bool>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -428,6 +432,7 @@ impl Paxos {
     }
 
     /// Steps down if no quorum was heard since the last call, so that its clients can ask others.
+    /// The holder of a lease first lets it run out.
     pub(super) fn on_quorum_timeout(&mut self, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &mut self.role else {
             return;
@@ -435,6 +440,8 @@ impl Paxos {
         let mut heard = std::mem::take(&mut leadership.heard);
         heard.insert(step.config.id);
         let is_heard = step.config.quorums.is_quorum(Phase::Two, &heard);
+        leadership.has_lost_quorum.0 = !is_heard && !step.config.has_bug(RENEWS_LEASE);
+
         if is_heard || self.holds_lease(step.config, step.clock) {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         } else {

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::bugs::LATER_BUGS;
 use crate::{BUGS, Ballot, Config, Message, Paxos, Request, Wrong, margin};
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::object::Answer;
 use tribunal_machine::quorum::{Quorums, Rule};
 use tribunal_machine::{Machine, NodeId};
@@ -87,7 +89,6 @@ impl ServerMachine for Paxos {
         let quorums = Quorums::new(members, rule);
         let quorums = quorums.map_err(|why| ConfigError::Setting(format!("{QUORUMS}: {why}")))?;
         let mut config = Config::new(role.node, quorums);
-        config.bug = wrong_version(role, BUGS, Wrong::named)?;
         config.window = settings.count(WINDOW)?.unwrap_or(config.window);
         config.lease = settings.count(LEASE)?;
         if let Some(lease) = config.lease.filter(|lease| *lease <= margin(*lease)) {
@@ -102,6 +103,11 @@ impl ServerMachine for Paxos {
         if let Some((after, keep)) = role.compaction.lengths() {
             config.compact_after = Some(after);
             config.compact_keep = keep;
+        }
+
+        match LaterBug::named(LATER_BUGS, role.bug.as_deref()) {
+            Some(bug) => config.compact_keep = bug.mark(config.compact_keep),
+            None => config.bug = wrong_version(role, BUGS, Wrong::named)?,
         }
         Ok(config)
     }

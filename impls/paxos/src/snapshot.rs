@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use super::{Message, Paxos, Record, Role, Slot, Step, Wrong};
+use tribunal_machine::later_bugs::unmarked;
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
@@ -34,7 +35,7 @@ impl Paxos {
         let decided = self.decided - self.log.base();
         let most = step.config.compact_after;
         if most.is_some_and(|most| decided >= most) {
-            self.compact(step.config.compact_keep, step);
+            self.compact(unmarked(step.config.compact_keep), step);
         }
     }
 

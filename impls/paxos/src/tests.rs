@@ -701,3 +701,74 @@ fn a_snapshot_of_another_node_does_not_displace_that_of_the_leader() {
     }
     assert_eq!(node.decided(), 9);
 }
+
+/// A leads 1.n1, and has a lease of 9 from time 0, which it trusts before time 7.
+struct LeaseHolder {
+    config: Config,
+    node: Paxos,
+}
+
+impl LeaseHolder {
+    /// In a cluster of four, in which only B has granted the lease.
+    fn new(bug: Option<LaterBug>) -> Self {
+        let config = Config {
+            lease: Some(9),
+            compact_keep: bug.map_or(0, |bug| bug.mark(0)),
+            ..Config::new(A, Quorums::majorities((1..=4).map(NodeId)))
+        };
+        let context = Context::untimed(&config);
+        let node = Paxos::recover(context, &Durable::default(), &mut Outputs::new());
+
+        let mut holder = LeaseHolder { config, node };
+        for input in elected().into_iter().chain([promise(C, ballot(1, A))]) {
+            holder.step(0, input);
+        }
+        holder.exchange_heartbeats(0, &[B]);
+        holder.step(0, Input::Persisted(1));
+        assert!(holder.node.holds_lease(&holder.config, Clock(6)));
+        holder
+    }
+
+    fn step(&mut self, time: u64, input: Input<Paxos>) -> Outputs<Paxos> {
+        let mut context = Context::untimed(&self.config);
+        context.clock = Clock(time);
+        let mut outputs = Outputs::new();
+        self.node.step(context, input, &mut outputs);
+        outputs
+    }
+
+    fn exchange_heartbeats(&mut self, time: u64, reachable: &[NodeId]) {
+        for output in self.step(time, Input::Timer(Timer::Heartbeat)).take() {
+            if let Output::Send { to, message, .. } = output
+                && let Message::Heartbeat { ballot, lease, .. } = message
+                && reachable.contains(&to)
+            {
+                self.step(time, from(to, Message::Following { ballot, lease }));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_leader_without_a_quorum_lets_its_lease_run_out() {
+    let steps_down_at = |bug| {
+        let mut holder = LeaseHolder::new(bug);
+        (1..50).find(|time| {
+            holder.step(*time, Input::Timer(Timer::Quorum));
+            holder.exchange_heartbeats(*time, &[B]);
+            !holder.node.leads()
+        })
+    };
+    assert_eq!(steps_down_at(None), Some(7));
+    assert_eq!(steps_down_at(Some(bugs::RENEWS_LEASE)), None);
+}
+
+#[test]
+fn a_leader_that_hears_a_quorum_again_renews_its_lease() {
+    let mut holder = LeaseHolder::new(None);
+    for time in [1, 2] {
+        holder.step(time, Input::Timer(Timer::Quorum));
+        holder.exchange_heartbeats(time, &[B, C]);
+    }
+    assert!(holder.node.holds_lease(&holder.config, Clock(8)));
+}

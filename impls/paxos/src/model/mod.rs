@@ -8,8 +8,10 @@ mod prefixes;
 mod profiles;
 mod properties;
 
+use crate::bugs::LATER_BUGS;
 use crate::{BUGS, Command, Config, Durable, Message, Paxos, Request, Timer, Wrong, margin};
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Clock, Outcome, View};
 use tribunal_machine::object::{Operation, Store};
 use tribunal_machine::quorum::{Phase, QuorumError, Quorums, Rule};
@@ -76,13 +78,14 @@ impl PaxosSystem {
     }
 }
 
-fn new_config(bounds: &Bounds, bug: Option<Wrong>, quorums: &Quorums, node: NodeId) -> Config {
+fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeId) -> Config {
     let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     let given = |setting| Some(u64::from(set(setting))).filter(|given| *given > 0);
     let shorter = match node {
         NodeId(1) => 0,
         _ => u64::from(set(&SHORTER)),
     };
+    let keep = u64::from(set(&KEEP));
     Config {
         window: u64::from(set(&WINDOW)),
         batch_max: 2,
@@ -90,9 +93,9 @@ fn new_config(bounds: &Bounds, bug: Option<Wrong>, quorums: &Quorums, node: Node
         check_quorum: set(&CHECK_QUORUM) > 0,
         lease: given(&LEASE).map(|length| length - shorter),
         compact_after: given(&COMPACT_AFTER),
-        compact_keep: u64::from(set(&KEEP)),
+        compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
         sessions_founding: register::sessions_used(bounds),
-        bug,
+        bug: bug.and_then(Wrong::named),
         ..Config::new(node, quorums.clone())
     }
 }
@@ -180,7 +183,6 @@ impl ModelSystem for PaxosSystem {
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = plan_of(bounds).into_iter().enumerate();
         let calls = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
-        let bug = bug.and_then(Wrong::named);
         let quorums = quorums(bounds).expect("bounds that are not refused");
         let config = |id| new_config(bounds, bug, &quorums, NodeId(id));
         PaxosSystem {
