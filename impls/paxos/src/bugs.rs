@@ -7,7 +7,8 @@ use tribunal_machine::bugs::{
 use tribunal_machine::later_bugs::LaterBug;
 
 pub(crate) const RENEWS_LEASE: LaterBug = LaterBug::new(0, "lease-renewed-without-quorum");
-pub(crate) const LATER_BUGS: &[LaterBug] = &[RENEWS_LEASE];
+pub(crate) const FORGETS_LEASE: LaterBug = LaterBug::new(1, "lease-forgotten-in-new-ballot");
+pub(crate) const LATER_BUGS: &[LaterBug] = &[RENEWS_LEASE, FORGETS_LEASE];
 
 wrong_versions! {
     /// The catalogue, by name.
@@ -96,6 +97,12 @@ wrong_versions! {
             source: "own: Gray & Cheriton, §3.1, subtract the time that a lease takes to arrive from its term",
             property: "One Lease at a Time",
             check_args: "--profile leases",
+        }
+        "lease-forgotten-in-new-ballot" {
+            about: "a leader forgets its lease when it raises its ballot after a refusal, so a second refusal deposes it",
+            source: "own: Tribunal's Paxos up to 0.4.0",
+            property: "A Lease Is Kept",
+            check_args: "--profile refusals",
         }
         LeaseHolderDeposedByRefusal = "lease-holder-deposed-by-refusal" {
             about: "when a node that was cut off returns with a higher ballot, the leader gives up its role, although its lease is still valid",

@@ -16,7 +16,9 @@
 //!
 //! A node that was cut off can return with a higher ballot, and refuse the leader's messages. It
 //! cannot lead, because the other nodes have granted a lease. The leader need not give up: it
-//! raises its own ballot, which they promise ("Paxos Made Live", §5.2).
+//! raises its own ballot, which they promise ("Paxos Made Live", §5.2). It carries the end of its
+//! lease along, because more refusals may follow. Single grants are not carried: once the lease has
+//! ended, their nodes may follow another leader.
 //!
 //! Too few nodes to decide anything can still block every other leader, as two of four do. So a
 //! leader that has not heard from a quorum lets its lease run out.
@@ -28,6 +30,7 @@ use std::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::bugs::FORGETS_LEASE;
 use super::{Ballot, Config, Durable, Paxos, Record, Role, Step, Wrong};
 use tribunal_machine::machine::{Clock, Context, NodeId};
 use tribunal_machine::quorum::Phase;
@@ -144,6 +147,33 @@ impl Paxos {
         Some(lease)
     }
 
+    /// Whether no other node can lead, because of a lease of this ballot or of an earlier one.
+    pub(super) fn excludes_rivals(&self, config: &Config, clock: Clock) -> bool {
+        clock.0 < self.carried_lease.0 || self.holds_lease(config, clock)
+    }
+
+    /// The end of the lease that the node takes into its next ballot; 0 for none.
+    pub(super) fn lease_to_carry(&self, step: &Step<'_>) -> u64 {
+        let end = self.lease_end(step.config).unwrap_or(0);
+        let end = end.max(self.carried_lease.0);
+        if end <= step.clock.0 || step.config.has_bug(FORGETS_LEASE) {
+            return 0;
+        }
+        end
+    }
+
+    /// The first time at which the grants of this ballot no longer make a lease.
+    pub(super) fn lease_end(&self, config: &Config) -> Option<u64> {
+        let (Role::Leader(leadership), Some(length)) = (&self.role, config.lease) else {
+            return None;
+        };
+
+        let grants = leadership.leases.values().chain([&self.granted.0]);
+        let ends = grants.map(|until| until.saturating_sub(margin(length)));
+        ends.filter(|end| *end > 0 && self.holds_lease(config, Clock(end - 1)))
+            .max()
+    }
+
     /// Whether it leads and, by its own clock, no other node can.
     pub fn holds_lease(&self, config: &Config, clock: Clock) -> bool {
         let (Role::Leader(leadership), Some(length)) = (&self.role, config.lease) else {
@@ -161,10 +191,12 @@ impl Paxos {
         };
 
         // No other node can finish phase 1 if each of its quorums contains a bound node.
-        let others = leadership.leases.iter();
-        let bound = others.chain([(&config.id, &self.granted.0)]);
-        let bound = bound.filter(|(_, until)| is_bound(**until));
-        let bound = bound.map(|(node, _)| *node).collect();
-        config.quorums.meets_every(Phase::One, &bound)
+        let is_free = |node| {
+            if node == config.id {
+                return !is_bound(self.granted.0);
+            }
+            !leadership.leases.get(&node).copied().is_some_and(is_bound)
+        };
+        !config.quorums.is_quorum_where(Phase::One, is_free)
     }
 }

@@ -55,6 +55,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::lease::HashedIfSet;
 use self::proposer::{Leadership, PrepareState};
 use self::snapshot::Arriving;
 
@@ -225,6 +226,8 @@ pub struct Paxos {
     /// The end of the lease that it has granted, by its own clock.
     granted: Clock,
     lease_longest: MaxLease,
+    /// The time until which it trusts the lease of an earlier ballot, which it has raised since.
+    carried_lease: HashedIfSet<u64>,
     role: Role,
 }
 
@@ -299,6 +302,7 @@ impl Paxos {
 
     fn stop_leading(&mut self, step: &mut Step<'_>) {
         self.leader = None;
+        self.carried_lease.0 = 0;
         let Role::Leader(leadership) = std::mem::replace(&mut self.role, Role::Follower) else {
             return;
         };
@@ -424,6 +428,7 @@ impl Machine for Paxos {
             leader: None,
             granted: lease::expiry_after_restart(context, durable),
             lease_longest: durable.lease,
+            carried_lease: HashedIfSet(0),
             role: Role::Follower,
         }
     }

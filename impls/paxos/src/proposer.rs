@@ -86,7 +86,9 @@ impl Paxos {
             round: highest + 1,
             node: config.id,
         };
+        let lease_end = self.lease_to_carry(step);
         self.follow(ballot, step);
+        self.carried_lease.0 = lease_end;
         if config.breaks(Wrong::ProposerReusesBallotAfterRestart) {
             step.promises = false;
         }
@@ -442,7 +444,7 @@ impl Paxos {
         let is_heard = step.config.quorums.is_quorum(Phase::Two, &heard);
         leadership.has_lost_quorum.0 = !is_heard && !step.config.has_bug(RENEWS_LEASE);
 
-        if is_heard || self.holds_lease(step.config, step.clock) {
+        if is_heard || self.excludes_rivals(step.config, step.clock) {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         } else {
             self.stop_leading(step);
@@ -458,7 +460,7 @@ impl Paxos {
         }
         self.seen_round = self.seen_round.max(promised.round);
 
-        if self.holds_lease(step.config, step.clock)
+        if self.excludes_rivals(step.config, step.clock)
             && !step.config.breaks(Wrong::LeaseHolderDeposedByRefusal)
         {
             return self.prepare(step);

@@ -772,3 +772,39 @@ fn a_leader_that_hears_a_quorum_again_renews_its_lease() {
     }
     assert!(holder.node.holds_lease(&holder.config, Clock(8)));
 }
+
+fn refusal(round: u64) -> Input<Paxos> {
+    let promised = ballot(round, NodeId(4));
+    from(promised.node, Message::Refused { promised })
+}
+
+#[test]
+fn refusals_do_not_depose_the_holder_of_a_lease_until_it_ends() {
+    let roles = |bug| {
+        let mut holder = LeaseHolder::new(bug);
+        [1, 3, 6, 7].map(|time| {
+            holder.step(time, refusal(10 * time));
+            holder.node.role()
+        })
+    };
+    assert_eq!(
+        roles(None),
+        ["preparing", "preparing", "preparing", "follower"]
+    );
+    assert_eq!(roles(Some(bugs::FORGETS_LEASE))[1], "follower");
+}
+
+#[test]
+fn a_lease_protects_the_next_ballot_before_its_first_heartbeat() {
+    let mut holder = LeaseHolder::new(None);
+    holder.step(1, refusal(1));
+    holder.step(1, Input::Persisted(1));
+    for acceptor in [B, C] {
+        holder.step(1, promise(acceptor, ballot(2, A)));
+    }
+
+    holder.step(2, Input::Timer(Timer::Quorum));
+    assert!(holder.node.leads());
+    holder.step(2, refusal(2));
+    assert_eq!(holder.node.promised(), ballot(3, A));
+}

@@ -1,9 +1,10 @@
 //! The history of a Paxos cluster that its current state does not show: proposals, votes,
 //! decisions, and answers to clients.
 
-use crate::{Ballot, Command, Durable, Message, Paxos, Slot, Snapshot};
+use crate::{Ballot, Command, Durable, Message, Paxos, Role, Slot, Snapshot};
 use tribunal_machine::machine::{Clock, NodeId, Outcome};
 use tribunal_machine::object::Answer;
+use tribunal_machine::sorted::Map;
 
 use super::PaxosSystem;
 use tribunal_search::system::{Draft, NodeEvent, Violation};
@@ -15,6 +16,8 @@ pub struct Ghost {
     pub votes: Votes<Ballot, Command>,
     /// The last slot without a gap before it when a client last received a result.
     pub acknowledged: Slot,
+    /// The end of the last lease that each node has held, by its clock, until it follows again.
+    lease_ends: Map<NodeId, u64>,
 }
 
 impl Voting for Ghost {
@@ -56,8 +59,8 @@ pub(super) fn observe(
         } => {
             if let Some(before) = before {
                 recorder.check_monotonic(node, before, after);
-                recorder.check_lease(node, before, after, clock);
             }
+            recorder.check_lease(node, after, clock);
             recorder.record_decisions(node, before, after);
             if before.is_none_or(|before| before.snapshot() != after.snapshot()) {
                 recorder.check_snapshot(node, after);
@@ -65,7 +68,7 @@ pub(super) fn observe(
         }
         NodeEvent::Sent { from, message, .. } => recorder.on_sent(from, message),
         NodeEvent::Answered { outcome, .. } => recorder.on_answered(outcome),
-        NodeEvent::Crashed { .. } => {}
+        NodeEvent::Crashed { node, .. } => recorder.forget_lease(node),
     }
 }
 
@@ -142,12 +145,28 @@ impl PaxosRecorder<'_, '_> {
         self.report("Nothing Goes Back", why);
     }
 
-    /// A Lease Is Kept: before it ends, no other node leads, and its holder does not step down.
-    fn check_lease(&mut self, node: NodeId, before: &Paxos, after: &Paxos, clock: Clock) {
-        let config = self.system.config_of(node);
-        if before.holds_lease(config, clock) && after.role() == "follower" {
-            let why = format!("{node} holds a lease, but gave up its role");
-            self.report("A Lease Is Kept", why);
+    /// A Lease Is Kept: its holder does not step down before it ends, in whichever ballot.
+    fn check_lease(&mut self, node: NodeId, after: &Paxos, clock: Clock) {
+        let known = self.ledger.ghost.lease_ends.get(&node).copied();
+        if let Some(end) = after.lease_end(self.system.config_of(node))
+            && known < Some(end)
+        {
+            self.ledger.ghost.lease_ends.insert(node, end);
+        }
+
+        if let (Some(end), Role::Follower) = (known, &after.role) {
+            self.forget_lease(node);
+            if clock.0 < end {
+                let why = format!("{node} holds a lease, but gave up its role");
+                self.report("A Lease Is Kept", why);
+            }
+        }
+    }
+
+    fn forget_lease(&mut self, node: NodeId) {
+        // Any write copies the ghost.
+        if self.ledger.ghost.lease_ends.contains_key(&node) {
+            self.ledger.ghost.lease_ends.remove(&node);
         }
     }
 

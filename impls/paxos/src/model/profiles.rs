@@ -49,6 +49,9 @@ pub(super) fn profiles() -> Vec<Profile> {
         Profile::new("leases", set(leased(renewed, 3, 7), &SKEW, 4))
             .behind("leased")
             .finds("two leaders hold a lease at the same time"),
+        Profile::new("refusals", leased(three(2, 0).with(Limit::Timers, 1), 3, 0))
+            .behind("leased")
+            .finds("the holder of a lease is deposed while it raises its ballot"),
         Profile::new("asked-again", again.with(Limit::Reads, 1))
             .behind("restored")
             .finds("a retried command takes effect twice"),

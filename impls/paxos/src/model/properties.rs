@@ -274,7 +274,7 @@ fn one_lease(
         let (Some(held), Some(led)) = (cluster.shown(holder), cluster.shown(rival)) else {
             continue;
         };
-        let is_trusted = held.holds_lease(system.config_of(holder), cluster.clock(holder));
+        let is_trusted = held.excludes_rivals(system.config_of(holder), cluster.clock(holder));
         if is_trusted && led.leads() && held.promised() < led.promised() {
             let ballot = led.promised();
             return Err(format!(
