@@ -644,7 +644,9 @@ impl Protocol for Erasure {
     }
 
     fn repairs(&self, setup: &Setup) -> bool {
-        let is_whole = self.knows_members() && self.members.held().are_whole();
+        // After a restart, a node's log may be the only place that still tells of its damage.
+        let is_informed = self.knows_members() && !self.members.has_unapplied_calls();
+        let is_whole = is_informed && self.members.held().are_whole();
         Code::from_setup(setup).parity == 0 || !self.damaged.is_empty() || !is_whole
     }
 

@@ -168,6 +168,15 @@ impl<O: Object> Replicated<O> {
     pub fn applied(&self) -> u64 {
         self.0.applied
     }
+
+    /// Whether the node's log has calls that the copy does not show yet, as after a restart.
+    pub fn has_unapplied_calls(&self) -> bool {
+        let Some(raft) = &self.0.raft else {
+            return false;
+        };
+        let mut waiting = raft.log().slice(self.0.applied + 1, usize::MAX).iter();
+        waiting.any(|entry| matches!(entry.command, Command::Call(_)))
+    }
 }
 
 impl<O> Replicated<O>
