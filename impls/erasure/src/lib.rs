@@ -626,6 +626,12 @@ impl Protocol for Erasure {
         tolerated_failures(cluster.size()) >= cluster.size() - core.len()
     }
 
+    fn is_enough(setup: &Setup, core: &[NodeId]) -> bool {
+        let holders = piece_holders(setup);
+        let away = holders.iter().filter(|node| !core.contains(node));
+        away.count() <= Code::from_setup(setup).parity / 2
+    }
+
     /// A node that is cut off may have the last pieces, so this needs all nodes.
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         for node in core.iter().filter(|_| core.len() == cluster.size()) {

@@ -417,6 +417,10 @@ impl Protocol for Files {
         tolerated_failures(cluster.size()) >= cluster.size() - core.len()
     }
 
+    fn is_enough(setup: &Setup, core: &[NodeId]) -> bool {
+        Erasure::is_enough(setup, core)
+    }
+
     const HAS_LEADERS: bool = true;
 
     fn leads(&self) -> bool {

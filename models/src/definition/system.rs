@@ -325,6 +325,20 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         core.len() >= majority(cluster.size())
     }
 
+    /// Whether the cluster must take writes when a majority of its nodes is connected, while all others
+    /// run and keep some of their links ([`TAKES_WRITES`]). This applies to each majority that
+    /// [must progress](ModelSystem::must_progress) by itself. Many published protocols do not
+    /// promise this, such as Raft without pre-vote and check-quorum.
+    fn survives_partial_partitions(&self) -> bool {
+        false
+    }
+
+    /// The most ticks for which a correct node may wait by its clock, such as the length of a
+    /// lease. A simulation gives the cluster that much more time to recover.
+    fn longest_wait(&self) -> u64 {
+        0
+    }
+
     /// What must become true once all faults have ended and clients send nothing new: the nodes in
     /// `core` are up and connected, and all others are cut off. An error says what is still left
     /// behind. Every seed of a simulation ends with this ([`LEFT_BEHIND`]).
@@ -639,6 +653,9 @@ pub const LEFT_BEHIND: &str = "Nothing Is Left Behind";
 
 /// A majority continues without the nodes that have stopped.
 pub const GOES_ON: &str = "A Majority Goes On";
+
+/// A majority serves although the other nodes run and reach some of its nodes.
+pub const TAKES_WRITES: &str = "A Connected Majority Takes Writes";
 
 /// Every client eventually gets an answer.
 pub const IS_ANSWERED: &str = "Whoever Asks Is Answered";

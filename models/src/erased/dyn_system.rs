@@ -431,6 +431,10 @@ pub(crate) trait DynJudge: Send + Sync {
 
     fn must_progress(&self, state: &AnyCluster, core: &[NodeId]) -> bool;
 
+    fn survives_partial_partitions(&self) -> bool;
+
+    fn longest_wait(&self) -> u64;
+
     fn left_behind(&self, state: &AnyCluster, core: &[NodeId]) -> Judgement;
 
     fn must_answer(&self, state: &AnyCluster, core: &[NodeId]) -> bool;

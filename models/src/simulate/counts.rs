@@ -19,6 +19,7 @@ pub struct Counts {
     /// Faults in the order of [`Fault::ALL`]: how many struck, and how many of those had an effect.
     pub faults: [(u64, u64); Fault::ALL.len()],
     /// Goals by name. Bounds and settings determine which goals a seed can reach.
+    /// In a report, it also has the entries that [`super::Report::judged`] reads.
     pub goals: BTreeMap<&'static str, GoalCount>,
     /// Operations that completed, stayed open, and failed.
     pub operations: [u64; 3],

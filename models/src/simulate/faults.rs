@@ -23,6 +23,8 @@ pub(super) struct ActiveFaults {
     /// Events held by the cut links; `None` if these drop them.
     held: Option<Vec<SimEvent>>,
     had_effect: bool,
+    /// Whether no session comes up on the cut links.
+    is_severed: bool,
 }
 
 enum NodeOutage {
@@ -38,6 +40,7 @@ impl ActiveFaults {
             cut: BTreeSet::new(),
             held: None,
             had_effect: false,
+            is_severed: false,
         }
     }
 
@@ -72,6 +75,14 @@ impl ActiveFaults {
         self.had_effect = true;
     }
 
+    /// Cuts a link in both directions, for good.
+    pub(super) fn sever(&mut self, one: NodeId, other: NodeId) {
+        self.cut.extend([(one, other), (other, one)]);
+        self.is_severed = true;
+        // This is no fault that a report counts.
+        self.had_effect = true;
+    }
+
     pub(super) fn remove(&mut self, node: NodeId) {
         *self.outage(node) = Some(NodeOutage::Gone);
     }
@@ -93,7 +104,10 @@ impl SimPhase {
             }
             None => {}
         }
-        let link = event.link();
+        let link = match event {
+            SimEvent::Link(node, peer, true) if self.faults.is_severed => Some((node, peer)),
+            _ => event.link(),
+        };
         if link.is_some_and(|link| self.faults.cut.contains(&link)) {
             self.block_event(event);
             return None;

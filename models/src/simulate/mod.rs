@@ -45,7 +45,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 pub use self::counts::Counts;
-pub use self::liveness::PROGRESS;
+pub use self::liveness::{JudgedSeeds, PROGRESS};
 pub use self::report::{FailingSeed, Report};
 use self::seed::Keeping;
 pub(crate) use self::seed::{SimSetup, does_without};

@@ -26,6 +26,8 @@ pub(super) struct Repeats {
     pub(super) is_awaiting: bool,
     /// The operations that a node has refused.
     pub(super) refused: Vec<usize>,
+    /// Whether an operation has taken effect.
+    pub(super) has_succeeded: bool,
     /// The nodes that lead now.
     pub(super) leaders: Vec<NodeId>,
     /// The nodes that have stopped leading, once for each time.
@@ -40,9 +42,11 @@ impl Repeats {
     /// Notes the answers of the node's last step, and whether it leads.
     pub(super) fn note_step(&mut self, node: NodeId, world: &mut SimCluster) {
         for answer in world.effects.outputs.iter().filter_map(AnyOutput::answer) {
-            if let Some((operation, _)) = self.open.remove(&(answer.operation as u32))
-                && answer.refuses
-            {
+            let Some((operation, _)) = self.open.remove(&(answer.operation as u32)) else {
+                continue;
+            };
+            self.has_succeeded |= answer.is_ok;
+            if answer.refuses {
                 self.refused.push(operation);
             }
         }

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use crate::checking::judge;
 use crate::checking::limits::Stop;
-use crate::definition::system::{IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED};
+use crate::definition::system::{
+    IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
+};
 use crate::erased::dyn_system::CheckKind;
 use crate::results::report::{PropertyReport, Verdict};
 
 use super::counts::Counts;
-use super::liveness::{self, PROGRESS};
+use super::liveness::{self, JudgedSeeds, PROGRESS};
 use super::seed::SimSetup;
 use super::seeds::SeedTotals;
 use super::shorten::SeedFinding;
@@ -57,12 +59,16 @@ pub struct FailingSeed {
     pub drawn: usize,
 }
 
-const BUILT_IN: [(&str, &str); 7] = [
+const BUILT_IN: [(&str, &str); 8] = [
     judge::BUILT_IN[0],
     judge::ABOUT_DEAD_MESSAGES,
     (
         PROGRESS,
         "once enough nodes are healed, they complete an operation",
+    ),
+    (
+        TAKES_WRITES,
+        "a connected majority takes writes, also while the other nodes keep some of their links",
     ),
     (
         LEFT_BEHIND,
@@ -121,19 +127,32 @@ impl Report {
         let goals = goals.iter();
         let goals = goals.map(|(name, it)| PropertyReport::goal(name, it.about, it.runs, true));
         let distinct = |(name, all)| (name, BTreeSet::from_iter(all).into_iter().collect());
+        let properties = always.chain(goals).collect();
+
+        let mut counts = totals.counts;
+        liveness::add_tallies(spec, &mut counts);
         Report {
             system: spec.name,
             bug,
             settings: setup.space.varied.iter().cloned().map(distinct).collect(),
             seeds: options.seeds,
             seeds_run: totals.seeds,
-            properties: always.chain(goals).collect(),
+            properties,
             verdict,
             time,
             digest: totals.digest,
-            counts: totals.counts,
+            counts,
             failing: finding.map(|finding| finding.failing),
         }
+    }
+
+    /// For each property of progress, the seeds that judged it. Empty if a seed failed, because the
+    /// stages after its violation did not run.
+    pub fn judged(&self) -> Vec<JudgedSeeds> {
+        if self.failing.is_some() {
+            return Vec::new();
+        }
+        liveness::judged_seeds(&self.counts, self.seeds_run)
     }
 
     /// Seeds per second.

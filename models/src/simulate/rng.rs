@@ -19,6 +19,8 @@ pub(super) enum RngStream {
     Length,
     /// The stages of the liveness phase that run on a copy.
     Calm,
+    /// The links of a partial partition.
+    Links,
 }
 
 impl SimRng {

@@ -45,6 +45,8 @@ pub(super) struct SeedRun {
     pub(super) core: Vec<NodeId>,
     /// Whether the latest recovery was thorough.
     pub(super) is_thorough: bool,
+    /// Whether the latest recovery followed the whole safety phase.
+    pub(super) is_last: bool,
     /// Whether only the liveness phase shows the violation, and no single step.
     pub(super) has_stalled: bool,
     pub(super) lines: Vec<String>,
@@ -133,6 +135,7 @@ pub(super) fn run(
             conditions,
             core: Vec::new(),
             is_thorough: false,
+            is_last: false,
             has_stalled: false,
             lines: Vec::new(),
         },
@@ -176,6 +179,7 @@ impl SeedRunner<'_> {
         // Formatting takes longer than a step, so test it once per seed.
         let world = &mut safety.world;
         world.broken = world.broken.take().or_else(|| world.format_panic());
+        self.outcome.is_last = true;
         self.outcome.is_thorough = self.seed % THOROUGH_EVERY == 1;
         self.recover(safety, &mut SimRng::new(self.seed, RngStream::Core))
     }
@@ -200,6 +204,7 @@ impl SeedRunner<'_> {
             core: &self.outcome.core,
             keeping: self.keeping,
             is_thorough: self.outcome.is_thorough,
+            is_last: self.outcome.is_last,
             only: None,
             stopped: self.stopped,
         };
@@ -278,6 +283,10 @@ pub(crate) fn does_without(
     settings: &[(&str, u8)],
 ) -> bool {
     let mut bounds = (spec.default_bounds)();
+    // The default bounds may be those of a search, whose settings no server has.
+    for setting in (spec.settings)() {
+        bounds = bounds.with_setting((spec.settings)(), setting.name, setting.default);
+    }
     for (name, value) in settings {
         bounds = bounds.with_setting((spec.settings)(), name, *value);
     }

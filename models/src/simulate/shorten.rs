@@ -90,6 +90,7 @@ pub(super) fn shorten_outcome(
         core: &outcome.core,
         keeping: Keeping::Nothing,
         is_thorough: outcome.is_thorough,
+        is_last: outcome.is_last,
         only: Some(property),
         stopped: &|| false,
     };

@@ -213,7 +213,8 @@ impl SwarmConfig {
         SimCluster::new(setup.spec, &self.bounds, setup.bug, operations)
     }
 
-    pub(super) fn fault_free(&self) -> Self {
+    /// The conditions of the liveness phase, in which a node may wait for so many ticks.
+    pub(super) fn fault_free(&self, longest_wait: u64) -> Self {
         let quick = (self.election / 50).max(2);
         SwarmConfig {
             early: 0,
@@ -229,7 +230,7 @@ impl SwarmConfig {
             heartbeat: self.election / 4,
             think: self.election / 4,
             answer_loss: 0,
-            duration: self.election * LIVENESS_TIMEOUT,
+            duration: self.election * LIVENESS_TIMEOUT + self.tick * longest_wait * WAIT_FACTOR,
             steps: u64::MAX,
             ..self.clone()
         }
@@ -270,6 +271,10 @@ impl SwarmConfig {
 
 /// The time in which a healed cluster must make progress, in election timeouts.
 const LIVENESS_TIMEOUT: u64 = 100;
+
+/// A recovery may take this many of a node's longest waits. A clock that must not get ahead of the
+/// others skips up to half of its ticks, and a node may wait for a second lease after the first.
+const WAIT_FACTOR: u64 = 4;
 
 /// How often to draw again if settings conflict with the fixed ones.
 const DRAWS_MAX: usize = 100;

@@ -193,12 +193,19 @@ pub(crate) type AnyAnswer = Labelled<AnswerLabel>;
 pub(crate) struct AnswerLabel {
     pub(crate) operation: usize,
     pub(crate) refuses: bool,
+    pub(crate) is_ok: bool,
 }
 
 impl AnyAnswer {
     pub(crate) fn of<S: ModelSystem>(operation: usize, outcome: Outcome<Response<S>>) -> Self {
         let refuses = matches!(outcome, Outcome::Never(_) | Outcome::Redirect(_));
-        Labelled::new(AnswerLabel { operation, refuses }, outcome)
+        let is_ok = matches!(outcome, Outcome::Ok(_));
+        let label = AnswerLabel {
+            operation,
+            refuses,
+            is_ok,
+        };
+        Labelled::new(label, outcome)
     }
 
     pub(crate) fn typed<S: ModelSystem>(&self) -> &Outcome<Response<S>> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tribunal_search::coverage::ActionKind;
 use tribunal_search::report::{PropertyReport, PropertyResult};
-use tribunal_search::simulate::{FailingSeed, Fault, Report};
+use tribunal_search::simulate::{FailingSeed, Fault, JudgedSeeds, Report};
 use tribunal_terminal::output::{CliOutput, Detail, joined, object};
 use tribunal_terminal::units::{HumanTime, with_commas};
 
@@ -33,6 +33,7 @@ pub struct SimulateJson {
     faults: Vec<Value>,
     coverage: Value,
     healed: Value,
+    judged: Vec<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     failing: Option<Value>,
     properties: Vec<Value>,
@@ -63,6 +64,7 @@ pub fn to_json(report: &Report, repeat: &str) -> CliOutput<SimulateJson> {
             "runs": counts.healed,
             "slowest": Duration::from_micros(counts.healed_slowest).as_secs_f64(),
         }),
+        judged: report.judged().iter().map(judged_json).collect(),
         failing: report.failing.as_ref().map(failing_json),
         properties: report.properties.iter().map(property_json).collect(),
         repeat: repeat.to_owned(),
@@ -88,6 +90,29 @@ fn actions(report: &Report) -> impl Iterator<Item = (&'static str, u64)> {
         .map(|(kind, count)| (kind.name(), count))
 }
 
+fn judged_json(count: &JudgedSeeds) -> Value {
+    json!({
+        "name": count.name,
+        "judged": count.judged,
+        "seeds": count.seeds,
+        "exemption": count.exemption,
+    })
+}
+
+/// For each property of progress, a line such as "NAME: judged in 7 of 9 seeds; not …".
+pub fn judged_lines(report: &Report) -> Vec<String> {
+    report.judged().iter().map(judged_line).collect()
+}
+
+fn judged_line(count: &JudgedSeeds) -> String {
+    let [judged, seeds] = [count.judged, count.seeds].map(with_commas);
+    let line = format!("{}: judged in {judged} of {seeds} seeds", count.name);
+    match &count.exemption {
+        Some(exemption) => format!("{line}; not {exemption}"),
+        None => line,
+    }
+}
+
 fn failing_json(failing: &FailingSeed) -> Value {
     let conditions = object(failing.conditions.clone());
     json!({ "seed": failing.seed, "steps": failing.drawn, "conditions": conditions })
@@ -100,6 +125,10 @@ pub fn to_text(report: &Report, repeat: &str, picture: bool, detail: Detail) -> 
     if detail == Detail::Full {
         text += &format!("{}\n\n", title(report));
         text += &table(property_rows(&report.properties, CountedIn::Seeds));
+        let judged = judged_lines(report);
+        if !judged.is_empty() {
+            text += &format!("{}\n\n", judged.join("\n"));
+        }
         text += &table(figure_rows(report));
         text += &table(event_rows(report));
     }

@@ -23,9 +23,10 @@ use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased};
+use tribunal_search::simulate::PROGRESS;
 use tribunal_search::system::{
     Administration, ClientOp, Draft, Goal, Growth, Judgement, ModelSystem, NodeEvent, Prefix,
-    Property, Response, SeedParams, Violation, WorkloadOp,
+    Property, Response, SeedParams, TAKES_WRITES, Violation, WorkloadOp,
 };
 
 /// Multi-Paxos within bounds.
@@ -152,6 +153,16 @@ impl ModelSystem for PaxosSystem {
             "One Lease at a Time" | "A Lease Is Kept" => &[(Limit::Ticks, 1)],
             "Durability of Acknowledged Writes" => &[(Limit::Operations, 1)],
             _ => &[],
+        }
+    }
+
+    fn exemption(property: &str) -> Option<&'static str> {
+        match property {
+            PROGRESS => Some("without a quorum of both phases"),
+            TAKES_WRITES => {
+                Some("without a quorum of both phases, nor with leases but no check-quorum")
+            }
+            _ => None,
         }
     }
 
@@ -294,6 +305,15 @@ impl ModelSystem for PaxosSystem {
     fn must_progress(&self, _: &Cluster<Self>, core: &[NodeId]) -> bool {
         let core = core.iter().copied().collect();
         self.quorums.is_quorum(Phase::One, &core) && self.quorums.is_quorum(Phase::Two, &core)
+    }
+
+    /// A leader that does not check its quorum renews its lease with any node that it reaches.
+    fn survives_partial_partitions(&self) -> bool {
+        self.setting(&CHECK_QUORUM) > 0 || self.setting(&LEASE) == 0
+    }
+
+    fn longest_wait(&self) -> u64 {
+        self.setting(&LEASE).into()
     }
 
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {

@@ -359,6 +359,12 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         liveness::has_majorities(cluster, core)
     }
 
+    /// Without pre-vote, a node that misses its leader deposes it again and again (dissertation,
+    /// §9.6). Without check-quorum, a leader without a quorum keeps its followers from voting.
+    fn survives_partial_partitions(&self) -> bool {
+        self.config.pre_vote && self.config.check_quorum
+    }
+
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         register::left_behind(self, cluster, core, self.config.check_quorum)
     }

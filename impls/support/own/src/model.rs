@@ -426,7 +426,15 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn must_progress(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        P::must_progress(cluster, core)
+        P::must_progress(cluster, core) && P::is_enough(&self.setups[0], core)
+    }
+
+    fn survives_partial_partitions(&self) -> bool {
+        P::survives_partial_partitions(&self.setups[0])
+    }
+
+    fn longest_wait(&self) -> u64 {
+        P::longest_wait(&self.setups[0])
     }
 
     fn left_behind(&self, cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
@@ -437,7 +445,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         // The last copy of damaged data may be on a node that is gone.
         let repairs = |node: &NodeId| cluster.believed(*node).repairs(self.setup_of(*node));
         let may_lack_data = core.len() < cluster.size() && core.iter().any(repairs);
-        P::must_answer(cluster, core) && !may_lack_data
+        P::must_answer(cluster, core) && P::is_enough(&self.setups[0], core) && !may_lack_data
     }
 
     fn may_wait(&self, cluster: &Cluster<P>) -> bool {
@@ -445,7 +453,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn must_keep_leader(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        P::must_keep_leader(cluster, core)
+        P::must_keep_leader(cluster, core) && P::is_enough(&self.setups[0], core)
     }
 
     fn growth(&self, calls: &[CallOf<P>]) -> Growth {

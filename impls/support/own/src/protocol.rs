@@ -148,6 +148,28 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         core.len() == cluster.size()
     }
 
+    /// Whether the settings let the cluster work with only the nodes in `core`, for a protocol whose
+    /// quorums depend on them. If not, [`Self::must_progress`] and its like do not apply.
+    fn is_enough(setup: &Setup, core: &[NodeId]) -> bool {
+        let _ = (setup, core);
+        true
+    }
+
+    /// Whether a majority that [must progress](Self::must_progress) also does so while the other
+    /// nodes run and keep some of their links. `simulate` checks this ("A Connected Majority Takes
+    /// Writes").
+    fn survives_partial_partitions(setup: &Setup) -> bool {
+        let _ = setup;
+        false
+    }
+
+    /// The most ticks for which a correct node may wait by its clock, such as the length of a
+    /// lease. `simulate` gives the cluster that much more time to recover.
+    fn longest_wait(setup: &Setup) -> u64 {
+        let _ = setup;
+        0
+    }
+
     /// What must become true once all faults have ended and clients send nothing new, for example
     /// that every node has a copy. The nodes in `core` are up and connected, and all others are cut
     /// off. An error says what is missing. `simulate` checks this ("Nothing Is Left Behind"), and

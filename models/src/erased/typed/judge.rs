@@ -79,6 +79,14 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         self.system.must_progress(Cluster::from_ref(state), core)
     }
 
+    fn survives_partial_partitions(&self) -> bool {
+        self.system.survives_partial_partitions()
+    }
+
+    fn longest_wait(&self) -> u64 {
+        self.system.longest_wait()
+    }
+
     fn left_behind(&self, state: &AnyCluster, core: &[NodeId]) -> Judgement {
         self.system.left_behind(Cluster::from_ref(state), core)
     }

@@ -4,7 +4,8 @@ use tribunal_machine::NodeId;
 
 use crate::definition::system::Violation;
 use crate::simulate::clients::ClientLoad;
-use crate::simulate::phase::SimPhase;
+use crate::simulate::counts::Counts;
+use crate::simulate::phase::{RunRecord, SimPhase};
 use crate::simulate::repeats::Repeats;
 use crate::simulate::rng::RngStream;
 use crate::simulate::swarm::Micros;
@@ -111,6 +112,32 @@ impl<'a> CalmCluster<'a> {
             Some(panic) => Err(self.stalled(panic, None)),
             None => Ok(()),
         }
+    }
+
+    /// Adds a stage to the counts and the record of its phase, and returns its stall, if any.
+    /// `None` if it was stopped.
+    pub(super) fn finish(
+        self,
+        result: StageResult,
+        is_from_heal: bool,
+        counts: &mut Counts,
+        record: &mut RunRecord,
+    ) -> Option<Option<Stall>> {
+        counts.add_phase(&self.phase.counts);
+        let stall = match result {
+            Ok(()) | Err(StageEnd::Excused) => return Some(None),
+            Err(StageEnd::Stopped) => return None,
+            Err(StageEnd::Stalled(stall)) => stall,
+        };
+
+        if let Some(lines) = &mut record.lines {
+            // The events so far do not lead to a stage that begins at the heal.
+            if is_from_heal {
+                lines.clear();
+            }
+            lines.extend(self.phase.record.lines.unwrap_or_default());
+        }
+        Some(Some(*stall))
     }
 
     pub(super) fn stalled(&self, violation: Violation, node: Option<NodeId>) -> StageEnd {

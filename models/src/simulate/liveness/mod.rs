@@ -8,26 +8,32 @@
 //! | the core completes an operation | at the heal | `progress.rs` |
 //! | nothing is left behind, while the other nodes run without links | after that | `progress.rs` |
 //! | requests from the time of faults are answered | at the heal | `answers.rs` |
+//! | a majority takes a write in a partial partition | at the heal, or in the settled cluster | `partial.rs` |
 //! | each node answers a new request | at the heal, and in the settled cluster | `answers.rs` |
 //! | a leader stays | in the settled cluster | `leaders.rs` |
 //! | a node's state does not grow | in the settled cluster | `leaks.rs` |
 
 mod answers;
 mod calm;
+mod judged;
 mod leaders;
 mod leaks;
+mod partial;
 mod progress;
 mod stall;
 
 use tribunal_machine::NodeId;
 
-use crate::definition::system::{IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED};
+use crate::definition::system::{
+    IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
+};
 
-use self::calm::{CalmCluster, StageEnd, StageResult};
+use self::calm::{CalmCluster, StageResult};
+pub use self::judged::JudgedSeeds;
+pub(super) use self::judged::{add_tallies, is_untested, judged_seeds};
 pub use self::progress::PROGRESS;
 use self::stall::Stall;
 use super::clients::ClientLoad;
-use super::counts::Counts;
 use super::phase::SimPhase;
 use super::rng::{RngStream, SimRng};
 use super::seed::Keeping;
@@ -43,6 +49,8 @@ pub(super) struct LivenessPhase<'a> {
     pub(super) keeping: Keeping,
     /// Whether it includes the stages whose clients repeat operations.
     pub(super) is_thorough: bool,
+    /// Whether it follows the whole safety phase.
+    pub(super) is_last: bool,
     /// The property whose path is being shortened. The stages of others are left out.
     pub(super) only: Option<&'static str>,
     pub(super) stopped: &'a dyn Fn() -> bool,
@@ -72,10 +80,14 @@ impl LivenessPhase<'_> {
             phase.counts.add_phase(&waited.counts);
         }
 
-        if !self.is_thorough {
-            return Some((phase, None));
+        if self.is_thorough {
+            let (settled, stall) = self.run_calm_stages(&at_heal, phase)?;
+            if stall.is_some() {
+                return Some((settled, stall));
+            }
+            phase = settled;
         }
-        self.run_calm_stages(&at_heal, phase)
+        self.run_partial_partition(&at_heal, phase)
     }
 
     fn run_calm_stages(
@@ -90,27 +102,20 @@ impl LivenessPhase<'_> {
             (STATE_IS_BOUNDED, &settled.world, leaks::measure_a_node),
         ];
         // Any of them can find a missing answer or a panic.
-        if let Some(only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED)) = self.only {
+        if let Some(
+            only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED | TAKES_WRITES),
+        ) = self.only
+        {
             stages.retain(|(property, ..)| *property == only);
         }
 
         for (_, start, stage) in stages {
             let mut calm = CalmCluster::new(self, start);
             let result = stage(&mut calm);
-            settled.counts.add_phase(&calm.phase.counts);
-            match result {
-                Ok(()) | Err(StageEnd::Excused) => {}
-                Err(StageEnd::Stopped) => return None,
-                Err(StageEnd::Stalled(stall)) => {
-                    if let Some(lines) = &mut settled.record.lines {
-                        // The events so far do not lead to a stage that begins at the heal.
-                        if std::ptr::eq(start, at_heal) {
-                            lines.clear();
-                        }
-                        lines.extend(calm.phase.record.lines.unwrap_or_default());
-                    }
-                    return Some((settled, Some(*stall)));
-                }
+            let is_from_heal = std::ptr::eq(start, at_heal);
+            let (counts, record) = (&mut settled.counts, &mut settled.record);
+            if let Some(stall) = calm.finish(result, is_from_heal, counts, record)? {
+                return Some((settled, Some(stall)));
             }
         }
         Some((settled, None))
@@ -120,7 +125,10 @@ impl LivenessPhase<'_> {
     fn begin(&self, world: SimCluster, stream: RngStream, load: ClientLoad) -> SimPhase {
         let others = self.others(&world);
         let rng = SimRng::new(self.seed, stream);
-        let mut phase = SimPhase::new(world, self.conditions.fault_free(), rng, load);
+        let conditions = self
+            .conditions
+            .fault_free(world.model.system.longest_wait());
+        let mut phase = SimPhase::new(world, conditions, rng, load);
         for node in others {
             phase.faults.remove(node);
         }
@@ -140,17 +148,4 @@ pub(super) fn core_or_all(world: &SimCluster, core: &[NodeId]) -> Vec<NodeId> {
     let all = world.state.nodes();
     all.filter(|node| core.is_empty() || core.contains(node))
         .collect()
-}
-
-/// Whether this is a property of the liveness phase to which no run has applied.
-pub(super) fn is_untested(property: &str, counts: &Counts) -> bool {
-    let (goal, _) = match property {
-        PROGRESS => return counts.healed == 0,
-        LEFT_BEHIND => progress::SETTLES,
-        IS_ANSWERED => answers::ALL_ANSWER,
-        LEADER_STAYS => leaders::WATCHED,
-        STATE_IS_BOUNDED => leaks::MEASURED,
-        _ => return false,
-    };
-    !counts.goals.contains_key(goal)
 }

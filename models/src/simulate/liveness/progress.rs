@@ -23,6 +23,11 @@ pub(super) const SETTLES: (&str, &str) = (
     "something was still open after the faults, and the nodes had to finish it",
 );
 
+pub(super) const WITH_NODES_DOWN: (&str, &str) = (
+    "a core serves by itself",
+    "after the faults, an operation completes although some nodes stay down",
+);
+
 impl LivenessPhase<'_> {
     pub(super) fn serve_and_settle(&self, world: SimCluster) -> Option<LivenessResult> {
         let asked = BTreeSet::new();
@@ -41,6 +46,9 @@ impl LivenessPhase<'_> {
         }
 
         (phase.counts.healed, phase.counts.healed_slowest) = (1, phase.now);
+        if self.core.len() < phase.world.state.size() {
+            phase.counts.reach(WITH_NODES_DOWN);
+        }
         self.settle(phase)
     }
 

@@ -10,8 +10,8 @@ use tribunal_own::objects::{Register, RegisterCall};
 use tribunal_own::{Bug, Host, Log, Model, NodeId, Object, Protocol, Replicated, RequestId, Span};
 use tribunal_search::registry::erased;
 use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
-use tribunal_search::simulate::Report;
-use tribunal_search::system::{IS_ANSWERED, LEADER_STAYS, STATE_IS_BOUNDED};
+use tribunal_search::simulate::{JudgedSeeds, PROGRESS, Report};
+use tribunal_search::system::{IS_ANSWERED, LEADER_STAYS, STATE_IS_BOUNDED, TAKES_WRITES};
 use tribunal_search::{Seeds, SimulateOptions, System};
 
 use crate::models::catalogue::named;
@@ -143,15 +143,18 @@ impl Object for Stack {
     }
 }
 
-fn simulated(system: &dyn System, bug: Option<&str>, seeds: RangeInclusive<u64>) -> Report {
+fn options(bug: Option<&str>, seeds: RangeInclusive<u64>) -> SimulateOptions {
     let (first, last) = seeds.into_inner();
-    let options = SimulateOptions {
+    SimulateOptions {
         bug: bug.map(str::to_owned),
         seeds: Seeds { first, last },
         timeout: None,
         threads: 1,
-    };
-    let report = system.simulate(&options, &mut |_| ControlFlow::Continue(()));
+    }
+}
+
+fn simulated(system: &dyn System, bug: Option<&str>, seeds: RangeInclusive<u64>) -> Report {
+    let report = system.simulate(&options(bug, seeds), &mut |_| ControlFlow::Continue(()));
     report.expect("a simulation")
 }
 
@@ -263,6 +266,60 @@ fn an_erasure_store_with_the_least_patience_answers() {
     assert_eq!(answered, 1);
 }
 
+fn tally(report: &Report, name: &str) -> JudgedSeeds {
+    let mut all = report.judged().into_iter();
+    all.find(|tally| tally.name == name).expect("a tally")
+}
+
+fn with_settings(
+    system: &str,
+    settings: &[(&'static str, u8)],
+    seeds: RangeInclusive<u64>,
+) -> Report {
+    let go_on = &mut |_| ControlFlow::Continue(());
+    let report = named(system).simulate_with(settings, &options(None, seeds), go_on);
+    report.expect("a simulation")
+}
+
+#[test]
+fn seeds_that_do_not_judge_a_property_are_counted_with_a_reason() {
+    let report = desk(None, 1..=16);
+    let progress = tally(&report, PROGRESS);
+    assert_eq!((progress.judged, progress.exemption), (16, None));
+    assert_eq!(tally(&report, LEADER_STAYS).judged, 2);
+
+    let writes = tally(&report, TAKES_WRITES);
+    assert_eq!((writes.judged, writes.seeds), (0, 16));
+    assert!(writes.exemption.unwrap().contains("does not promise it"));
+}
+
+#[test]
+fn only_a_system_that_promises_it_must_survive_a_partial_partition() {
+    let writes = |check_quorum| {
+        let settings = [("lease", 4), ("check-quorum", check_quorum)];
+        let report = with_settings("paxos", &settings, 18..=32);
+        assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+        tally(&report, TAKES_WRITES)
+    };
+    assert!(writes(1).judged > 0);
+
+    let exempt = writes(0);
+    assert_eq!(exempt.judged, 0);
+    assert!(exempt.exemption.unwrap().contains("no check-quorum"));
+}
+
+#[test]
+fn a_recovery_may_wait_for_a_long_lease() {
+    let report = with_settings("paxos", &[("lease", 25)], 300_057..=300_057);
+    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+}
+
+#[test]
+fn an_erasure_store_with_less_parity_needs_more_nodes() {
+    let report = with_settings("erasure", &[("parity", 1)], 203_003..=203_003);
+    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+}
+
 mod long_sweeps {
     use super::*;
 
@@ -270,14 +327,17 @@ mod long_sweeps {
     #[ignore = "a long sweep: run by .ci/run all"]
     fn the_wrong_versions_for_seeds_break_their_properties() {
         let mut broken = Vec::new();
-        for system in ["raft", "balancer"].map(named) {
+        for system in ["raft", "balancer", "paxos"].map(named) {
             for bug in system.bugs().iter().filter(|bug| bug.hosts == SEEDS) {
                 let report = simulated(&*system, Some(bug.name), 1..=1_000);
                 assert_eq!(finding(&report).0, bug.property, "{}", bug.name);
                 broken.push(bug.property);
             }
         }
-        assert_eq!(broken, [LEADER_STAYS, IS_ANSWERED, STATE_IS_BOUNDED]);
+        assert_eq!(
+            broken,
+            [LEADER_STAYS, IS_ANSWERED, STATE_IS_BOUNDED, TAKES_WRITES]
+        );
     }
 }
 

@@ -1,0 +1,135 @@
+//! The seeds in which each property of progress was judged, and the reasons for the others.
+
+use crate::definition::system::{
+    IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
+};
+use crate::erased::dyn_system::SystemSpec;
+use crate::simulate::counts::{Counts, GoalCount};
+
+use super::{PROGRESS, answers, leaders, leaks, partial, progress};
+
+/// The number of seeds in which a property of progress was judged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JudgedSeeds {
+    /// The property, or a case of it.
+    pub name: &'static str,
+    /// The number of seeds that judged it.
+    pub judged: u64,
+    /// The number of seeds that ran.
+    pub seeds: u64,
+    /// The other seeds, if there are any. It completes "judged in 7 of 9 seeds; not …".
+    pub exemption: Option<String>,
+}
+
+/// A property of progress, or a case of it.
+struct Tally {
+    name: &'static str,
+    property: &'static str,
+    /// The goal that a seed reaches if it judges this. Without one, [`Counts::healed`] counts.
+    goal: Option<&'static str>,
+    /// The seeds that the simulator itself leaves out.
+    left_out: Option<&'static str>,
+    /// The exemption of a system that names none.
+    exemption: &'static str,
+}
+
+const NOT_THOROUGH: Option<&str> = Some("in seven of eight seeds, to save time");
+
+const TALLIES: [Tally; 7] = [
+    Tally {
+        name: PROGRESS,
+        property: PROGRESS,
+        goal: None,
+        left_out: None,
+        exemption: "where the system promises no progress",
+    },
+    Tally {
+        name: "A Healed Core Makes Progress, with nodes down",
+        property: PROGRESS,
+        goal: Some(progress::WITH_NODES_DOWN.0),
+        left_out: Some("where a seed heals all nodes"),
+        exemption: "where the system needs more nodes",
+    },
+    Tally {
+        name: TAKES_WRITES,
+        property: TAKES_WRITES,
+        goal: Some(partial::PARTITIONED.0),
+        left_out: Some("with two nodes or borrowed settings, nor in most seeds of odd size"),
+        exemption: "where the system does not promise it",
+    },
+    Tally {
+        name: LEFT_BEHIND,
+        property: LEFT_BEHIND,
+        goal: Some(progress::SETTLES.0),
+        left_out: Some("where nothing was open"),
+        exemption: "where the system names nothing to finish",
+    },
+    Tally {
+        name: "Whoever Asks Is Answered, for new requests",
+        property: IS_ANSWERED,
+        goal: Some(answers::ALL_ANSWER.0),
+        left_out: NOT_THOROUGH,
+        exemption: "where the system may keep a client waiting",
+    },
+    Tally {
+        name: LEADER_STAYS,
+        property: LEADER_STAYS,
+        goal: Some(leaders::WATCHED.0),
+        left_out: NOT_THOROUGH,
+        exemption: "without a leader that must stay",
+    },
+    Tally {
+        name: STATE_IS_BOUNDED,
+        property: STATE_IS_BOUNDED,
+        goal: Some(leaks::MEASURED.0),
+        left_out: NOT_THOROUGH,
+        exemption: "where the system may grow or keep a client waiting",
+    },
+];
+
+impl Tally {
+    fn judged(&self, counts: &Counts) -> u64 {
+        match self.goal {
+            Some(goal) => counts.goals.get(goal).map_or(0, |count| count.runs),
+            None => counts.healed,
+        }
+    }
+}
+
+/// Whether this is a property of the liveness phase that no seed has judged.
+pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool {
+    let tally = TALLIES.iter().find(|tally| tally.property == property);
+    tally.is_some_and(|tally| tally.judged(counts) == 0)
+}
+
+/// Keeps each tally with the system's exemption among the goals: a report can get no new field.
+pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
+    for tally in &TALLIES {
+        let about = (spec.exemption)(tally.property).unwrap_or(tally.exemption);
+        let runs = tally.judged(counts);
+        counts.goals.insert(tally.name, GoalCount { about, runs });
+    }
+}
+
+/// Reads back what [`add_tallies`] has kept.
+pub(in crate::simulate) fn judged_seeds(counts: &Counts, seeds: u64) -> Vec<JudgedSeeds> {
+    let mut all = Vec::new();
+    for tally in &TALLIES {
+        let Some(&GoalCount { about, runs }) = counts.goals.get(tally.name) else {
+            continue;
+        };
+        let exemption = match tally.left_out {
+            _ if runs == seeds => None,
+            Some(left_out) => Some(format!("{about}; not {left_out}")),
+            None => Some(about.to_owned()),
+        };
+        all.push(JudgedSeeds {
+            name: tally.name,
+            judged: runs,
+            seeds,
+            exemption,
+        });
+    }
+    all
+}

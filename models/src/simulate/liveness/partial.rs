@@ -1,0 +1,206 @@
+//! A connected majority takes writes, also while the other nodes run and keep some of their links.
+//!
+//! Such a node can do more harm than one that is down: it may keep a follower from voting, or win
+//! votes that it cannot use. Links are cut in both directions.
+
+use std::time::Duration;
+
+use tribunal_machine::NodeId;
+use tribunal_machine::quorum::majority;
+
+use crate::checking::judge::NO_PANIC;
+use crate::definition::system::{TAKES_WRITES, Violation};
+use crate::simulate::phase::SimPhase;
+use crate::simulate::rng::{RngStream, SimRng};
+use crate::simulate::swarm::Micros;
+use crate::simulate::world::SimCluster;
+
+use super::calm::{CalmCluster, StageEnd, StageResult};
+use super::stall::names_of;
+use super::{LivenessPhase, LivenessResult};
+
+pub(super) const PARTITIONED: (&str, &str) = (
+    "a partial partition is survived",
+    "after the faults, a write completes while a minority keeps only some of its links",
+);
+
+/// Thousandths of the seeds with an odd size that have this stage. All with an even size have it:
+/// they are rare, and only there can half of the nodes block the others.
+const ODD_SIZES: u64 = 250;
+
+/// Thousandths of the stages that begin at the heal, where logs differ and nodes still compete.
+const FROM_HEAL: u64 = 250;
+
+/// Thousandths of the stages whose majority lacks the leader, which has the most to disturb.
+const WITHOUT_LEADER: u64 = 750;
+
+/// Election timeouts before the first write. By then, every node that misses its leader has acted.
+const UNNOTICED: u64 = 2;
+
+/// A leader may be in office only between two attempts of a rival, so clients must be quicker.
+const REQUESTS_PER_TIMEOUT: u64 = 4;
+
+/// Election timeouts after which clients give up their open requests.
+const CLIENT_TIMEOUT: u64 = 8;
+
+/// The stage has this many times the usual limit, since a protocol may need luck with its timers to
+/// get past a rival. While a path is shortened, the stall is known, and the usual limit will do.
+const PATIENCE: u64 = 10;
+
+impl LivenessPhase<'_> {
+    pub(super) fn run_partial_partition(
+        &self,
+        at_heal: &SimCluster,
+        mut settled: SimPhase,
+    ) -> Option<LivenessResult> {
+        let rng = &mut SimRng::new(self.seed, RngStream::Links);
+        if !self.has_partial_partition(at_heal, rng) {
+            return Some((settled, None));
+        }
+
+        let is_from_heal = rng.chance(FROM_HEAL);
+        let start = if is_from_heal {
+            at_heal
+        } else {
+            &settled.world
+        };
+        let all_healed = LivenessPhase { core: &[], ..*self };
+        let mut calm = CalmCluster::new(&all_healed, start);
+
+        let result = PartialPartition::draw(&mut calm, rng).await_write(&mut calm);
+        let stall = calm.finish(
+            result,
+            is_from_heal,
+            &mut settled.counts,
+            &mut settled.record,
+        )?;
+        Some((settled, stall))
+    }
+
+    fn has_partial_partition(&self, world: &SimCluster, rng: &mut SimRng) -> bool {
+        let size = world.state.size();
+        let is_wanted = matches!(self.only, None | Some(TAKES_WRITES | NO_PANIC));
+        let is_promised = world.model.system.survives_partial_partitions()
+            && !self.conditions.is_varied
+            && majority(size) < size;
+        self.is_last
+            && is_wanted
+            && is_promised
+            && (size.is_multiple_of(2) || rng.chance(ODD_SIZES))
+    }
+}
+
+struct PartialPartition {
+    /// The majority whose nodes all reach each other.
+    core: Vec<NodeId>,
+    cut: Vec<(NodeId, NodeId)>,
+}
+
+impl PartialPartition {
+    fn draw(calm: &mut CalmCluster<'_>, rng: &mut SimRng) -> Self {
+        let all: Vec<NodeId> = calm.phase.world.state.nodes().collect();
+        let mut candidates = calm.live_nodes();
+        if rng.chance(WITHOUT_LEADER) {
+            let leader = calm.phase.repeats().leaders.last();
+            candidates.retain(|node| Some(node) != leader);
+        }
+        let core = rng.sample(candidates, majority(all.len()));
+
+        let mut cut = Vec::new();
+        for &outsider in all.iter().filter(|node| !core.contains(node)) {
+            // Each link is drawn once, also between two outsiders.
+            let mut peers = all.clone();
+            peers.retain(|peer| core.contains(peer) || *peer > outsider);
+
+            // A single link is the hardest case, so at least half of the outsiders have that.
+            let most = peers.len().saturating_sub(1);
+            let some = rng.between(1, most as u64) as usize;
+            let count = rng.one_of(&[most, some]);
+            cut.extend(
+                rng.sample(peers, count)
+                    .iter()
+                    .map(|peer| (outsider, *peer)),
+            );
+        }
+        PartialPartition { core, cut }
+    }
+
+    fn await_write(&self, calm: &mut CalmCluster<'_>) -> StageResult {
+        self.require_promise(calm)?;
+        let plan = &calm.phase.world.model.plan;
+        let write = plan.iter().rposition(|operation| !operation.read);
+        let write = write.ok_or(StageEnd::Excused)?;
+
+        for (one, other) in &self.cut {
+            calm.phase.faults.sever(*one, *other);
+        }
+        calm.phase.record_line(&self.describe());
+        calm.wait(calm.timeouts(UNNOTICED))?;
+
+        let limit = time_limit(calm);
+        let pause = calm.timeouts(1) / REQUESTS_PER_TIMEOUT;
+        for attempt in 0..limit / pause {
+            if attempt.is_multiple_of(CLIENT_TIMEOUT * REQUESTS_PER_TIMEOUT) {
+                calm.phase.repeats().open.clear();
+            }
+            self.request(calm, write);
+            calm.wait(pause)?;
+
+            if calm.phase.repeats().has_succeeded {
+                calm.phase.counts.reach(PARTITIONED);
+                return Ok(());
+            }
+        }
+
+        // The other nodes may have completed a change of the members meanwhile.
+        self.require_promise(calm)?;
+        let why = format!(
+            "{}, but no write succeeds within {:?} of virtual time",
+            self.describe(),
+            Duration::from_micros(limit)
+        );
+        Err(calm.stalled(Violation::new(TAKES_WRITES, why), None))
+    }
+
+    fn require_promise(&self, calm: &CalmCluster<'_>) -> StageResult {
+        let world = &calm.phase.world;
+        if !world.model.system.must_progress(&world.state, &self.core) {
+            return Err(StageEnd::Excused);
+        }
+        Ok(())
+    }
+
+    /// Asks each leader, also one outside the core, which may still reach a quorum. Without
+    /// leaders, it asks any node of the core.
+    fn request(&self, calm: &mut CalmCluster<'_>, write: usize) {
+        let live = calm.live_nodes();
+        let mut nodes = calm.phase.repeats().leaders.clone();
+        nodes.retain(|node| live.contains(node));
+        if nodes.is_empty() {
+            nodes.extend(calm.phase.rng.pick(&self.core));
+        }
+
+        for node in nodes {
+            let mut open = calm.phase.repeats().open.values();
+            if open.all(|(_, asked)| *asked != node) {
+                calm.phase.repeat(write, node);
+            }
+        }
+    }
+
+    fn describe(&self) -> String {
+        let links = self.cut.iter().map(|(one, other)| format!("{one}-{other}"));
+        format!(
+            "{} are up and connected, and the others run without the links {}",
+            names_of(&self.core),
+            Vec::from_iter(links).join(", ")
+        )
+    }
+}
+
+fn time_limit(calm: &CalmCluster<'_>) -> Micros {
+    match calm.liveness.only {
+        Some(TAKES_WRITES) => calm.phase.conditions.duration,
+        _ => calm.phase.conditions.duration * PATIENCE,
+    }
+}
