@@ -7,6 +7,7 @@ use tokio::task::JoinSet;
 use tribunal_runtime::trace::{TraceLine, Violation};
 
 use super::cluster::{Cluster, until, write};
+use crate::support::{json, tribunal};
 
 /// Three nodes that have served writes of several clients at once, and one of
 /// which was killed and started again meanwhile.
@@ -118,6 +119,23 @@ async fn a_line_cut_in_two_by_the_end_of_a_process_is_no_mistake_and_any_other_i
         "{error}"
     );
     fs::remove_file(&path).unwrap();
+}
+
+#[test]
+fn verify_names_the_fix_by_which_a_run_of_an_earlier_release_differs() {
+    let run = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../impls/support/systems/tests/kept/runs-0.4.0/mvcc"
+    );
+    let bug = "refusal-confirms-read-round";
+
+    let text = tribunal(&["verify", run, "--trace"]).stdout;
+    assert!(text.contains(bug), "{text}");
+    assert!(text.contains("verdict: valid; nodes followed"), "{text}");
+
+    let (code, report, stderr) = json(&["verify", run, "--trace"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(report["files"][0]["fixed_bugs"][0]["bug"], bug);
 }
 
 mod sweeps {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bugs::LATER_BUGS;
+use crate::bugs::{FORGETS_LEASE, LATER_BUGS, RENEWS_LEASE};
 use crate::{BUGS, Ballot, Config, Message, Paxos, Request, Wrong, margin};
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::object::Answer;
@@ -15,7 +15,7 @@ use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
 use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
-use tribunal_runtime::trace::NodeConfig;
+use tribunal_runtime::trace::{Fix, NodeConfig};
 
 const QUORUMS: &str = "quorums";
 const WINDOW: &str = "window";
@@ -73,6 +73,23 @@ impl ServerMachine for Paxos {
         },
     ];
 
+    const FIXES: &'static [Fix] = &[
+        Fix {
+            bug: FORGETS_LEASE,
+            since: 2,
+            about: "a leader forgot its lease when it raised its ballot",
+        },
+        Fix {
+            bug: RENEWS_LEASE,
+            since: 2,
+            about: "a leader without a quorum kept renewing its lease",
+        },
+    ];
+
+    fn restore_bug(config: &mut Config, bug: LaterBug) {
+        config.compact_keep = bug.mark(config.compact_keep);
+    }
+
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let settings = &role.settings;
         let members: BTreeSet<NodeId> = all_nodes(role).collect();
@@ -106,7 +123,7 @@ impl ServerMachine for Paxos {
         }
 
         match LaterBug::named(LATER_BUGS, role.bug.as_deref()) {
-            Some(bug) => config.compact_keep = bug.mark(config.compact_keep),
+            Some(bug) => Self::restore_bug(&mut config, bug),
             None => config.bug = wrong_version(role, BUGS, Wrong::named)?,
         }
         Ok(config)

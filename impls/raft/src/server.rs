@@ -12,7 +12,7 @@
 //! cannot confirm it, so the reply is that the outcome is unknown. The `status` of the nodes shows
 //! all outcomes.
 
-use crate::bugs::LATER_BUGS;
+use crate::bugs::{LATER_BUGS, LEARNER_AHEAD, NEVER_STANDS, REFUSAL_CONFIRMS};
 use crate::{BUGS, Change, Config, Message, Raft, Request, Wrong};
 use serde_json::Value as Json;
 use tribunal_machine::later_bugs::LaterBug;
@@ -25,7 +25,7 @@ use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
 use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
-use tribunal_runtime::trace::NodeConfig;
+use tribunal_runtime::trace::{Fix, NodeConfig};
 
 const PRE_VOTE: &str = "pre-vote";
 const CHECK_QUORUM: &str = "check-quorum";
@@ -105,6 +105,28 @@ impl ServerMachine for Raft {
         },
     ];
 
+    const FIXES: &'static [Fix] = &[
+        Fix {
+            bug: LEARNER_AHEAD,
+            since: 2,
+            about: "a new leader sent entries to a learner before it had committed one",
+        },
+        Fix {
+            bug: REFUSAL_CONFIRMS,
+            since: 2,
+            about: "a refusal of an earlier term's append could confirm a read",
+        },
+        Fix {
+            bug: NEVER_STANDS,
+            since: 2,
+            about: "a node used an outdated membership to decide whether it may stand",
+        },
+    ];
+
+    fn restore_bug(config: &mut Config, bug: LaterBug) {
+        config.compact_keep = bug.mark(config.compact_keep);
+    }
+
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let switch = |name| role.settings.switch(name);
         let mut config = Config::new(role.node, all_nodes(role));
@@ -116,7 +138,7 @@ impl ServerMachine for Raft {
         }
 
         match LaterBug::named(LATER_BUGS, role.bug.as_deref()) {
-            Some(bug) => config.compact_keep = bug.mark(config.compact_keep),
+            Some(bug) => Self::restore_bug(&mut config, bug),
             None => config.bug = wrong_version(role, BUGS, Wrong::named)?,
         }
         Ok(config)

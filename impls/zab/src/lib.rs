@@ -335,12 +335,13 @@ enum Learner {
     Informed(FollowerInfo),
     /// It has promised the epoch. Its history ends here.
     Promised(Zxid),
-    /// It was sent the beginning of a long history, and its PONG asks for more.
-    Receiving(Cursor),
     /// It was sent the history up to here, and receives all proposals.
     Synchronizing(Zxid),
     /// It has taken over the history, receives all commits, and has acknowledged all up to here.
     Active(Zxid),
+    /// It was sent the beginning of a long history, and its PONG asks for more. This follows
+    /// `Promised`, but is listed last so that the others keep their hashes in old traces.
+    Receiving(Cursor),
 }
 
 impl Zab {

@@ -11,8 +11,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::transfer::SENT_AT_ONCE;
 use crate::{BUGS, Config, Message, Reply, Request, Wrong, Zab, Zxid};
 use serde_json::Value as Json;
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::object::Answer;
 use tribunal_machine::{Machine, NodeId};
 
@@ -22,7 +24,7 @@ use tribunal_runtime::service::{Body, Refusal, Service, one_field};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
 use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
-use tribunal_runtime::trace::NodeConfig;
+use tribunal_runtime::trace::{Fix, NodeConfig};
 
 const LOCAL_READ: &str = "local_read";
 
@@ -114,6 +116,16 @@ impl ServerMachine for Zab {
     ];
 
     const AS_MODEL: &'static [(&'static str, u8)] = &[(CHECK_QUORUM, 1)];
+
+    const FIXES: &'static [Fix] = &[Fix {
+        bug: SENT_AT_ONCE,
+        since: 2,
+        about: "a leader sent a long history at once, which could break the session",
+    }];
+
+    fn restore_bug(config: &mut Config, bug: LaterBug) {
+        config.compact_keep = bug.mark(config.compact_keep);
+    }
 
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let settings = &role.settings;

@@ -5,6 +5,7 @@
 //! snapshot contains only committed transactions, so it undoes only uncommitted ones.
 
 use super::{Config, Record, Reply, Step, Wrong, Zab, Zxid};
+use tribunal_machine::later_bugs::unmarked;
 use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
@@ -50,7 +51,7 @@ impl Zab {
 
         let committed = self.history.count_to(self.committed) as u64;
         if committed > 0 && committed >= most {
-            self.compact(step.config.compact_keep, step);
+            self.compact(unmarked(step.config.compact_keep), step);
         }
     }
 

@@ -16,10 +16,14 @@
 //! present end of the history.
 
 use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid};
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Gate, NodeId};
 
 /// So many of a server's messages have about 1 MB. Its host lets 16 MiB wait for a peer.
 const WINDOW_MAX: usize = 32;
+
+/// Only for old traces. It is no seeded bug, because a model's links have no limit in bytes.
+pub(super) const SENT_AT_ONCE: LaterBug = LaterBug::new(0, "history-sent-at-once");
 
 /// The beginning of what a follower has not been sent yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -33,6 +37,9 @@ pub(super) enum Cursor {
 /// The number of messages in a window. Small chunks make small windows, so that the short histories
 /// of models take several too.
 fn window(config: &Config) -> usize {
+    if SENT_AT_ONCE.is_in(config.compact_keep) {
+        return usize::MAX;
+    }
     config.chunk_max.clamp(1, WINDOW_MAX)
 }
 

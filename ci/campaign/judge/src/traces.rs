@@ -1,7 +1,7 @@
 //! Compares the nodes' actions with their state machine; see [`tribunal_runtime::trace`].
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde_json::json;
@@ -12,13 +12,13 @@ use tribunal_plan::folder::{RunFolder, trace_of};
 use tribunal_plan::system::SystemPlan;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::Check;
-use tribunal_runtime::systems::BuiltIn;
-use tribunal_runtime::trace::{TraceError, TraceVerdict};
+use tribunal_runtime::trace::TraceVerdict;
 use tribunal_terminal::exit::Conclusion;
 
-pub fn judge(system: &BuiltIn, nodes: u8, run: &Path) -> Result<TraceVerdict, TraceError> {
+/// The traces of a run's nodes.
+pub fn paths(nodes: u8, run: &Path) -> BTreeMap<NodeId, PathBuf> {
     let traces = (1..=nodes).map(|node| (NodeId(node), trace_of(run, node)));
-    system.judge_traces(&traces.collect::<BTreeMap<_, _>>())
+    traces.collect()
 }
 
 pub fn verdict(judged: &TraceVerdict) -> (Conclusion, Option<String>) {
@@ -43,7 +43,7 @@ pub async fn check(
     };
 
     let (system, nodes, run) = (*system, planned.nodes, folder.absolute().to_owned());
-    let judging = tokio::task::spawn_blocking(move || judge(system, nodes, &run));
+    let judging = tokio::task::spawn_blocking(move || system.judge_traces(&paths(nodes, &run)));
     let judged = judging.await.context("a checker panicked")?;
 
     let about =

@@ -8,7 +8,7 @@ use tabled::builder::Builder;
 use tribunal_catalog::SystemSource;
 use tribunal_judge::traces;
 use tribunal_runtime::trace::replay::TraceCounts;
-use tribunal_runtime::trace::{TraceError, Violation};
+use tribunal_runtime::trace::{FixedBug, TraceError, Violation};
 use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::output::{self, OutputFormat, shell_path};
 use tribunal_terminal::program;
@@ -32,6 +32,8 @@ struct TraceReport {
     reason: Option<String>,
     seconds: f64,
     witness: Option<Violation>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    fixed_bugs: Vec<FixedBug>,
 }
 
 pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion> {
@@ -64,7 +66,9 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
             shell_path(Path::new(&plan.system.source))
         );
     }
-    let judged = traces::judge(system, plan.system.nodes, run).map_err(|error| match &error {
+
+    let judged = system.judge_traces_naming_fixes(&traces::paths(plan.system.nodes, run));
+    let (judged, fixed_bugs) = judged.map_err(|error| match &error {
         TraceError::Io { source, .. } => usage(format!("cannot {error}: {source}")),
         _ => usage(error.to_string()),
     })?;
@@ -83,7 +87,28 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
         reason,
         seconds: begun.elapsed().as_secs_f64(),
         witness: judged.violation,
+        fixed_bugs,
     })
+}
+
+fn describe_fixed_bugs(row: &TraceReport) -> String {
+    if row.fixed_bugs.is_empty() {
+        return String::new();
+    }
+
+    let (name, system) = (row.file.display(), &row.system);
+    let mut text =
+        format!("\n{name}: differs from today's {system} only by the fixes of these bugs:\n");
+    for fixed in &row.fixed_bugs {
+        text += &format!("  {}: {}\n", fixed.bug, fixed.about);
+        text += &format!(
+            "    {}, {}:{}\n",
+            fixed.node,
+            fixed.trace.display(),
+            fixed.line
+        );
+    }
+    text
 }
 
 fn show(files: &[TraceReport]) -> ReportText {
@@ -113,11 +138,14 @@ fn show(files: &[TraceReport]) -> ReportText {
         if let Some(reason) = &row.reason {
             text += &format!("\n{name}: unknown: {reason}\n");
         }
+        text += &describe_fixed_bugs(row);
     }
+
+    let earlier = files.iter().find(|row| !row.fixed_bugs.is_empty());
     let invalid = files.iter().find(|row| row.witness.is_some());
     ReportText {
         rows: text,
-        caveat: None,
+        caveat: earlier.map(|_| "nodes followed the rules of an earlier release".to_owned()),
         pages: String::new(),
         again: invalid.map(|row| format!("{} --trace", command(&row.file))),
     }

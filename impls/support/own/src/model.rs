@@ -272,6 +272,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
             bug,
             settings: P::SETTINGS.iter().map(chosen).collect(),
             is_process: false,
+            raft_bugs: Vec::new(),
         };
         Model {
             bounds: *bounds,

@@ -7,6 +7,7 @@ use std::hash::Hash;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Channel, ClockUse, NodeId, Plain, RequestId, Wire};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
 use tribunal_search::system::{Growth, IS_ANSWERED, Judgement};
@@ -283,6 +284,8 @@ pub struct Setup {
     pub settings: Vec<(&'static str, u8)>,
     /// Whether the node is a process, not part of a model.
     pub is_process: bool,
+    /// The bugs that Raft had in the release whose trace is being checked.
+    pub(crate) raft_bugs: Vec<LaterBug>,
 }
 
 impl Setup {

@@ -2,6 +2,8 @@
 
 use serde_json::Value as Json;
 use tribunal_histories::Value;
+use tribunal_machine::later_bugs::LaterBug;
+use tribunal_raft::Raft;
 use tribunal_runtime::adapter::{Capability, Client, ClientOptions, NodePlan};
 use tribunal_runtime::client::{ObjectClient, TransactionsClient};
 use tribunal_runtime::service::{Body, Code, Refusal, Service};
@@ -9,7 +11,7 @@ use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::{
     BuiltIn, ConfigError, ServerMachine, all_nodes, client_ports, wrong_version,
 };
-use tribunal_runtime::trace::NodeConfig;
+use tribunal_runtime::trace::{Fix, NodeConfig};
 
 use crate::host::ABORTED;
 use crate::machine::Node;
@@ -71,6 +73,13 @@ impl<P: Protocol> Service for Node<P> {
 }
 
 impl<P: Protocol> ServerMachine for Node<P> {
+    /// Any protocol may contain Raft, through [`Replicated`](crate::Replicated).
+    const FIXES: &'static [Fix] = Raft::FIXES;
+
+    fn restore_bug(setup: &mut Setup, bug: LaterBug) {
+        setup.raft_bugs.push(bug);
+    }
+
     fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
         let named = |name: &str| P::BUGS.iter().map(|bug| bug.name).find(|it| *it == name);
         let settings = P::SETTINGS.iter().map(|setting| {
@@ -92,6 +101,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
             bug: wrong_version(role, P::BUGS, named)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,
+            raft_bugs: Vec::new(),
         })
     }
 

@@ -5,9 +5,10 @@
 //! |---|---|
 //! | `models` | the model checker and the simulator, and the model of each system |
 //! | `scripts` | the machine of each system, step by step |
-//! | `old_journals`, `trace_lines` | the journals and traces that nodes leave |
+//! | `old_journals`, `old_traces`, `trace_lines` | the journals and traces that nodes leave |
 
 mod models;
 mod old_journals;
+mod old_traces;
 mod scripts;
 mod trace_lines;

@@ -1,7 +1,7 @@
 //! What nodes of earlier versions have left behind is read whole: their
 //! journals, and the traces of what they did.
 //!
-//! Each folder in `kept/` is of a cluster of one node that was killed twice,
+//! A system's folder in `kept/` is of a cluster of one node that was killed twice,
 //! and has begun checkpoints.
 
 use std::collections::BTreeMap;

@@ -2,6 +2,7 @@
 
 use super::*;
 use tribunal_machine::object::Part;
+use tribunal_runtime::systems::ServerMachine;
 
 /// With four parts in a chunk and four chunks in a window, these take ten windows.
 const KEYS: u64 = 160;
@@ -106,6 +107,24 @@ fn begin_transfer(leader: &mut Node, late: &mut Node) {
     while !leader.zab.is_transferring() {
         assert!(leader.round_trip(late) > 0, "it takes several windows");
     }
+}
+
+#[test]
+fn with_the_rules_of_old_traces_the_whole_history_leaves_at_once() {
+    let mut leader = Node::new(C, &large_disk());
+    for fix in Zab::FIXES {
+        Zab::restore_bug(&mut leader.config, fix.bug);
+    }
+
+    let mut late = Node::new(A, &Durable::default());
+    leader.connect(&mut late);
+    while leader.round_trip(&mut late) > 0 {
+        assert!(!leader.zab.is_transferring());
+    }
+    assert!(late.is_level_with(&leader));
+
+    leader.commit(8, &mut late);
+    assert_eq!(leader.zab.history().txns(), []);
 }
 
 #[test]

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_machine::machine::{Input, Machine, NodeId, RequestId, Span, Wire};
 use tribunal_machine::object::{self, Part};
 use tribunal_raft::{self as raft, Command, Raft};
+use tribunal_runtime::systems::ServerMachine;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::system::Growth;
 
@@ -310,11 +311,15 @@ where
 
 /// Raft does not know the object, so the copy is compacted here, not by Raft.
 fn raft_config(setup: &Setup) -> raft::Config {
-    raft::Config {
+    let mut config = raft::Config {
         voters: setup.nodes.clone(),
         compact_after: None,
         ..raft::Config::new(setup.id, [])
+    };
+    for bug in &setup.raft_bugs {
+        Raft::restore_bug(&mut config, *bug);
     }
+    config
 }
 
 /// Raft's own answers are not needed: the log shows what was accepted.

@@ -6,14 +6,15 @@ mod administration;
 pub mod examples;
 mod local;
 pub mod store;
+mod traces;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::later_bugs::LaterBug;
 
 pub use self::examples::EXAMPLES;
 pub use self::local::{LocalSystem, Tuning};
@@ -26,7 +27,7 @@ use crate::options::TimerConfig;
 use crate::runtime::{self, Options};
 use crate::service::Service;
 use crate::settings::{ChosenSettings, Setting};
-use crate::trace::{self, NodeConfig, TraceError, TraceVerdict};
+use crate::trace::{Fix, NodeConfig};
 use crate::untyped::{self, DynConfig, ServiceType};
 
 /// A machine with a server.
@@ -53,6 +54,8 @@ pub struct BuiltIn {
     client: MakeClient,
     machine: &'static ServiceType,
     configure: fn(&NodeConfig) -> Result<MachineSetup, ConfigError>,
+    fixes: &'static [Fix],
+    restore_bug: fn(&mut DynConfig, LaterBug),
 }
 
 impl BuiltIn {
@@ -81,6 +84,11 @@ impl BuiltIn {
                     has_wall_clock: M::is_misled(&config),
                     config: Box::new(config),
                 })
+            },
+            fixes: M::FIXES,
+            restore_bug: |config, bug| {
+                let config = config.downcast_mut().expect("`configure` has made it");
+                M::restore_bug(config, bug);
             },
         }
     }
@@ -149,18 +157,6 @@ impl BuiltIn {
     pub fn follow(&self, options: Options, config: Box<dyn std::any::Any + Send>) -> u8 {
         runtime::run_script(options, self.machine, config)
     }
-
-    /// Checks the traces of a run's nodes against the machine.
-    pub fn judge_traces(
-        &self,
-        traces: &BTreeMap<NodeId, PathBuf>,
-    ) -> Result<TraceVerdict, TraceError> {
-        let config = |role: &NodeConfig| match (self.configure)(role) {
-            Ok(configured) => Ok(configured.config),
-            Err(unknown) => Err(unknown.to_string()),
-        };
-        trace::judge_untyped(traces, self.machine.kind, &config)
-    }
 }
 
 /// Creates a client for the first argument's node, which may also use all the others.
@@ -222,6 +218,16 @@ pub trait ServerMachine: Service {
 
     /// The default workload.
     const WORKLOAD: &'static str = "register";
+
+    /// The fixes that traces of earlier releases lack.
+    #[doc(hidden)]
+    const FIXES: &'static [Fix] = &[];
+
+    /// Adds the bug of one of these fixes to a configuration.
+    #[doc(hidden)]
+    fn restore_bug(config: &mut Self::Config, bug: LaterBug) {
+        let _ = (config, bug);
+    }
 
     /// The configuration; an error for an unknown wrong version.
     fn config(role: &NodeConfig) -> Result<Self::Config, ConfigError>;

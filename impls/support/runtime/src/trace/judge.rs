@@ -76,18 +76,21 @@ impl TraceVerdict {
 }
 
 /// Checks the traces of a run of machine `M`. `config` configures a node by its role.
+///
+/// For a built-in system, use [`BuiltIn::judge_traces`](crate::systems::BuiltIn::judge_traces), which
+/// also knows the rules of earlier releases.
 pub fn judge<M: Machine>(
     traces: &BTreeMap<NodeId, PathBuf>,
     config: &dyn Fn(&NodeConfig) -> Result<M::Config, String>,
 ) -> Result<TraceVerdict, TraceError> {
-    let config = |role: &NodeConfig| Ok(Box::new(config(role)?) as DynConfig);
+    let config = |start: &TraceStart| Ok(Box::new(config(&start.role)?) as DynConfig);
     judge_untyped(traces, untyped::machine_type::<M>(), &config)
 }
 
 pub(crate) fn judge_untyped(
     traces: &BTreeMap<NodeId, PathBuf>,
     kind: &'static MachineType,
-    config: &dyn Fn(&NodeConfig) -> Result<DynConfig, String>,
+    config: &dyn Fn(&TraceStart) -> Result<DynConfig, String>,
 ) -> Result<TraceVerdict, TraceError> {
     let mut followed = Vec::new();
     let mut nodes = BTreeMap::new();

@@ -14,8 +14,10 @@ use tribunal_machine::{Input, Machine, NodeId, Outcome, Output};
 pub use tribunal_machine::fingerprint::{Fingerprint, hash_of};
 pub(crate) use tribunal_machine::fingerprint::{answer_to, message_to};
 
-/// The version of these lines. Other versions are refused.
-pub const VERSION: u32 = 1;
+/// The version of these lines, and of the built-in protocols' rules. Later versions are refused.
+///
+/// Releases up to 0.4.0 wrote version 1, which has the same lines.
+pub const VERSION: u32 = 2;
 
 /// The role of a node, which determines the configuration of its machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

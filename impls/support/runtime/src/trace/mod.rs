@@ -10,11 +10,13 @@
 //! a disk after a sync. Messages are identified by content, so a repeated delivery is visible only
 //! if the message was sent once.
 
+mod fixes;
 pub mod judge;
 pub mod line;
 pub mod recorder;
 pub mod replay;
 
+pub use fixes::{Fix, FixedBug};
 pub(crate) use judge::judge_untyped;
 pub use judge::{TraceError, TraceVerdict, Violation, judge};
 pub use line::{NodeConfig, TraceLine};

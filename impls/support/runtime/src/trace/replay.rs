@@ -36,7 +36,7 @@ pub struct Replay<'a, M: Machine> {
 impl<'a, M: Machine> Replay<'a, M> {
     /// A node without events. `config` creates its configuration from its role.
     pub fn new(config: &'a dyn Fn(&NodeConfig) -> Result<M::Config, String>) -> Self {
-        let config = |role: &NodeConfig| Ok(Box::new(config(role)?) as DynConfig);
+        let config = |start: &TraceStart| Ok(Box::new(config(&start.role)?) as DynConfig);
         Replay {
             node: DynReplay::new(untyped::machine_type::<M>(), Box::new(config)),
             machine: PhantomData,
@@ -49,7 +49,7 @@ impl<'a, M: Machine> Replay<'a, M> {
     }
 }
 
-pub(crate) type ConfigFn<'a> = Box<dyn Fn(&NodeConfig) -> Result<DynConfig, String> + 'a>;
+pub(crate) type ConfigFn<'a> = Box<dyn Fn(&TraceStart) -> Result<DynConfig, String> + 'a>;
 
 /// [`Replay`] without the type of the machine.
 pub(super) struct DynReplay<'a> {
@@ -169,9 +169,9 @@ impl<'a> DynReplay<'a> {
     }
 
     fn start(&mut self, start: &TraceStart) -> Result<(), Mismatch> {
-        if (start.version, start.machine.as_str()) != (VERSION, self.kind.name) {
+        if !(1..=VERSION).contains(&start.version) || start.machine != self.kind.name {
             return Err(format!(
-                "a trace of {} in version {}, not of {} in version {VERSION}",
+                "a trace of {} in version {}, not of {} in version 1 to {VERSION}",
                 start.machine, start.version, self.kind.name
             ));
         }
@@ -183,7 +183,7 @@ impl<'a> DynReplay<'a> {
         }
         self.incarnation = start.incarnation;
         self.tally.damaged += usize::from(self.disk.recover(self.kind, start)?);
-        let config = (self.config)(&start.role)?;
+        let config = (self.config)(start)?;
         let clock = Clock(start.clock);
         let begins = (&Recorder::default(), &start.role, start.incarnation);
         let machine = self.disk.memory.recover(config, clock, begins);

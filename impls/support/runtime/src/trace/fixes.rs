@@ -1,0 +1,39 @@
+//! Traces that are older than a fix of their protocol.
+//!
+//! Such a node followed the rules of its own release, and today's rules would blame its runtime for
+//! the difference. So each fixed bug stays in the machine, and is restored for the starts whose
+//! [`VERSION`](super::line::VERSION) is older than the fix. No comparison is skipped.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+use tribunal_machine::NodeId;
+use tribunal_machine::later_bugs::LaterBug;
+
+/// A fix that has changed the outputs or the states of a released machine.
+#[doc(hidden)] // for the built-in protocols
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fix {
+    /// Restores the earlier outputs and the earlier hashes of states.
+    pub bug: LaterBug,
+    /// The first version of traces with the fix.
+    pub since: u32,
+    /// The earlier behaviour, in a few words.
+    pub about: &'static str,
+}
+
+/// A bug of an earlier release, and a step that today's machine takes differently because of its fix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct FixedBug {
+    /// The name of the bug.
+    pub bug: &'static str,
+    /// The earlier behaviour.
+    pub about: &'static str,
+    /// The node.
+    pub node: NodeId,
+    /// The trace.
+    pub trace: PathBuf,
+    /// The first line of this trace that shows the difference, from 1.
+    pub line: usize,
+}
