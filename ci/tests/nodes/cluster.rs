@@ -286,13 +286,21 @@ fn finish(mut child: Child) -> Output {
 }
 
 /// Waits until something can be had.
-pub async fn until<T>(what: &str, mut get: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+pub async fn until<T>(what: &str, get: impl AsyncFnMut() -> Option<T>) -> T {
+    until_within(PATIENCE, what, get).await
+}
+
+pub async fn until_within<T>(
+    limit: Duration,
+    what: &str,
+    mut get: impl AsyncFnMut() -> Option<T>,
+) -> T {
+    let deadline = Instant::now() + limit;
     loop {
         if let Some(found) = get().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
+        assert!(Instant::now() < deadline, "not within {limit:?}: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -3,6 +3,7 @@
 
 mod administration;
 mod cluster;
+mod large_state;
 mod traces;
 
 use std::fs;
