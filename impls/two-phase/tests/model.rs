@@ -15,6 +15,9 @@ fn the_first_wrong_versions_break_their_properties() {
 fn each_property_is_broken_by_a_wrong_version() {
     catalogue::each_property_is_broken_by_a_wrong_version::<TwoPhaseSystem>(&[
         ("Blocked Stays Blocked", "uncertain-participant-decides"),
+        ("Counted Replies Are True", "transaction-names-reused"),
+        ("Participants Know The Truth", "readers-are-asked"),
+        ("Commits Outlast Doubt", "ended-before-all-acks"),
         ("Lock Safety", "locks-let-go-at-vote"),
         ("A Yes Is Kept", "vote-yes-before-prepared-durable"),
         ("Decided Before Told", "decision-not-logged"),

@@ -29,7 +29,7 @@ pub struct Ghost {
     /// Whether a node has committed or aborted a transaction.
     pub decided: Map<(TxnId, NodeId), bool>,
     /// Whether a client received the answer that its transaction has committed.
-    pub told: Map<usize, bool>,
+    pub told: Map<TxnId, bool>,
 }
 
 impl Ghost {
@@ -198,7 +198,7 @@ impl TxnRecorder<'_, '_> {
         let Some(operation) = self.ghost.of.get(&txn).copied() else {
             return;
         };
-        if self.ghost.told.get(&operation) == Some(&!commit) {
+        if self.ghost.told.get(&txn) == Some(&!commit) {
             let why = format!("{node} decides {txn} differently from the response to its client");
             self.report("AC2", why);
         }
@@ -245,18 +245,23 @@ impl TxnRecorder<'_, '_> {
             Outcome::Unknown(_) | Outcome::Redirect(_) => return,
         };
         let txns = self.ghost.of.iter();
-        let mine: Vec<TxnId> = txns
+        let mut mine: Vec<TxnId> = txns
             .filter(|(_, of)| **of == operation)
             .map(|(txn, _)| *txn)
             .collect();
-        if mine.is_empty() {
-            return;
-        }
-        if self.ghost.told.get(&operation) == Some(&!commit) {
+
+        // After an abort, a client may begin a new transaction. The answer is about that one.
+        let told = &self.ghost.told;
+        let contradicts = mine.iter().any(|txn| told.get(txn) == Some(&!commit));
+        mine.retain(|txn| !told.contains_key(txn));
+        if mine.is_empty() && contradicts {
             let why = "a client receives a second, different answer".to_owned();
             return self.report("AC2", why);
         }
-        self.ghost.told.insert(operation, commit);
+        for txn in &mine {
+            self.ghost.told.insert(*txn, commit);
+        }
+
         let [all, writers] = self.system.participants(operation);
         if commit && !writers.is_empty() {
             for txn in &mine {

@@ -1,6 +1,8 @@
 //! Two-phase commit as a system to check.
 
+mod beliefs;
 mod describe;
+mod features;
 mod ghost;
 mod prefixes;
 mod profiles;
@@ -20,11 +22,13 @@ use self::specification::StoreSpec;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
+use tribunal_search::features::Feature;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::shared::content_hash;
+use tribunal_search::simulate::PROGRESS;
 use tribunal_search::system::{
     ClientOp, Draft, Goal, Judgement, ModelSystem, NodeEvent, Prefix, Property, SeedParams,
-    Violation, WorkloadOp,
+    TAKES_WRITES, Violation, WorkloadOp,
 };
 
 /// Two-phase commit within bounds.
@@ -80,6 +84,10 @@ fn add(amount: i64, at_least: Option<i64>) -> Operation {
     }
 }
 
+fn may_fall_too_low(operation: &Operation) -> bool {
+    matches!(operation, Operation::Add { amount: ..0, .. })
+}
+
 /// A transaction as varied as those of runs. It reads and writes any keys, and appends to at
 /// least one.
 fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
@@ -114,6 +122,12 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
 }
 
 impl TwoPhaseSystem {
+    /// Whether beliefs are judged only on request. A seeded bug is there to show the harm that the
+    /// catalogue lists, and a false belief would end the search before that.
+    fn waits_for_harm(&self) -> bool {
+        self.bug.is_some()
+    }
+
     fn kinds(&self) -> u8 {
         self.bounds.setting(Self::settings(), KINDS.name)
     }
@@ -184,6 +198,28 @@ impl ModelSystem for TwoPhaseSystem {
         profiles::profiles()
     }
 
+    fn bases() -> Vec<Profile> {
+        features::bases()
+    }
+
+    fn features() -> Vec<Feature> {
+        features::features()
+    }
+
+    fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
+        features::shows(feature, cluster)
+    }
+
+    fn exemption(property: &str) -> Option<&'static str> {
+        match property {
+            "Blocked Stays Blocked" => Some("where no node is blocked"),
+            PROGRESS | TAKES_WRITES => {
+                Some("with a node out of reach: its keys have no copy, and its transactions block")
+            }
+            _ => None,
+        }
+    }
+
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Deadlock Freedom" => &[(Limit::Operations, 2)],
@@ -250,9 +286,14 @@ impl ModelSystem for TwoPhaseSystem {
         Transaction(operations.clone())
     }
 
-    /// A retry is a new transaction.
+    /// A retry is a new transaction, so both attempts could commit.
     fn may_retry(&self, _: &Vec<Operation>) -> bool {
         false
+    }
+
+    /// A client tries again after an abort, as wait-die expects. Below a limit, that would not help.
+    fn may_renew(&self, operations: &Vec<Operation>) -> bool {
+        !operations.iter().any(may_fall_too_low)
     }
 
     fn timer_limit(&self, _: Timer) -> Limit {
@@ -269,11 +310,19 @@ impl ModelSystem for TwoPhaseSystem {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        properties::properties()
+        let mut all = properties::properties();
+        if !self.waits_for_harm() {
+            all.extend(beliefs::properties());
+        }
+        all
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        properties::weaknesses()
+        let mut all = properties::weaknesses();
+        if self.waits_for_harm() {
+            all.extend(beliefs::properties());
+        }
+        all
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
@@ -291,10 +340,8 @@ impl ModelSystem for TwoPhaseSystem {
         }
     }
 
-    /// A transaction that dies by wait-die is not retried, so there may be no request left to
-    /// complete. [`Self::left_behind`] asks that the open ones end.
-    fn must_progress(&self, _: &Cluster<Self>, _: &[NodeId]) -> bool {
-        false
+    fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
+        core.len() == cluster.size()
     }
 
     fn left_behind(&self, cluster: &Cluster<Self>, _: &[NodeId]) -> Judgement {
@@ -310,9 +357,9 @@ impl ModelSystem for TwoPhaseSystem {
         })
     }
 
-    /// With all nodes, a transaction commits or aborts.
-    fn must_answer(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        core.len() == cluster.size()
+    /// No node leads.
+    fn must_keep_leader(&self, _: &Cluster<Self>, _: &[NodeId]) -> bool {
+        false
     }
 
     fn prefixes() -> Vec<Prefix<Self>> {
@@ -339,4 +386,20 @@ impl ModelSystem for TwoPhaseSystem {
 /// Two-phase commit, compiled here so that other crates need not.
 pub fn system() -> Box<dyn System> {
     erased::<TwoPhaseSystem>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A simulation keeps its last four writes for the time after the faults.
+    #[test]
+    fn one_of_any_four_transactions_in_a_row_can_commit() {
+        for mix in MIXED..=KINDS.most {
+            let plan: Vec<_> = (0..32).map(|index| mixed_txn(mix, index)).collect();
+            for four in plan.windows(4) {
+                assert!(four.iter().any(|txn| !txn.iter().any(may_fall_too_low)));
+            }
+        }
+    }
 }

@@ -29,7 +29,7 @@ pub(super) fn profiles() -> Vec<Profile> {
         Profile::new("crash", set(of(2), &SKEW, 1).with(Limit::Crashes, 1))
             .finds("a restarted node forgets a lock, or reuses a transaction name"),
         Profile::new("three", set(of(3), &SKEW, 1).with(Limit::InFlight, 2))
-            .judging("Deadlock Freedom")
+            .without_liveness()
             .finds("transactions wait for each other in a cycle"),
         Profile::new(WHOLE, TwoPhaseSystem::default_bounds())
             .finds("nodes crash or stop between any two steps"),

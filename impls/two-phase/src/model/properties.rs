@@ -111,7 +111,8 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
         ),
         property(
             "Serializability",
-            "some order of the transactions explains the responses to all clients",
+            "some order of the transactions explains the responses to all clients; a retry is a \
+             new transaction, so no client repeats one that may have committed",
             Check::Serializable,
         ),
         property(
