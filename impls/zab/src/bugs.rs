@@ -101,6 +101,12 @@ wrong_versions! {
             hosts: STAGED,
             check_args: "--profile broadcast",
         }
+        "leader-never-gives-up" {
+            about: "a would-be leader waits for a quorum forever, but the other nodes look for another leader, and have no quorum without it",
+            source: "own: a leader without the time limit that ZooKeeper calls initLimit",
+            property: "A Majority Goes On",
+            check_args: "--profile deserted",
+        }
         LocalReadAtFollower = "local-read-at-follower" {
             about: "every node answers linearizable reads from its own copy of the data",
             source: "xnnyygn/xraft#39, #40 (in Raft)",

@@ -194,6 +194,30 @@ impl Election {
         }
     }
 
+    /// The vote for this node, while it looks for a leader.
+    pub(crate) fn candidacy(&self) -> Option<Vote> {
+        self.looking()?.own
+    }
+
+    /// The votes of other nodes that it counts, each with the voter and the round.
+    pub(crate) fn counted_votes(&self) -> impl Iterator<Item = (NodeId, u64, Vote)> {
+        self.looking().into_iter().flat_map(|looking| {
+            let votes = looking
+                .votes
+                .iter()
+                .map(|(voter, vote)| (*voter, self.round, *vote));
+            let settled = looking.settled.iter();
+            votes.chain(settled.map(|(voter, peer)| (*voter, peer.round, peer.vote)))
+        })
+    }
+
+    fn looking(&self) -> Option<&LookingState> {
+        match &self.state {
+            ElectionState::Looking(looking) => Some(looking),
+            ElectionState::Settled { .. } => None,
+        }
+    }
+
     /// Looks for a leader in a new round. `own` is the vote for this node.
     pub fn begin(&mut self, own: Option<Vote>, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
         // Observers do not count, so they join any round of the voters.

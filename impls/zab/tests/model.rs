@@ -14,6 +14,17 @@ fn every_wrong_version_breaks_its_property() {
 #[test]
 fn each_property_is_broken_by_a_wrong_version() {
     catalogue::each_property_is_broken_by_a_wrong_version::<ZabSystem>(&[
+        ("Counted Copies Exist", "ack-before-log-sync"),
+        ("Counted Promises Were Made", "epoch-from-log-files-only"),
+        ("Counted Votes Were Cast", "retain-memory-behind-log"),
+        (
+            "Whoever Asks Is Answered",
+            "propose-only-to-acked-followers",
+        ),
+        (
+            "Whoever Is Healed Catches Up",
+            "leader-never-gives-up --profile broken",
+        ),
         ("Global Primary Order", "trunc-ignored"),
         ("Local Primary Order", "propose-only-to-acked-followers"),
         ("Nothing Goes Back", "retain-memory-behind-log"),
@@ -96,7 +107,7 @@ mod sweeps {
             [1_306, 1_978],
             [4_710, 6_318],
             [7_559, 10_949],
-            [16_543, 21_130],
+            [23_356, 30_039],
             [5_719, 7_103],
             [12_555, 33_565],
         ];

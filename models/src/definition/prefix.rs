@@ -111,13 +111,26 @@ fn take_matching(model: &AnyModel, walk: &mut StatePath, pattern: &StepPattern) 
     match pattern {
         StepPattern::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
         StepPattern::Lose(_) | StepPattern::Settle(..) => {
-            (0..SETTLE_MAX).any(|_| walk.broken.is_some() || !walk.take(model, &fits))
+            let ends_wait = |_: &AnyCluster, action: &Action| pattern.ends_wait(action.step);
+            (0..SETTLE_MAX).any(|_| {
+                walk.broken.is_some() || !(walk.take(model, &fits) || walk.take(model, &ends_wait))
+            })
         }
         _ => walk.take(model, &fits),
     }
 }
 
 impl StepPattern {
+    /// Whether the step is the expiry of [`ModelSystem::settling_timer`] on a node that settles.
+    fn ends_wait(&self, step: ModelStep) -> bool {
+        match (self, step) {
+            (StepPattern::Settle(nodes, _, settling), ModelStep::Expire { node, timer, .. }) => {
+                nodes.contains(&node) && *settling == Some(timer)
+            }
+            _ => false,
+        }
+    }
+
     fn matches(&self, state: &AnyCluster, step: ModelStep) -> bool {
         match (self, step) {
             (StepPattern::Exact(wanted), _) => *wanted == Some(step),
@@ -139,14 +152,14 @@ impl StepPattern {
                     operation, node, ..
                 },
             ) => (*index, *id) == (operation.into(), node),
-            (StepPattern::Settle(nodes, stays), ModelStep::Deliver { slot, to, .. }) => {
+            (StepPattern::Settle(nodes, stays, _), ModelStep::Deliver { slot, to, .. }) => {
                 let envelope = state.network.at(slot);
                 nodes.contains(&envelope.from) && nodes.contains(&to) && !stays(envelope)
             }
-            (StepPattern::Settle(nodes, _), ModelStep::Persist { node, .. }) => {
+            (StepPattern::Settle(nodes, ..), ModelStep::Persist { node, .. }) => {
                 nodes.contains(&node)
             }
-            (StepPattern::Settle(nodes, _), ModelStep::Tell { node, peer, .. }) => {
+            (StepPattern::Settle(nodes, ..), ModelStep::Tell { node, peer, .. }) => {
                 nodes.contains(&node) && nodes.contains(&peer)
             }
             _ => false,

@@ -376,6 +376,12 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
+    /// A timer that [`PrefixStep::Settle`] lets expire when nothing else is left to do. So one
+    /// prefix can play with and without a setting that adds a short wait.
+    fn settling_timer() -> Option<<Self::Machine as Machine>::Timer> {
+        None
+    }
+
     /// The prefix that a check starts from by default. Useful if reaching the interesting states
     /// would use up most of the search.
     fn usual_start(bounds: &Bounds) -> Option<&'static str> {

@@ -533,5 +533,5 @@ pub(crate) enum StepPattern {
     /// `None` if no such step exists.
     Exact(Option<ModelStep>),
     /// Matching messages stay, and with sessions everything queued behind them.
-    Settle(Vec<NodeId>, MessageFilter),
+    Settle(Vec<NodeId>, MessageFilter, Option<TimerName>),
 }

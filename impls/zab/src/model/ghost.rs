@@ -4,6 +4,7 @@
 use std::ops::Bound::{Excluded, Included};
 use std::ptr;
 
+use crate::election::{Notification, Vote};
 use crate::{Epoch, History, Message, Reply, Snapshot, Txn, Zab, Zxid};
 use tribunal_machine::machine::{NodeId, Outcome};
 use tribunal_machine::object::{Answer, Call, Store};
@@ -23,6 +24,8 @@ pub struct Ghost {
     pub delivered: Map<Zxid, Call>,
     /// The last transaction that was compacted in the step of its first delivery.
     pub unseen: Zxid,
+    /// The votes that were sent, each with its round and its voter.
+    pub cast: Set<(u64, NodeId, Vote)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -84,6 +87,11 @@ pub(super) fn observe<A: Scope>(
             message: Message::Propose(txn),
             ..
         } => recorder.record_proposal(txn),
+        NodeEvent::Sent {
+            from,
+            message: Message::Election(notice),
+            ..
+        } => recorder.record_vote(from, notice),
         NodeEvent::Answered {
             operation,
             outcome: Outcome::Ok(reply),
@@ -117,6 +125,15 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         let judged = self.system.properties();
         if judged.iter().any(|judged| judged.name == property) {
             self.broken.push(Violation::new(property, why));
+        }
+    }
+
+    fn record_vote(&mut self, voter: NodeId, notice: &Notification) {
+        if let Some(vote) = notice.vote
+            && self.system.records_votes()
+            && !self.ghost.cast.contains(&(notice.round, voter, vote))
+        {
+            self.ghost.cast.insert((notice.round, voter, vote));
         }
     }
 

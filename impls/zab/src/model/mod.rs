@@ -1,8 +1,11 @@
 //! Zab as a system to check.
 
+mod beliefs;
 mod card;
 mod describe;
+mod features;
 mod ghost;
+mod liveness;
 mod prefixes;
 mod profiles;
 mod properties;
@@ -22,12 +25,13 @@ pub use self::scope::{Elections, Scope, Whole};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
+use tribunal_search::features::Feature;
 use tribunal_search::object::{CallOf, Object, ReturnOf};
 use tribunal_search::register::{self, OneKey};
 use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
-    Administration, ClientOp, Draft, Goal, Growth, Judgement, ModelSystem, NodeEvent, Prefix,
-    Property, Response, SeedParams, Violation, WorkloadOp,
+    Administration, ClientOp, Draft, GOES_ON, Goal, Growth, Judgement, ModelSystem, NodeEvent,
+    Prefix, Property, Response, SeedParams, Violation, WorkloadOp,
 };
 
 /// Zab within bounds, either all of it or only its elections.
@@ -90,6 +94,29 @@ settings! {
 impl<A: Scope> ZabModel<A> {
     fn setting(&self, setting: &Setting) -> u8 {
         self.bounds.setting(SETTINGS, setting.name)
+    }
+
+    fn checks_only_elections(&self) -> bool {
+        self.is_election_only || A::PART_OF.is_some()
+    }
+
+    /// Whether beliefs are judged only on request. A seeded bug is there to show the harm that the
+    /// catalogue lists, and a false belief would end the search before that.
+    fn waits_for_harm(&self) -> bool {
+        self.config.bug.is_some()
+    }
+
+    /// A cluster that a seeded bug has robbed of data may never recover either. To show that takes
+    /// far longer than to show the loss, so it is judged only on request.
+    fn judges_liveness(&self) -> bool {
+        let is_safe = matches!(self.config.bug, None | Some(Wrong::LeaderNeverGivesUp));
+        is_safe && !self.checks_only_elections()
+    }
+
+    /// The record of all votes adds half again to the states of an election. The generated searches
+    /// can afford that, and they have this setting of real servers.
+    fn records_votes(&self) -> bool {
+        self.config.settles_late
     }
 
     fn reads_locally(&self) -> bool {
@@ -158,11 +185,38 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         A::profiles()
     }
 
+    fn bases() -> Vec<Profile> {
+        match A::PART_OF {
+            None => features::bases(),
+            Some(_) => features::election_bases(),
+        }
+    }
+
+    fn server_settings() -> &'static [(&'static str, u8)] {
+        features::SERVER_SETTINGS
+    }
+
+    fn features() -> Vec<Feature> {
+        match A::PART_OF {
+            None => features::features(),
+            Some(_) => features::election_features(),
+        }
+    }
+
+    fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
+        features::shows(&self.config, feature, cluster)
+    }
+
+    fn exemption(property: &str) -> Option<&'static str> {
+        liveness::exemption(property)
+    }
+
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
             "Local Reads" => &[(Limit::Reads, 1)],
             "Session Order" => &[(Limit::Reads, 2)],
+            GOES_ON => &[(Limit::Halts, 1)],
             _ => &[],
         }
     }
@@ -172,13 +226,18 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        let left_behind = Property::left_behind(|_, _| true, scope::election_bounds);
-        vec![
-            properties::catches_up(),
-            properties::answers_clients(),
-            left_behind,
-            properties::goes_on(),
-        ]
+        // In a search, this follows from Whoever Is Healed Catches Up.
+        let mut all = vec![Property::left_behind(
+            |_, _| true,
+            liveness::election_bounds,
+        )];
+        if !self.judges_liveness() {
+            all.extend(liveness::properties());
+        }
+        if self.waits_for_harm() {
+            all.extend(beliefs::properties(self));
+        }
+        all
     }
 
     fn settings() -> &'static [Setting] {
@@ -280,10 +339,18 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        match self.is_election_only {
-            true => scope::election_properties(),
-            false => A::properties(),
+        let mut all = if self.is_election_only {
+            scope::election_properties()
+        } else {
+            A::properties()
+        };
+        if !self.waits_for_harm() {
+            all.extend(beliefs::properties(self));
         }
+        if self.judges_liveness() {
+            all.extend(liveness::properties());
+        }
+        all
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
@@ -313,6 +380,10 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
 
     fn prefixes() -> Vec<Prefix<Self>> {
         prefixes::prefixes()
+    }
+
+    fn settling_timer() -> Option<Timer> {
+        Some(Timer::Settle)
     }
 
     /// The first election has most of the states, and a separate system checks elections.

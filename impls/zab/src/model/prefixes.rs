@@ -97,9 +97,10 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Zab>>() -> Vec<Prefix<S>> {
     ]
 }
 
-/// All messages between all nodes arrive, and all writes are durable.
+/// n1 elects n2 before either hears the better vote of n3. Then all messages arrive, and all writes
+/// are durable.
 fn settle() -> Vec<PrefixStep<Zab>> {
-    settle_among([N1, N2, N3])
+    [settle_among([N1, N2]), settle_among([N1, N2, N3])].concat()
 }
 
 fn settle_among<const N: usize>(nodes: [NodeId; N]) -> Vec<PrefixStep<Zab>> {
@@ -158,9 +159,16 @@ mod tests {
             ("tail", ["looking", "looking", "looking"]),
             ("passed-on", ["leading", "looking", "following"]),
         ] {
-            let end = prefix::end_of::<ZabSystem>(name, Bounds::of(3).with(Limit::Operations, 2));
-            let shown = end.nodes().map(|node| end.believed(node).role());
-            assert!(shown.eq(roles), "{name}");
+            for waits in [0, 1] {
+                let bounds = Bounds::of(3).with(Limit::Operations, 2).with_setting(
+                    ZabSystem::settings(),
+                    "settle-late",
+                    waits,
+                );
+                let end = prefix::end_of::<ZabSystem>(name, bounds);
+                let shown = end.nodes().map(|node| end.believed(node).role());
+                assert!(shown.eq(roles), "{name}, settle-late {waits}");
+            }
         }
     }
 }

@@ -1,11 +1,12 @@
 //! The searches that make a check of Zab. All are small except for the last one.
 
+use super::prefixes::ESTABLISHED;
 use super::{
-    CAS, COMPACT_AFTER, COUNTER_MAX, KEEP, LOCAL_READS, OBSERVERS, ROUNDS, ZabElectionSystem,
-    ZabSystem,
+    CAS, COMPACT_AFTER, COUNTER_MAX, KEEP, LOCAL_READS, OBSERVERS, ROUNDS, SETTLE_LATE,
+    ZabElectionSystem, ZabSystem,
 };
 use tribunal_search::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
-use tribunal_search::system::{CATCHES_UP, GOES_ON, IS_ANSWERED, ModelSystem as _};
+use tribunal_search::system::ModelSystem as _;
 
 fn writes(count: u8) -> Bounds {
     Bounds::of(3).with(Limit::Operations, count)
@@ -25,6 +26,7 @@ pub(super) fn whole() -> Vec<Profile> {
     let compacting = set(writes(3).with(Limit::Timers, 1), &ROUNDS, 0);
     let compacting = set(set(compacting, &COMPACT_AFTER, 2), &KEEP, 1);
     let restarted = writes(2).with_nodes(2).with(Limit::Crashes, 1);
+    let failover = writes(1).with(Limit::Halts, 1).with(Limit::Timers, 2);
     vec![
         Profile::new("broadcast", cas(2))
             .finds("transactions are committed too early, or out of order"),
@@ -72,16 +74,21 @@ pub(super) fn whole() -> Vec<Profile> {
         // A write without a zxid fails, and the read shows whether it took effect.
         Profile::new("epoch-ends", set(read(2), &COUNTER_MAX, 1))
             .finds("a leader continues after it has run out of zxids"),
-        Profile::new("answers", read(1))
-            .judging(IS_ANSWERED)
-            .finds("a client never receives a response"),
+        Profile::new("answers", read(1)).finds("a client never receives a response"),
         Profile::new("catching-up", writes(1).with(Limit::Breaks, 1))
-            .judging(CATCHES_UP)
             .finds("a node that missed messages never catches up"),
+        Profile::new(
+            "deserted",
+            writes(0).with(Limit::Breaks, 1).with(Limit::Halts, 1),
+        )
+        .finds("a new leader waits forever for a node that has voted for it"),
         Profile::new("stopped", writes(1).with(Limit::Halts, 1))
-            .judging(GOES_ON)
             .finds("a quorum waits forever for a node that has stopped"),
-        Profile::new(WHOLE, ZabSystem::default_bounds()).finds("crashes between any two steps"),
+        Profile::new("failover", set(failover, &SETTLE_LATE, 1))
+            .finds("an election goes wrong when the wait for a better vote ends"),
+        Profile::new(WHOLE, ZabSystem::default_bounds())
+            .without_liveness()
+            .finds("crashes between any two steps"),
     ]
 }
 
@@ -90,6 +97,14 @@ pub(super) fn elections() -> Vec<Profile> {
     let two = set(two.with_nodes(2), &ROUNDS, 1);
     vec![
         Profile::new("round", two).finds("a leader without followers never gives up"),
+        Profile::new(
+            "stopped",
+            two.with_nodes(3)
+                .with(Limit::Crashes, 0)
+                .with(Limit::Halts, 1),
+        )
+        .behind(ESTABLISHED)
+        .finds("a quorum waits forever for a node that has stopped"),
         Profile::new(WHOLE, ZabElectionSystem::default_bounds())
             .finds("crashes between any two steps"),
     ]

@@ -3,14 +3,11 @@
 use crate::{Durable, Zab};
 use tribunal_machine::quorum::majority;
 
-use super::scope::{election_bounds, has_leader};
 use super::{Scope, ZabModel, ZabSystem, steps};
 use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
-use tribunal_search::system::{
-    CATCHES_UP, Check, GOES_ON, Goal, IS_ANSWERED, Judgement, Property, Recovery,
-};
+use tribunal_search::system::{Check, Goal, Judgement, Property};
 
 pub(super) fn properties() -> Vec<Property<ZabSystem>> {
     let own = [
@@ -70,84 +67,15 @@ pub(super) fn properties() -> Vec<Property<ZabSystem>> {
         },
     ];
     let own = own.into_iter().chain([steps::property()]);
-    own.chain(register::properties()).collect()
-}
+    let mut all: Vec<_> = own.chain(register::properties()).collect();
 
-/// This takes a search from every state, so it is checked only in small ones.
-pub(super) fn catches_up<A: Scope>() -> Property<ZabModel<A>> {
-    Property {
-        name: CATCHES_UP,
-        about: "once all faults have ended, all nodes can catch up with their leader, and deliver \
-                its whole history",
-        check: Check::Recoverable(Recovery {
-            from: |_, _| true,
-            to: all_caught_up,
-            goal: "a cluster in which all have delivered the same",
-            grant: election_bounds,
-            repairs: true,
-            exists: true,
-        }),
+    for property in &mut all {
+        if matches!(property.check, Check::Linearizable) {
+            property.about = "the clients' operations are linearizable, as on a single register; \
+                              local reads are left out, because they may be stale by design";
+        }
     }
-}
-
-/// No client waits forever while a leader stays in office. Another election would give it the
-/// answer that the outcome is unknown.
-pub(super) fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
-    Property {
-        name: IS_ANSWERED,
-        about: "once all faults have ended, a leader that a quorum follows can answer all waiting \
-                clients, without a new epoch",
-        check: Check::Recoverable(Recovery {
-            from: |system, cluster| cluster.is_awaited() && has_leader(system, cluster),
-            to: |system, cluster| all_caught_up(system, cluster) && !cluster.is_awaited(),
-            goal: "a cluster in which all have delivered the same and no client waits",
-            grant: |bounds| bounds.with(Limit::Elections, 0).with(Limit::Timers, 0),
-            repairs: true,
-            exists: true,
-        }),
-    }
-}
-
-pub(super) fn goes_on<A: Scope>() -> Property<ZabModel<A>> {
-    Property {
-        name: GOES_ON,
-        about: "while some nodes are stopped, a quorum can establish a leader, and deliver its \
-                whole history",
-        check: Check::Recoverable(Recovery {
-            from: |system, cluster| {
-                cluster.running().count() < cluster.size() && system.is_quorum(cluster.running())
-            },
-            to: is_quorum_level,
-            goal: "a running quorum that has delivered the whole history of its leader",
-            grant: election_bounds,
-            repairs: false,
-            exists: true,
-        }),
-    }
-}
-
-/// Whether a quorum of running nodes has delivered the whole history of a running leader.
-fn is_quorum_level<A: Scope>(system: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
-    let shown = cluster.running().filter_map(|node| cluster.shown(node));
-    shown.filter(|node| node.is_established()).any(|leader| {
-        let end = (leader.current(), leader.history().last());
-        let is_level = |zab: &Zab| (zab.current(), zab.committed()) == end;
-        let level = cluster
-            .running()
-            .filter(|node| cluster.shown(*node).is_some_and(is_level));
-        system.is_quorum(level)
-    })
-}
-
-/// Whether all nodes have delivered the whole history of an established leader.
-fn all_caught_up<A: Scope>(_: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
-    let shown = || cluster.nodes().filter_map(|node| cluster.shown(node));
-    let Some(leader) = shown().find(|node| node.is_established()) else {
-        return false;
-    };
-    let (epoch, last) = (leader.current(), leader.history().last());
-    let level = shown().filter(|node| node.current() == epoch && node.committed() == last);
-    level.count() == cluster.size()
+    all
 }
 
 pub(super) fn goals() -> Vec<Goal<ZabSystem>> {

@@ -11,13 +11,12 @@
 use std::fmt::Debug;
 
 use crate::{BUGS, ELECTION_BUGS, Zab};
+use tribunal_machine::Machine;
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::{Machine, NodeId};
 
-use super::{ROUNDS, ZabModel, ZabSystem, profiles, properties};
+use super::{ROUNDS, ZabModel, ZabSystem, liveness, profiles, properties};
 use tribunal_search::bounds::{Bounds, Limit, Profile};
-use tribunal_search::cluster::Cluster;
-use tribunal_search::system::{Check, Goal, ModelSystem as _, Property, Recovery};
+use tribunal_search::system::{Goal, ModelSystem as _, Property};
 
 /// The part of Zab that is checked.
 pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
@@ -119,52 +118,9 @@ impl Scope for Elections {
 }
 
 pub(super) fn election_properties<A: Scope>() -> Vec<Property<ZabModel<A>>> {
-    vec![
-        properties::leadership(),
-        Property {
-            name: "Termination",
-            about: "once all faults have ended, a leader can be established that a quorum \
-                        follows",
-            check: Check::Recoverable(Recovery {
-                from: |_, _| true,
-                to: has_leader,
-                goal: "an established leader that a quorum follows",
-                grant: election_bounds,
-                repairs: false,
-                exists: true,
-            }),
-        },
-    ]
+    vec![properties::leadership(), liveness::termination()]
 }
 
 pub(super) fn election_goals<A: Scope>() -> Vec<Goal<ZabModel<A>>> {
     vec![properties::established(), properties::second_epoch()]
 }
-
-/// Whether a quorum, with the leader, follows an established leader in its epoch.
-pub(super) fn has_leader<A: Scope>(system: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
-    cluster.nodes().any(|leader| {
-        let Some(zab) = cluster.shown(leader).filter(|zab| zab.is_established()) else {
-            return false;
-        };
-        let follows = |it: &Zab| it.leader() == Some(leader) && it.current() == zab.current();
-        let counts = |node: &NodeId| *node == leader || cluster.shown(*node).is_some_and(follows);
-        system.is_quorum(cluster.nodes().filter(counts))
-    })
-}
-
-/// The events that an election needs. Usually, only a leader without a quorum needs a timeout: a
-/// node that follows a non-leader is told, and it notices a broken session. But a single node hears
-/// from no other, and a stopped node tells nothing. Of four nodes, two may follow a third that then
-/// votes for the fourth, which two nodes alone cannot elect.
-pub(super) fn election_bounds(bounds: Bounds) -> Bounds {
-    let waits_in_vain = !(2..=3).contains(&bounds.nodes) || bounds.get(Limit::Halts) > 0;
-    let elections = if waits_in_vain { bounds.nodes } else { 0 };
-    bounds
-        .with(Limit::Elections, elections)
-        .with(Limit::Timers, bounds.nodes)
-        .with_setting(ZabSystem::settings(), ROUNDS.name, RECOVERY_ROUNDS)
-}
-
-/// A leader that steps down begins a second round, and may still meet an earlier one.
-const RECOVERY_ROUNDS: u8 = 3;

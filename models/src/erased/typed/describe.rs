@@ -86,6 +86,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             let fits = erase_filter::<S::Machine>(fits);
             Box::new(move |envelope| (envelope.from, envelope.to) == (from, to) && fits(envelope))
         };
+        let settling = S::settling_timer().as_ref().map(TimerName::of);
         match step {
             PrefixStep::Expire(node, timer) => StepPattern::Expire(node, TimerName::of(&timer)),
             PrefixStep::Deliver(from, to, fits) => StepPattern::Deliver(between(from, to, fits)),
@@ -109,9 +110,9 @@ impl<S: ModelSystem> TypedSystem<S> {
                 }))
             }
             PrefixStep::Tick(node) => StepPattern::Exact(Some(ModelStep::Tick { node })),
-            PrefixStep::Settle(nodes) => StepPattern::Settle(nodes, Box::new(|_| false)),
+            PrefixStep::Settle(nodes) => StepPattern::Settle(nodes, Box::new(|_| false), settling),
             PrefixStep::SettleBefore(nodes, stays) => {
-                StepPattern::Settle(nodes, erase_filter::<S::Machine>(stays))
+                StepPattern::Settle(nodes, erase_filter::<S::Machine>(stays), settling)
             }
         }
     }

@@ -131,17 +131,32 @@ fn wrong_versions_break_their_properties<S: ModelSystem>(bugs: &[Bug], places: R
     }
 }
 
+/// The entry that the first word names. Further words replace its arguments.
+fn with_arguments<S: ModelSystem>(text: &'static str) -> Bug {
+    let words = Vec::from_iter(text.split(' ')).leak();
+    let mut bug = *S::bugs()
+        .iter()
+        .find(|bug| bug.name == words[0])
+        .expect("an entry");
+    if words.len() > 1 {
+        bug.check_args = &words[1..];
+    }
+    bug
+}
+
 /// Each property is named by an entry, or asked for alone with the arguments of
-/// one that names another, since it breaks that one as well.
-pub fn each_property_is_broken_by_a_wrong_version<S: ModelSystem>(also: &[(&str, &str)]) {
+/// one that names another, since it breaks that one as well. Other arguments may
+/// follow the name of that entry.
+pub fn each_property_is_broken_by_a_wrong_version<S: ModelSystem>(also: &[(&str, &'static str)]) {
     let named: HashSet<&str> = S::bugs().iter().map(|bug| bug.property).collect();
     for property in S::new(&S::default_bounds(), None).properties() {
         if named.contains(property.name) {
             continue;
         }
         let found = also.iter().find(|(name, _)| *name == property.name);
-        let bug = found.and_then(|(_, bug)| S::bugs().iter().find(|each| each.name == *bug));
-        let bug = bug.unwrap_or_else(|| panic!("{}: nothing breaks {}", S::NAME, property.name));
+        let (_, words) =
+            found.unwrap_or_else(|| panic!("{}: nothing breaks {}", S::NAME, property.name));
+        let bug = &with_arguments::<S>(words);
         let granularity = hosts(bug).next().expect("a model that shows it");
         let report = checked::<S>(&CheckOptions {
             bug: Some(bug.name.to_owned()),

@@ -11,7 +11,10 @@ use tribunal_zab::model::ZabElectionSystem;
 #[test]
 fn each_property_is_broken_by_a_wrong_version() {
     catalogue::each_property_is_broken_by_a_wrong_version::<RaftElectionSystem>(&[]);
-    catalogue::each_property_is_broken_by_a_wrong_version::<ZabElectionSystem>(&[]);
+    catalogue::each_property_is_broken_by_a_wrong_version::<ZabElectionSystem>(&[
+        ("Counted Promises Were Made", "epoch-from-log-files-only"),
+        ("Counted Votes Were Cast", "epoch-from-log-files-only"),
+    ]);
 }
 
 /// How many states there are, from each of which there is a way.

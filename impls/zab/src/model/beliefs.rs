@@ -1,0 +1,207 @@
+//! Everything that a node believes of another, compared with what that node has done.
+//!
+//! | belief | if the other node restarts | if its message is late |
+//! |---|---|---|
+//! | its vote, and whom it follows | dropped with the session | a vote counts only in its round |
+//! | the history of a candidate | was durable before the vote | discovery compares it again |
+//! | its accepted epoch, in FOLLOWERINFO | dropped with the session | can only have risen |
+//! | its promise | stays, because it is durable | precedes its next FOLLOWERINFO |
+//! | the end of its history | dropped with the session | precedes its next FOLLOWERINFO |
+//! | its acknowledgements | dropped with the session | precede its next ACK-NEWLEADER |
+//! | the epoch of the leader | was durable before NEWEPOCH | names an earlier attempt |
+//! | it was heard from | forgotten at the next check | keeps a leader for one more check |
+//!
+//! A node's own restart erases all of these. Its epochs never go back on its disk, and neither does
+//! its history within an epoch, so that disk shows what it has done. Only votes need a ghost.
+//! The last row only decides when a leader steps down, which every seed checks at its end.
+
+use crate::election::Vote;
+use crate::{Durable, FollowerInfo, FollowerPhase, Learner, Role, Zab, Zxid};
+use tribunal_machine::NodeId;
+
+use super::{Scope, ZabModel};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::system::{Check, Judgement, Property};
+
+pub(super) fn properties<A: Scope>(system: &ZabModel<A>) -> Vec<Property<ZabModel<A>>> {
+    let mut all = vec![votes(), promises()];
+    if !system.checks_only_elections() {
+        all.push(acknowledgements());
+    }
+    all
+}
+
+fn votes<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: "Counted Votes Were Cast",
+        about: "a node counts only votes of connected peers, and a candidate has the history that \
+                its votes claim; with settle-late, as on servers, each vote is also compared with \
+                those sent in its round (Medeiros 2012, §4.2)",
+        check: Check::Node(check_votes),
+    }
+}
+
+fn promises<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: "Counted Promises Were Made",
+        about: "the epochs and histories that a leader and its followers believe of each other are \
+                on their disks, and a promise counts only for the node that received it (DSN 2011, \
+                §IV, phase 1)",
+        check: Check::Pair(|_, cluster, one, other| both_ways(cluster, one, other, check_promise)),
+    }
+}
+
+fn acknowledgements<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: "Counted Copies Exist",
+        about: "a follower has on disk the epoch and all transactions that its leader counts as \
+                acknowledged (DSN 2011, §IV, phases 2 and 3)",
+        check: Check::Pair(|_, cluster, one, other| both_ways(cluster, one, other, check_copy)),
+    }
+}
+
+/// Compares each node's memory with the other's disk.
+fn both_ways<A: Scope>(
+    cluster: &Cluster<ZabModel<A>>,
+    one: NodeId,
+    other: NodeId,
+    check: fn(&Zab, NodeId, &Durable) -> Judgement,
+) -> Judgement {
+    for (node, peer) in [(one, other), (other, one)] {
+        if let Some(zab) = cluster.shown(node) {
+            check(zab, peer, cluster.durable(peer)).map_err(|why| format!("{node} {why}"))?;
+        }
+    }
+    Ok(())
+}
+
+fn check_votes<A: Scope>(
+    system: &ZabModel<A>,
+    cluster: &Cluster<ZabModel<A>>,
+    node: NodeId,
+) -> Judgement {
+    let Some(zab) = cluster.shown(node) else {
+        return Ok(());
+    };
+
+    for (voter, round, vote) in zab.election.counted_votes() {
+        if !zab.links.contains_key(&voter) {
+            return Err(format!(
+                "{node} counts a vote of {voter}, whose session has ended"
+            ));
+        }
+        if system.records_votes() && !cluster.ghost().cast.contains(&(round, voter, vote)) {
+            return Err(format!(
+                "{node} counts a vote for {vote:?} that {voter} has not cast in round {round}"
+            ));
+        }
+        let disk = cluster.durable(vote.leader);
+        if (vote.epoch, vote.zxid) > (disk.current, disk.history.last()) {
+            return Err(format!(
+                "{node} counts a vote for {vote:?}, whose disk has less"
+            ));
+        }
+    }
+
+    // All votes for a candidate are copies of its own.
+    let true_vote = Vote {
+        epoch: zab.current.max(cluster.durable(node).current),
+        zxid: zab.history.last(),
+        leader: node,
+    };
+    match zab.election.candidacy() {
+        Some(vote) if vote != true_vote => Err(format!("{true_vote:?} stands as {vote:?}")),
+        _ => Ok(()),
+    }
+}
+
+fn check_promise(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
+    let epoch = zab.accepted.epoch;
+    match &zab.role {
+        Role::Looking(followers) => {
+            if let Some(info) = followers.get(&peer) {
+                check_learner(zab, peer, Learner::Informed(*info), disk)?;
+            }
+        }
+        Role::Following(following) if following.leader == peer => {
+            let reached = match following.phase {
+                FollowerPhase::Discovery => return Ok(()),
+                FollowerPhase::Synchronization(_) => disk.accepted.epoch,
+                FollowerPhase::Synchronized | FollowerPhase::Broadcast => disk.current,
+            };
+            if reached < epoch {
+                return Err(format!(
+                    "follows {peer} in epoch {epoch}, whose disk is in {reached}"
+                ));
+            }
+        }
+        Role::Following(_) => {}
+        Role::Leading(leading) => {
+            let has_promised = disk.accepted == zab.accepted || disk.accepted.epoch > epoch;
+            if leading.promised.contains(&peer) && !has_promised {
+                return Err(format!(
+                    "counts a promise of epoch {epoch} that {peer} has not made"
+                ));
+            }
+            if let Some(learner) = leading.learners.get(&peer) {
+                check_learner(zab, peer, *learner, disk)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_learner(zab: &Zab, peer: NodeId, learner: Learner, disk: &Durable) -> Judgement {
+    if !zab.links.contains_key(&peer) {
+        return Err(format!(
+            "counts {peer} as a follower, whose session has ended"
+        ));
+    }
+
+    let epoch = match learner {
+        Learner::Informed(FollowerInfo { accepted, .. }) => accepted,
+        _ => zab.accepted.epoch,
+    };
+    if disk.accepted.epoch < epoch {
+        return Err(format!(
+            "believes that {peer} has accepted epoch {epoch}, but it has not"
+        ));
+    }
+
+    // After a promise, only a leader of that epoch or a later one changes the history.
+    let last = disk.history.last();
+    match learner {
+        Learner::Promised(believed) if disk.current < epoch && believed != last => Err(format!(
+            "believes that the history of {peer} ends at {believed}, but it ends at {last}"
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn check_copy(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
+    let Role::Leading(leading) = &zab.role else {
+        return Ok(());
+    };
+    let Some(Learner::Active(zxid)) = leading.learners.get(&peer).copied() else {
+        return Ok(());
+    };
+
+    // A later leader may have replaced the history since.
+    let epoch = zab.current;
+    if disk.current > epoch || disk.current == epoch && has_copy(zab, disk, zxid) {
+        return Ok(());
+    }
+    Err(format!(
+        "counts {peer} for its history up to {zxid} in epoch {epoch}, but that is not on its disk"
+    ))
+}
+
+/// Whether a disk has the leader's history up to `end`, as far as neither has compacted it.
+fn has_copy(leader: &Zab, disk: &Durable, end: Zxid) -> bool {
+    let base = leader.history.base().max(disk.history.base());
+    let own = leader.history.between(base, end);
+    let copied = disk.history.between(base, end);
+
+    // Earlier transactions were compared when they were the last, or will be at their delivery.
+    disk.history.last() >= end && own.len() == copied.len() && own.last() == copied.last()
+}

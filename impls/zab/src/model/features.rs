@@ -1,0 +1,114 @@
+//! The bases and the features of Zab's generated searches.
+
+use crate::{Config, Role, Zab};
+use tribunal_machine::ActivityTracker;
+use tribunal_machine::object::{Call, Operation};
+
+use super::prefixes::ESTABLISHED;
+use super::{
+    BATCH, CAS, CHECK_QUORUM, CHUNK, COMPACT_AFTER, COUNTER_MAX, KEEP, LOCAL_READS, OBSERVERS,
+    ROUNDS, SETTINGS, SETTLE_LATE, Scope, ZabModel,
+};
+use tribunal_search::bounds::{Bounds, Limit, Profile, START, Setting};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::features::Feature;
+
+/// `settle-late` is no feature of its own: only an election of three voters waits, and that has too
+/// many states for most pairs. The written search `failover` lets the wait end.
+pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (SETTLE_LATE.name, 1)];
+
+fn bounds(nodes: u8, writes: u8, rounds: u8) -> Bounds {
+    Bounds::of(nodes)
+        .with(Limit::Operations, writes)
+        .with_setting(SETTINGS, ROUNDS.name, rounds)
+}
+
+pub(super) fn bases() -> Vec<Profile> {
+    vec![
+        Profile::new("pair", bounds(2, 1, 2)).behind(START),
+        Profile::new("busy-pair", bounds(2, 2, 1)).behind(START),
+        Profile::new(ESTABLISHED, bounds(3, 1, 1)).behind(ESTABLISHED),
+        Profile::new("compacted", bounds(3, 2, 0)).behind("compacted"),
+    ]
+}
+
+pub(super) fn election_bases() -> Vec<Profile> {
+    vec![
+        Profile::new("pair", bounds(2, 0, 2)).behind(START),
+        Profile::new(ESTABLISHED, bounds(3, 0, 1)).behind(ESTABLISHED),
+    ]
+}
+
+fn setting(setting: &Setting, value: u8) -> Feature {
+    Feature::named(setting.name).setting(setting.name, value)
+}
+
+pub(super) fn features() -> Vec<Feature> {
+    let mut all = election_features();
+    all.extend([
+        setting(&LOCAL_READS, 1).needing(Limit::Reads, 1),
+        setting(&COUNTER_MAX, 1),
+        // Real servers compact by themselves, and keep some transactions.
+        setting(&COMPACT_AFTER, 2).setting(KEEP.name, 1),
+        setting(&CHUNK, 1).setting(BATCH.name, 1),
+        setting(&CAS, 1),
+    ]);
+    all
+}
+
+pub(super) fn election_features() -> Vec<Feature> {
+    vec![
+        Feature::event(Limit::Elections),
+        Feature::event(Limit::Retries).needing(Limit::Operations, 1),
+        Feature::event(Limit::Compactions).needing(Limit::Operations, 1),
+        setting(&CHECK_QUORUM, 1).needing(Limit::Timers, 1),
+        setting(&OBSERVERS, 1),
+    ]
+}
+
+pub(super) fn shows<A: Scope>(
+    config: &Config,
+    feature: &str,
+    cluster: &Cluster<ZabModel<A>>,
+) -> bool {
+    let mut nodes = cluster.nodes().map(|node| cluster.believed(node));
+    let ghost = cluster.ghost();
+
+    if feature == CHECK_QUORUM.name {
+        nodes.any(has_checked_quorum)
+    } else if feature == OBSERVERS.name {
+        let mut observers = config.observers.iter();
+        observers.any(|node| cluster.believed(*node).current > 0)
+    } else if feature == COUNTER_MAX.name {
+        ghost
+            .delivered
+            .keys()
+            .any(|zxid| zxid.counter == config.counter_max)
+    } else if feature == COMPACT_AFTER.name {
+        nodes.any(|zab| zab.snapshot.head > zab.history.base())
+    } else if feature == CHUNK.name {
+        nodes.any(Zab::is_transferring)
+    } else if feature == CAS.name {
+        ghost.broadcast.values().any(is_cas)
+    } else {
+        true
+    }
+}
+
+/// A leader has heard the promises of its followers, and only a check makes it forget that.
+fn has_checked_quorum(zab: &Zab) -> bool {
+    let Role::Leading(leading) = &zab.role else {
+        return false;
+    };
+    !leading.promised.is_empty() && leading.roll == ActivityTracker::default()
+}
+
+fn is_cas(call: &Call) -> bool {
+    matches!(
+        call,
+        Call::Execute {
+            operation: Operation::Cas { .. },
+            ..
+        }
+    )
+}

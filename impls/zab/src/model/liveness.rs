@@ -1,0 +1,169 @@
+//! The states that a Zab cluster must be able to reach once faults have ended.
+
+use crate::{Role, Zab};
+use tribunal_machine::NodeId;
+
+use super::{ROUNDS, SETTINGS, Scope, ZabModel};
+use tribunal_search::bounds::{Bounds, Limit};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::simulate::PROGRESS;
+use tribunal_search::system::{
+    CATCHES_UP, Check, GOES_ON, IS_ANSWERED, LEADER_STAYS, Property, Recovery, TAKES_WRITES,
+};
+
+const TERMINATION: &str = "Termination";
+
+/// A leader that steps down begins a second round, and may still meet an earlier one.
+const RECOVERY_ROUNDS: u8 = 3;
+
+pub(super) fn properties<A: Scope>() -> [Property<ZabModel<A>>; 3] {
+    [catches_up(), answers_clients(), goes_on()]
+}
+
+pub(super) fn exemption(property: &str) -> Option<&'static str> {
+    Some(match property {
+        GOES_ON => "where all nodes run, or no quorum does",
+        TERMINATION => "without a running quorum, which no election survives",
+        TAKES_WRITES => "in Zab, whose published election may keep choosing a node that few reach",
+        PROGRESS => {
+            "without a quorum of voters, nor without check-quorum, where a leader may wait forever \
+             for a silent follower"
+        }
+        LEADER_STAYS => "with counter-max, which makes leaders step down",
+        _ => return None,
+    })
+}
+
+fn catches_up<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: CATCHES_UP,
+        about: "once all faults have ended, all nodes can catch up with their leader, and deliver \
+                its whole history",
+        check: Check::Recoverable(Recovery {
+            from: |_, _| true,
+            to: |_, cluster| {
+                leaders(cluster)
+                    .any(|(_, leader)| cluster.nodes().all(|node| is_level(cluster, node, leader)))
+            },
+            goal: "a cluster in which all have delivered the same",
+            grant: election_bounds,
+            repairs: true,
+            exists: true,
+        }),
+    }
+}
+
+/// Sessions lose nothing, so this needs no timeout. Another election would hide a lost proposal or
+/// commit, and tell the client that the outcome is unknown.
+fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: IS_ANSWERED,
+        about: "once all faults have ended, and without any timeout, a leader can answer all \
+                waiting clients, and its followers can deliver its whole history",
+        check: Check::Recoverable(Recovery {
+            from: |_, _| true,
+            to: |_, cluster| !cluster.is_awaited() && are_followers_level(cluster),
+            goal: "a cluster in which no client waits and no follower is behind",
+            grant: |bounds| {
+                election_bounds(bounds)
+                    .with(Limit::Elections, 0)
+                    .with(Limit::Timers, 0)
+            },
+            repairs: true,
+            exists: true,
+        }),
+    }
+}
+
+fn goes_on<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: GOES_ON,
+        about: "while some nodes are stopped, a quorum can establish a leader, and deliver its \
+                whole history",
+        check: Check::Recoverable(Recovery {
+            from: |system, cluster| {
+                cluster.running().count() < cluster.size() && system.is_quorum(cluster.running())
+            },
+            to: |system, cluster| {
+                leaders(cluster).any(|(id, leader)| {
+                    let followers = supporters(cluster, id, leader);
+                    system.is_quorum(followers.filter(|node| is_level(cluster, *node, leader)))
+                })
+            },
+            goal: "a running quorum that has delivered the whole history of its leader",
+            grant: election_bounds,
+            repairs: false,
+            exists: true,
+        }),
+    }
+}
+
+pub(super) fn termination<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: TERMINATION,
+        about: "once all faults have ended, a leader can be established that a quorum follows",
+        check: Check::Recoverable(Recovery {
+            from: |system, cluster| system.is_quorum(cluster.running()),
+            to: |system, cluster| {
+                leaders(cluster)
+                    .any(|(id, leader)| system.is_quorum(supporters(cluster, id, leader)))
+            },
+            goal: "an established leader that a quorum follows",
+            grant: election_bounds,
+            repairs: false,
+            exists: true,
+        }),
+    }
+}
+
+/// A timeout of each kind for each node: followers give up on a leader, or ask again, and a leader
+/// gives up on its followers.
+pub(super) fn election_bounds(bounds: Bounds) -> Bounds {
+    bounds
+        .with(Limit::Elections, bounds.nodes)
+        .with(Limit::Timers, bounds.nodes)
+        .with_setting(SETTINGS, ROUNDS.name, RECOVERY_ROUNDS)
+}
+
+/// The established leaders that run.
+fn leaders<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> impl Iterator<Item = (NodeId, &Zab)> {
+    let shown = cluster
+        .running()
+        .filter_map(|node| Some((node, cluster.shown(node)?)));
+    shown.filter(|(_, zab)| zab.is_established())
+}
+
+/// The nodes that a leader takes for its followers and observers.
+fn learners(zab: &Zab) -> impl Iterator<Item = NodeId> {
+    let learners = match &zab.role {
+        Role::Leading(leading) => Some(leading.learners.keys()),
+        Role::Looking(_) | Role::Following(_) => None,
+    };
+    learners.into_iter().flatten().copied()
+}
+
+/// The leader, and the running nodes that follow it in its epoch.
+fn supporters<A: Scope>(
+    cluster: &Cluster<ZabModel<A>>,
+    id: NodeId,
+    leader: &Zab,
+) -> impl Iterator<Item = NodeId> {
+    let follows = move |zab: &Zab| zab.leader() == Some(id) && zab.current() == leader.current();
+    cluster
+        .running()
+        .filter(move |node| *node == id || cluster.shown(*node).is_some_and(follows))
+}
+
+/// Whether a node has delivered the whole history of this leader.
+fn is_level<A: Scope>(cluster: &Cluster<ZabModel<A>>, node: NodeId, leader: &Zab) -> bool {
+    let end = (leader.current(), leader.history().last());
+    cluster
+        .shown(node)
+        .is_some_and(|zab| (zab.current(), zab.committed()) == end)
+}
+
+fn are_followers_level<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> bool {
+    let nodes = cluster.nodes().map(|node| cluster.believed(node));
+    let mut leaders = nodes.filter(|zab| zab.is_established());
+    leaders.all(|leader| learners(leader).all(|node| is_level(cluster, node, leader)))
+}
