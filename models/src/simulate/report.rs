@@ -106,6 +106,7 @@ impl Report {
             .filter(|property| !matches!(property.check, CheckKind::Recoverable(_)))
             .map(|property| (property.name, property.about))
             .chain(BUILT_IN)
+            .filter(|(name, _)| bug.is_none() || *name != judge::DEAD_MESSAGES)
             .filter(|(name, _)| {
                 let is_broken = found.is_some_and(|found| found.broken.property == *name);
                 is_broken || !liveness::is_untested(name, &totals.counts)

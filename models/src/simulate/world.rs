@@ -93,7 +93,9 @@ impl SimCluster {
             reductions: Reductions::SIMULATED,
         };
         let system = spec.system(drawn, bug, operations);
-        let model = AnyModel::new(system.clone(), spec, settings, 0);
+        let mut model = AnyModel::new(system.clone(), spec, settings, 0);
+        // Messages are declared dead by an argument about the correct version.
+        model.judges_dead = bug.is_none();
         let mut state = model.start.clone();
 
         let mut spans = TimerSpans::default();
@@ -254,7 +256,9 @@ impl SimCluster {
             Some(message) => AnyInput::Message(message),
             None => step.local_input(&self.state)?,
         };
-        let dead = message.filter(|it| self.model.system.is_dead(it, self.state.node(id)));
+        let dead = message.filter(|it| {
+            self.model.judges_dead && self.model.system.is_dead(it, self.state.node(id))
+        });
 
         self.give_input(id, input);
 

@@ -195,6 +195,17 @@ impl<P: Protocol> Model<P> {
         &self.setups[usize::from(id.0) - 1]
     }
 
+    /// Whether only one node keeps an embedded log. That is a shortcut for searches, and promises no
+    /// recovery in seeds: the other nodes do not catch up by themselves.
+    fn has_single_log(&self) -> bool {
+        let is_log = |setting: &Setting| (setting.name, setting.about) == (LOG.name, LOG.about);
+        self.setups[0].setting_or_default(&LOG) == 0 && P::SETTINGS.iter().any(is_log)
+    }
+
+    fn can_work_with(&self, core: &[NodeId]) -> bool {
+        P::is_enough(&self.setups[0], core) && !self.has_single_log()
+    }
+
     fn planned_calls(&self) -> Vec<CallOf<P>> {
         self.plan().into_iter().map(|it| it.operation).collect()
     }
@@ -384,7 +395,13 @@ impl<P: Protocol> ModelSystem for Model<P> {
             }),
         };
         let grant = |bounds: Bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(2));
-        let settles = system::Property::left_behind(|_, _| true, grant);
+        let mut settles = system::Property::left_behind(|_, _| true, grant);
+        if let Check::Recoverable(recovery) = &mut settles.check {
+            // A search that asks for it gets it also with a single log.
+            recovery.to = |model, cluster| {
+                P::left_behind(model, cluster, &Vec::from_iter(cluster.nodes())).is_ok()
+            };
+        }
         let is_judged = |profile: &Profile| profile.property == Some(LEFT_BEHIND);
         let settles = P::profiles().iter().any(is_judged).then_some(settles);
         let is_answered = P::ANSWERS_AFTER.map(|_| is_answered);
@@ -427,7 +444,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn must_progress(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        P::must_progress(cluster, core) && P::is_enough(&self.setups[0], core)
+        P::must_progress(cluster, core) && self.can_work_with(core)
     }
 
     fn survives_partial_partitions(&self) -> bool {
@@ -439,6 +456,9 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn left_behind(&self, cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
+        if self.has_single_log() {
+            return Ok(());
+        }
         P::left_behind(self, cluster, core)
     }
 
@@ -446,7 +466,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         // The last copy of damaged data may be on a node that is gone.
         let repairs = |node: &NodeId| cluster.believed(*node).repairs(self.setup_of(*node));
         let may_lack_data = core.len() < cluster.size() && core.iter().any(repairs);
-        P::must_answer(cluster, core) && P::is_enough(&self.setups[0], core) && !may_lack_data
+        P::must_answer(cluster, core) && self.can_work_with(core) && !may_lack_data
     }
 
     fn may_wait(&self, cluster: &Cluster<P>) -> bool {
@@ -454,7 +474,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn must_keep_leader(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        P::must_keep_leader(cluster, core) && P::is_enough(&self.setups[0], core)
+        P::must_keep_leader(cluster, core) && self.can_work_with(core)
     }
 
     fn growth(&self, calls: &[CallOf<P>]) -> Growth {

@@ -35,8 +35,9 @@ const FIRST_OPERATIONS: usize = 16;
 /// The number of operations before the last one. A cache of 1,024 entries is full after half.
 const LAST_OPERATIONS: usize = 2_048;
 
-/// The same if nothing at all may grow, so that the system has no such cache.
-const LAST_OPERATIONS_IF_BOUNDED: usize = 256;
+/// The same if nothing at all may grow, so that the system has no such cache. If most operations are
+/// reads or refused, a log takes some hundred of them to reach the length that it keeps.
+const LAST_OPERATIONS_IF_BOUNDED: usize = 1_024;
 
 /// The same while a path is shortened: the leak is known then, and the stage runs many times.
 const LAST_OPERATIONS_AGAIN: usize = 64;

@@ -320,6 +320,13 @@ fn an_erasure_store_with_less_parity_needs_more_nodes() {
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
 }
 
+#[test]
+fn a_log_on_one_node_promises_no_progress_and_the_report_says_so() {
+    let report = with_settings("mvcc", &[("log", 0)], 2..=8);
+    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+    assert_eq!(tally(&report, PROGRESS).judged, 0);
+}
+
 mod long_sweeps {
     use super::*;
 
