@@ -20,9 +20,9 @@ use tribunal_machine::sorted::Map;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PrepareState {
-    promised_by: BTreeSet<NodeId>,
+    pub(super) promised_by: BTreeSet<NodeId>,
     /// For each slot, the reported value with the highest ballot.
-    reported: BTreeMap<Slot, Accepted>,
+    pub(super) reported: BTreeMap<Slot, Accepted>,
     /// The last slot that another node has only in a snapshot, with this node.
     pub(super) compacted: (Slot, NodeId),
 }
@@ -31,12 +31,12 @@ pub(super) struct PrepareState {
 pub(super) struct Leadership {
     next: Slot,
     /// The last slot that may contain a decision of an earlier leader.
-    recovered: Slot,
+    pub(super) recovered: Slot,
     /// The slots with a proposal that is not applied yet.
-    open: Map<Slot, OpenSlot>,
-    waiting: VecDeque<(Command, RequestId)>,
+    pub(super) open: Map<Slot, OpenSlot>,
+    pub(super) waiting: VecDeque<(Command, RequestId)>,
     /// The nodes heard since the last [`Timer::Quorum`].
-    heard: BTreeSet<NodeId>,
+    pub(super) heard: BTreeSet<NodeId>,
     /// The end of the lease that each node has granted, by this node's clock.
     pub(super) leases: Map<NodeId, u64>,
     /// Whether the last [`Timer::Quorum`] found no quorum, so that only a lease keeps it in office.
@@ -44,9 +44,9 @@ pub(super) struct Leadership {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct OpenSlot {
+pub(super) struct OpenSlot {
     /// The other nodes that have accepted it.
-    accepted_by: BTreeSet<NodeId>,
+    pub(super) accepted_by: BTreeSet<NodeId>,
     asked_by: Option<RequestId>,
 }
 

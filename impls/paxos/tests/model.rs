@@ -35,6 +35,45 @@ fn a_compaction_that_leaves_what_it_began_with_is_refused() {
     assert!(why.contains("less than compact-after"), "{why}");
 }
 
+#[test]
+fn each_rule_about_beliefs_finds_a_seeded_bug() {
+    for (property, name) in [
+        (
+            "Known Ballots Are True",
+            "proposer-reuses-ballot-after-restart",
+        ),
+        ("Counted Promises Are True", "stale-promise-counted"),
+        (
+            "Counted Promises Are True",
+            "compacted-slots-taken-for-empty",
+        ),
+        ("Counted Acceptances Are True", "accepted-before-persist"),
+        ("Counted Leases Are True", "lease-outlives-voter-restart"),
+    ] {
+        let bug = PaxosSystem::bugs().iter().find(|bug| bug.name == name);
+        let report = checked::<PaxosSystem>(&CheckOptions {
+            bug: Some(name.to_owned()),
+            property: Some(property.to_owned()),
+            ..catalogue::options::<PaxosSystem>(bug.expect(name), Granularity::Staged)
+        });
+        let broken: Vec<_> = report.violated().map(|property| property.name).collect();
+        assert_eq!(broken, [property], "{name}");
+    }
+}
+
+#[test]
+fn the_lease_of_a_stopped_leader_ends_for_the_others() {
+    let bounds = Bounds::of(3)
+        .with(Limit::Elections, 1)
+        .with(Limit::Halts, 1)
+        .with(Limit::Ticks, 6);
+    let report = checked::<PaxosSystem>(&CheckOptions {
+        from: Some("leased".to_owned()),
+        ..CheckOptions::new(with::<PaxosSystem>(bounds, "lease", 3))
+    });
+    assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
+}
+
 mod long_sweeps {
     use super::*;
 
@@ -66,10 +105,12 @@ mod long_sweeps {
             .with(Limit::Operations, 1)
             .with(Limit::Reads, 1);
         let bounds = with::<PaxosSystem>(bounds, "lease", 3);
-        let leased = |drift, skew| {
+        let leased = |drift: Option<u64>, skew| {
             let mut bounds = with::<PaxosSystem>(bounds, "skew", skew);
             bounds.drift = drift;
             checked::<PaxosSystem>(&CheckOptions {
+                // Beyond the drift, a false belief would end the search before its harm.
+                property: drift.map(|_| "One Lease at a Time".to_owned()),
                 from: Some("leased".to_owned()),
                 ..CheckOptions::new(bounds)
             })

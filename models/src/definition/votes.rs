@@ -198,6 +198,15 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
     }
 
+    /// The slots after this one in which a value is chosen, each with the ballot that chose it.
+    pub fn chosen_after(&self, slot: u64, quorums: &Quorums) -> impl Iterator<Item = (u64, B)> {
+        let later = self.ballots.after(move |(other, _)| *other <= slot);
+        let chosen = later.filter(|(_, votable)| {
+            quorums.is_quorum_where(Phase::Two, |node| votable.voters.contains(node))
+        });
+        chosen.map(|(slot_and_ballot, _)| *slot_and_ballot)
+    }
+
     fn chosen<'a>(&'a self, slot: u64, quorums: &'a Quorums) -> impl Iterator<Item = (B, &'a V)> {
         let chosen = move |votable: &Votable<V>| {
             quorums.is_quorum_where(Phase::Two, |node| votable.voters.contains(node))

@@ -4,7 +4,7 @@
 //! prepared. It restarts as a follower, with its durable promise or a higher one. So up to that
 //! promise, a node never returns to a phase that it has left.
 
-use crate::{Ballot, Config, Durable, Message, Paxos, Role, Wrong};
+use crate::{Ballot, Config, Durable, Message, Paxos, Role};
 
 pub(super) fn is_dead(
     config: &Config,
@@ -13,12 +13,8 @@ pub(super) fn is_dead(
     durable: &Durable,
 ) -> bool {
     match *message {
-        Message::Promise { ballot, .. } => {
-            !may_prepare(receiver, durable, ballot) && !config.breaks(Wrong::StalePromiseCounted)
-        }
-        Message::Accepted { ballot, .. } => {
-            !may_lead(receiver, durable, ballot) && !config.breaks(Wrong::StaleAcceptedCounted)
-        }
+        Message::Promise { ballot, .. } => !may_prepare(receiver, durable, ballot),
+        Message::Accepted { ballot, .. } => !may_lead(receiver, durable, ballot),
         Message::Following { ballot, lease } => {
             let is_counted = config.check_quorum || lease.is_some();
             !is_counted || !may_lead(receiver, durable, ballot)

@@ -1,9 +1,12 @@
 //! Multi-Paxos as a system to check.
 
+mod beliefs;
 mod card;
 mod dead_messages;
 mod describe;
+mod features;
 mod ghost;
+mod liveness;
 mod prefixes;
 mod profiles;
 mod properties;
@@ -21,12 +24,12 @@ use self::ghost::Ghost;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
+use tribunal_search::features::Feature;
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased};
-use tribunal_search::simulate::PROGRESS;
 use tribunal_search::system::{
     Administration, ClientOp, Draft, Goal, Growth, Judgement, ModelSystem, NodeEvent, Prefix,
-    Property, Response, SeedParams, TAKES_WRITES, Violation, WorkloadOp,
+    Property, Response, SeedParams, Violation, WorkloadOp,
 };
 
 /// Multi-Paxos within bounds.
@@ -72,6 +75,12 @@ settings! {
 impl PaxosSystem {
     fn setting(&self, setting: &Setting) -> u8 {
         self.bounds.setting(SETTINGS, setting.name)
+    }
+
+    /// Whether beliefs are judged only on request. A broken rule is there to show the harm that the
+    /// catalogue lists, and a false belief would end the search before that.
+    fn waits_for_harm(&self) -> bool {
+        self.configs[0].bug.is_some()
     }
 
     fn config_of(&self, node: NodeId) -> &Config {
@@ -150,20 +159,32 @@ impl ModelSystem for PaxosSystem {
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
-            "One Lease at a Time" | "A Lease Is Kept" => &[(Limit::Ticks, 1)],
+            "One Lease at a Time" | "A Lease Is Kept" | beliefs::LEASES => &[(Limit::Ticks, 1)],
             "Durability of Acknowledged Writes" => &[(Limit::Operations, 1)],
             _ => &[],
         }
     }
 
     fn exemption(property: &str) -> Option<&'static str> {
-        match property {
-            PROGRESS => Some("without a quorum of both phases"),
-            TAKES_WRITES => {
-                Some("without a quorum of both phases, nor with leases but no check-quorum")
-            }
-            _ => None,
-        }
+        liveness::exemption(property)
+    }
+
+    fn bases() -> Vec<Profile> {
+        features::bases()
+    }
+
+    fn server_settings() -> &'static [(&'static str, u8)] {
+        features::SERVER_SETTINGS
+    }
+
+    fn features() -> Vec<Feature> {
+        features::features()
+    }
+
+    fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
+        cluster
+            .nodes()
+            .any(|node| features::shows_at(self, feature, cluster, node))
     }
 
     fn settings() -> &'static [Setting] {
@@ -265,15 +286,24 @@ impl ModelSystem for PaxosSystem {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        properties::properties()
+        let mut all = properties::properties();
+        if !self.waits_for_harm() {
+            all.extend(beliefs::properties());
+        }
+        all.extend(liveness::properties());
+        all
     }
 
     fn is_lasting(property: &str) -> bool {
-        property == register::REPLICA_AGREEMENT
+        property == register::REPLICA_AGREEMENT || beliefs::NAMES.contains(&property)
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        vec![properties::left_behind(), properties::goes_on()]
+        let mut all = vec![liveness::left_behind()];
+        if self.waits_for_harm() {
+            all.extend(beliefs::properties());
+        }
+        all
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {

@@ -2,7 +2,7 @@
 
 use super::{CAS, LEASE, PHASE_1, PaxosSystem, SHORTER, SKEW, WINDOW};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use tribunal_search::system::{GOES_ON, ModelSystem as _};
+use tribunal_search::system::ModelSystem as _;
 
 pub(super) fn profiles() -> Vec<Profile> {
     let three = |elections, operations| {
@@ -49,7 +49,7 @@ pub(super) fn profiles() -> Vec<Profile> {
         Profile::new("leases", set(leased(renewed, 3, 7), &SKEW, 4))
             .behind("leased")
             .finds("two leaders hold a lease at the same time"),
-        Profile::new("refusals", leased(three(2, 0).with(Limit::Timers, 1), 3, 0))
+        Profile::new("refusals", leased(three(2, 0).with(Limit::Timers, 1), 3, 1))
             .behind("leased")
             .finds("the holder of a lease is deposed while it raises its ballot"),
         Profile::new("asked-again", again.with(Limit::Reads, 1))
@@ -81,7 +81,6 @@ pub(super) fn profiles() -> Vec<Profile> {
             .finds("a leader answers a read after its lease has expired"),
         Profile::new("stopped", three(1, 1).with(Limit::Halts, 1))
             .behind("elected")
-            .judging(GOES_ON)
             .finds("a quorum waits forever for a node that has stopped"),
         Profile::new("restarts", crash(2))
             .behind("elected")

@@ -5,12 +5,10 @@ use tribunal_machine::NodeId;
 use tribunal_machine::quorum::Phase;
 
 use super::{LEASE, PaxosSystem, WINDOW};
-use tribunal_search::bounds::{Bounds, Limit};
+use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
-use tribunal_search::system::{
-    Check, GOES_ON, Goal, Judgement, ModelSystem as _, Property, Recovery,
-};
+use tribunal_search::system::{Check, Goal, Judgement, Property};
 
 /// A goal that some quorums make impossible.
 const GAP: &str = "a gap is filled";
@@ -65,80 +63,14 @@ pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
             name: "One Lease at a Time",
             about: "while a leader trusts its lease, no other node leads a higher ballot (\"Paxos \
                     Made Live\", §5.2)",
-            check: Check::Pair(one_lease),
+            check: Check::Cluster(one_lease),
         },
         Property::observed(
             "A Lease Is Kept",
             "a leader does not give up its role while it holds a lease (ibid.)",
         ),
-        Property {
-            name: "Termination",
-            about: "once all faults have ended, a leader can decide all values that any node has \
-                    accepted",
-            check: Check::Recoverable(Recovery {
-                from: checks_progress,
-                to: |_, cluster| leader(cluster).is_some_and(has_decided),
-                goal: "a leader that has decided all that it proposed",
-                grant: ballot_bounds,
-                repairs: true,
-                exists: true,
-            }),
-        },
-        Property {
-            name: "Catching Up",
-            about: "once all faults have ended, every node can learn all decisions from the \
-                    current leader",
-            check: Check::Recoverable(Recovery {
-                from: must_catch_up,
-                to: |_, cluster| all_caught_up(cluster),
-                goal: "where all nodes know all decisions",
-                grant: heartbeat_bounds,
-                repairs: true,
-                exists: true,
-            }),
-        },
     ];
     own.into_iter().chain(register::properties()).collect()
-}
-
-pub(super) fn left_behind() -> Property<PaxosSystem> {
-    Property::left_behind(must_catch_up, heartbeat_bounds)
-}
-
-pub(super) fn goes_on() -> Property<PaxosSystem> {
-    Property {
-        name: GOES_ON,
-        about: "while some nodes are stopped, a quorum of both phases can have a leader, and decide \
-                all that it proposes",
-        check: Check::Recoverable(Recovery {
-            from: |system, cluster| {
-                let core: Vec<_> = cluster.running().collect();
-                core.len() < cluster.size() && system.must_progress(cluster, &core)
-            },
-            to: |_, cluster| {
-                let running = || cluster.running().filter_map(|node| cluster.shown(node));
-                let highest = running().map(Paxos::promised).max();
-                running().any(|it| it.leads() && Some(it.promised()) == highest && has_decided(it))
-            },
-            goal: "a running leader that has decided all that it proposed",
-            grant: ballot_bounds,
-            repairs: false,
-            exists: true,
-        }),
-    }
-}
-
-/// The first ballot reveals the highest one, and the next wins.
-fn ballot_bounds(bounds: Bounds) -> Bounds {
-    bounds.with(Limit::Elections, 3).with(Limit::Timers, 2)
-}
-
-fn must_catch_up(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> bool {
-    checks_progress(system, cluster) && leader(cluster).is_some()
-}
-
-fn heartbeat_bounds(bounds: Bounds) -> Bounds {
-    bounds.with(Limit::Elections, 0).with(Limit::Timers, 3)
 }
 
 pub(super) fn goals(system: &PaxosSystem) -> Vec<Goal<PaxosSystem>> {
@@ -207,35 +139,6 @@ fn any_leader(cluster: &Cluster<PaxosSystem>) -> Option<&Paxos> {
     shown.find(|machine| machine.leads())
 }
 
-/// Progress is checked only in small models: one operation reveals most, and several matter only if
-/// slots are open together. With leases, the clocks add too many states.
-fn checks_progress(system: &PaxosSystem, _: &Cluster<PaxosSystem>) -> bool {
-    let bounds = &system.bounds;
-    let is_small = match bounds.get(Limit::Operations) {
-        0 | 1 => true,
-        _ => system.setting(&WINDOW) > 1 && bounds.get(Limit::Crashes) == 0,
-    };
-    is_small && bounds.get(Limit::Reads) == 0 && system.setting(&LEASE) == 0
-}
-
-/// The leader of the highest ballot.
-fn leader(cluster: &Cluster<PaxosSystem>) -> Option<&Paxos> {
-    let leader = any_leader(cluster)?;
-    let is_outranked = |node| cluster.believed(node).promised() > leader.promised();
-    (!cluster.nodes().any(is_outranked)).then_some(leader)
-}
-
-fn has_decided(leader: &Paxos) -> bool {
-    leader.decided() == leader.log().last()
-}
-
-fn all_caught_up(cluster: &Cluster<PaxosSystem>) -> bool {
-    leader(cluster).is_some_and(|leader| {
-        let is_there = |node| cluster.shown(node).map(Paxos::decided) == Some(leader.decided());
-        has_decided(leader) && cluster.nodes().all(is_there)
-    })
-}
-
 /// Everything that a node has sent is on its disk, or replaced by a snapshot.
 fn promises_kept(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) -> Judgement {
     let (votes, durable) = (&cluster.ghost().votes, cluster.durable(node));
@@ -261,22 +164,24 @@ fn promises_kept(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) 
     Ok(())
 }
 
-fn one_lease(
-    system: &PaxosSystem,
-    cluster: &Cluster<PaxosSystem>,
-    one: NodeId,
-    other: NodeId,
-) -> Judgement {
-    if system.config_of(one).lease.is_none() {
+fn one_lease(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement {
+    if system.configs[0].lease.is_none() {
         return Ok(());
     }
-    for (holder, rival) in [(one, other), (other, one)] {
-        let (Some(held), Some(led)) = (cluster.shown(holder), cluster.shown(rival)) else {
+
+    // The clock of a stopped node stands still, but that node answers no read.
+    for holder in cluster.running() {
+        let (config, clock) = (system.config_of(holder), cluster.clock(holder));
+        let Some(held) = cluster
+            .shown(holder)
+            .filter(|node| node.excludes_rivals(config, clock))
+        else {
             continue;
         };
-        let is_trusted = held.excludes_rivals(system.config_of(holder), cluster.clock(holder));
-        if is_trusted && led.leads() && held.promised() < led.promised() {
-            let ballot = led.promised();
+
+        let mut shown = cluster.nodes().filter_map(|node| cluster.shown(node));
+        if let Some(rival) = shown.find(|node| node.leads() && node.promised > held.promised) {
+            let (ballot, rival) = (rival.promised, rival.promised.node);
             return Err(format!(
                 "{holder} trusts its lease, but {rival} leads {ballot}"
             ));

@@ -1,0 +1,223 @@
+//! Whatever a node believes of others is true. A false belief shows many steps before its harm.
+//!
+//! The truth is the other node's disk, since a belief must survive that node's restart. The
+//! believer's own restart clears every field below, except `promised` and `granted`.
+//!
+//! | field | a reply of an earlier ballot | property |
+//! |---|---|---|
+//! | `promised`, `leader` | is refused | Known Ballots Are True |
+//! | `seen_round` | counts only above the own promise | Known Ballots Are True |
+//! | `promised_by`, `reported`, `compacted`, `recovered` | is ignored | Counted Promises Are True |
+//! | `accepted_by`, `heard` | is ignored | Counted Acceptances Are True |
+//! | `leases`, and the other node's `granted` | is ignored | Counted Leases Are True |
+//! | `carried_lease` | cannot change it | One Lease at a Time |
+//! | `decided` | is refused | Integrity, State Machine Safety |
+//! | `arriving`, `lent` | is used: a snapshot is the same in all ballots | Snapshot Integrity |
+//!
+//! The sender of a snapshot keeps no count of its chunks, and a read has no round: it takes a slot,
+//! or relies on the lease.
+
+use tribunal_machine::NodeId;
+use tribunal_machine::quorum::Phase;
+use tribunal_search::cluster::Cluster;
+use tribunal_search::system::{Check, Judgement, Property};
+
+use super::PaxosSystem;
+use crate::proposer::{Leadership, PrepareState};
+use crate::{Accepted, Ballot, Paxos, Role, margin};
+
+type Nodes = Cluster<PaxosSystem>;
+
+const BALLOTS: &str = "Known Ballots Are True";
+const PROMISES: &str = "Counted Promises Are True";
+const ACCEPTANCES: &str = "Counted Acceptances Are True";
+pub(super) const LEASES: &str = "Counted Leases Are True";
+pub(super) const NAMES: [&str; 4] = [BALLOTS, PROMISES, ACCEPTANCES, LEASES];
+
+pub(super) fn properties() -> [Property<PaxosSystem>; 4] {
+    [
+        Property {
+            name: BALLOTS,
+            about: "each ballot that a node knows of has begun on the disk of its proposer, and a \
+                    node names only that proposer as its leader (\"Paxos Made Simple\", §2.5)",
+            check: Check::Cluster(ballots_are_true),
+        },
+        Property {
+            name: PROMISES,
+            about: "a proposer counts only acceptors that have promised its ballot, and knows all \
+                    that they have accepted below it (ibid., §2.2, P2c)",
+            check: Check::Cluster(promises_are_true),
+        },
+        Property {
+            name: ACCEPTANCES,
+            about: "a leader counts only acceptors that have followed its ballot, and for a slot \
+                    only those that have accepted its proposal (ibid., §2.3)",
+            check: Check::Cluster(acceptances_are_true),
+        },
+        Property {
+            name: LEASES,
+            about: "while a leader trusts a grant, the node that gave it is bound, and would be \
+                    after a restart (Gray & Cheriton, \"Leases\", §2)",
+            check: Check::Cluster(leases_are_true),
+        },
+    ]
+}
+
+/// A node that has stopped for good acts on no belief, and its clock stands still.
+fn believers(cluster: &Nodes) -> impl Iterator<Item = (NodeId, &Paxos)> {
+    cluster
+        .running()
+        .filter_map(|id| Some((id, cluster.shown(id)?)))
+}
+
+fn leaders(cluster: &Nodes) -> impl Iterator<Item = (&Paxos, &Leadership)> {
+    believers(cluster).filter_map(|(_, node)| match &node.role {
+        Role::Leader(leadership) => Some((node, leadership)),
+        _ => None,
+    })
+}
+
+/// The proposer of `ballot` believes that `acceptor` takes part in it.
+fn has_joined(cluster: &Nodes, acceptor: NodeId, ballot: Ballot) -> Judgement {
+    let promised = cluster.durable(acceptor).promised;
+    if promised < ballot {
+        return Err(format!(
+            "{} counts {acceptor} for {ballot}, but the disk of {acceptor} has only {promised}",
+            ballot.node
+        ));
+    }
+    Ok(())
+}
+
+fn ballots_are_true(_: &PaxosSystem, cluster: &Nodes) -> Judgement {
+    for (id, node) in believers(cluster) {
+        let (ballot, proposer) = (node.promised, node.promised.node);
+        if ballot.round > 0 && proposer != id && cluster.durable(proposer).promised < ballot {
+            return Err(format!(
+                "{id} has promised {ballot}, which is not on the disk of {proposer}"
+            ));
+        }
+        if let Some(leader) = node.leader.filter(|leader| *leader != proposer) {
+            return Err(format!("{id} takes {leader} for the leader of {ballot}"));
+        }
+
+        let round = node.seen_round;
+        if cluster
+            .nodes()
+            .all(|other| cluster.durable(other).promised.round < round)
+        {
+            return Err(format!("{id} knows of round {round}, which is on no disk"));
+        }
+    }
+    Ok(())
+}
+
+fn promises_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
+    for (_, node) in believers(cluster) {
+        match &node.role {
+            Role::Follower => {}
+            Role::Preparing(preparing) => reports_are_true(cluster, node, preparing)?,
+            Role::Leader(leadership) => phase_one_is_over(system, cluster, node, leadership)?,
+        }
+    }
+    Ok(())
+}
+
+fn reports_are_true(cluster: &Nodes, node: &Paxos, preparing: &PrepareState) -> Judgement {
+    let (ballot, id) = (node.promised, node.promised.node);
+    let (compacted, holder) = preparing.compacted;
+    if holder != id && cluster.durable(holder).snapshot.head < compacted {
+        return Err(format!(
+            "{id} expects a snapshot up to slot {compacted}, which {holder} does not have"
+        ));
+    }
+
+    for &acceptor in &preparing.promised_by {
+        has_joined(cluster, acceptor, ballot)?;
+
+        // Since its promise, the acceptor has accepted nothing below the ballot.
+        let undecided = node.decided.max(compacted) + 1;
+        for (slot, accepted) in cluster.durable(acceptor).log.from(undecided) {
+            let known = preparing.reported.get(&slot).map(|value| value.ballot);
+            if accepted.ballot < ballot && known < Some(accepted.ballot) {
+                return Err(format!(
+                    "{id} counts the promise of {acceptor}, but not its value of {} in slot {slot}",
+                    accepted.ballot
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A leader has forgotten the single promises, and keeps only its conclusions from them.
+fn phase_one_is_over(
+    system: &PaxosSystem,
+    cluster: &Nodes,
+    node: &Paxos,
+    leadership: &Leadership,
+) -> Judgement {
+    let (ballot, id) = (node.promised, node.promised.node);
+    let has_promised = |acceptor| cluster.durable(acceptor).promised >= ballot;
+    if !system.quorums.is_quorum_where(Phase::One, has_promised) {
+        return Err(format!("{id} leads {ballot}, which no quorum has promised"));
+    }
+
+    let votes = &cluster.ghost().votes;
+    let mut chosen = votes.chosen_after(leadership.recovered, &system.quorums);
+    match chosen.find(|(_, earlier)| *earlier < ballot) {
+        Some((slot, earlier)) => Err(format!(
+            "{id} takes slot {slot} for free in {ballot}, but {earlier} has chosen its value"
+        )),
+        None => Ok(()),
+    }
+}
+
+fn acceptances_are_true(_: &PaxosSystem, cluster: &Nodes) -> Judgement {
+    for (node, leadership) in leaders(cluster) {
+        let (ballot, id) = (node.promised, node.promised.node);
+        for &acceptor in &leadership.heard {
+            has_joined(cluster, acceptor, ballot)?;
+        }
+
+        for (&slot, open) in leadership.open.iter() {
+            // A higher ballot or a snapshot may have replaced the proposal since.
+            let fits =
+                |value: &Accepted| value.ballot > ballot || node.log.get(slot) == Some(value);
+            for &acceptor in &open.accepted_by {
+                let log = &cluster.durable(acceptor).log;
+                if slot > log.base() && !log.get(slot).is_some_and(fits) {
+                    return Err(format!(
+                        "{id} counts {acceptor} for slot {slot} in {ballot}, but the disk of \
+                         {acceptor} does not have that proposal"
+                    ));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn leases_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
+    for (node, leadership) in leaders(cluster) {
+        let id = node.promised.node;
+        let length = system.config_of(id).lease.unwrap_or(0);
+        for (&granter, &until) in leadership.leases.iter() {
+            has_joined(cluster, granter, node.promised)?;
+
+            let wrong = if cluster.clock(id).0 + margin(length) >= until {
+                continue;
+            } else if cluster.believed(granter).granted <= cluster.clock(granter) {
+                "is no longer bound"
+            } else if cluster.durable(granter).lease.0 < length {
+                "does not have its length on disk"
+            } else {
+                continue;
+            };
+            return Err(format!(
+                "{id} trusts the lease from {granter}, which {wrong}"
+            ));
+        }
+    }
+    Ok(())
+}

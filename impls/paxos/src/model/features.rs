@@ -1,0 +1,115 @@
+//! The bases and the features of Paxos's generated searches.
+
+use tribunal_machine::NodeId;
+use tribunal_search::bounds::{Bounds, Limit, Profile};
+use tribunal_search::cluster::Cluster;
+use tribunal_search::features::Feature;
+
+use super::{
+    CHECK_QUORUM, CHUNK, COMPACT_AFTER, KEEP, LEASE, PHASE_1, PHASE_2, PaxosSystem, SETTINGS,
+    WINDOW,
+};
+use crate::{Role, margin};
+
+/// Servers have a window of 256, which no search fills either.
+pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (WINDOW.name, u8::MAX)];
+
+/// A leader trusts it until its next tick.
+const SHORTEST_LEASE: u8 = margin(0) as u8 + 1;
+
+const FULL_WINDOW: &str = "full-window";
+
+pub(super) fn bases() -> Vec<Profile> {
+    let pair = Bounds::of(2).with(Limit::Elections, 1);
+    let written = Bounds::of(3).with(Limit::Operations, 1);
+    // With these ticks, the lease can end for the node that has granted it.
+    let expiring = Bounds::of(3)
+        .with(Limit::Elections, 1)
+        .with(Limit::Ticks, 2 * SHORTEST_LEASE)
+        .with_setting(SETTINGS, LEASE.name, SHORTEST_LEASE);
+    vec![
+        Profile::new("pair", pair.with(Limit::Operations, 1)),
+        // Each node can lead without the other, as two of a larger cluster can.
+        Profile::new(
+            "rivals",
+            pair.with(Limit::Elections, 2)
+                .with_setting(SETTINGS, PHASE_1.name, 1),
+        ),
+        Profile::new("elected", Bounds::of(3)).behind("elected"),
+        Profile::new("decided", written.with(Limit::Elections, 1)).behind("decided"),
+        Profile::new("lagging", written.with(Limit::Timers, 1)).behind("lagging"),
+        Profile::new("expiring", expiring).behind("leased"),
+    ]
+}
+
+pub(super) fn features() -> Vec<Feature> {
+    vec![
+        Feature::event(Limit::Retries).needing(Limit::Operations, 1),
+        Feature::event(Limit::Compactions).needing(Limit::Operations, 1),
+        // Only leases read clocks.
+        with_lease(Feature::event(Limit::Ticks)),
+        with_lease(Feature::named(LEASE.name)),
+        Feature::named(CHECK_QUORUM.name)
+            .setting(CHECK_QUORUM.name, 1)
+            .needing(Limit::Timers, 1),
+        of_writes(PHASE_2.name, 1).setting(PHASE_2.name, 1),
+        of_writes(WINDOW.name, 2).setting(WINDOW.name, u8::MAX),
+        of_writes(FULL_WINDOW, 2).setting(WINDOW.name, 1),
+        // Real servers compact by themselves, and keep some slots.
+        of_writes(COMPACT_AFTER.name, 2)
+            .setting(COMPACT_AFTER.name, 2)
+            .setting(KEEP.name, 1),
+        // With retries, a snapshot has a session as its second part.
+        Feature::named(CHUNK.name)
+            .setting(CHUNK.name, 1)
+            .needing(Limit::Operations, 1)
+            .needing(Limit::Retries, 1),
+    ]
+}
+
+/// A leader asks for its lease with a heartbeat.
+fn with_lease(feature: Feature) -> Feature {
+    feature
+        .setting(LEASE.name, SHORTEST_LEASE)
+        .needing(Limit::Timers, 1)
+}
+
+/// Its searches grow by further writes, because a prefix may have used some.
+fn of_writes(name: &str, least: u8) -> Feature {
+    let mut feature = Feature::named(name).needing(Limit::Operations, least);
+    feature.event = Some(Limit::Operations);
+    feature
+}
+
+pub(super) fn shows_at(
+    system: &PaxosSystem,
+    feature: &str,
+    cluster: &Cluster<PaxosSystem>,
+    id: NodeId,
+) -> bool {
+    let node = cluster.believed(id);
+    let leadership = match &node.role {
+        Role::Leader(leadership) => Some(leadership),
+        _ => None,
+    };
+
+    if feature == LEASE.name {
+        node.holds_lease(system.config_of(id), cluster.clock(id))
+    } else if feature == CHECK_QUORUM.name {
+        leadership.is_some_and(|leadership| !leadership.heard.is_empty())
+    } else if feature == PHASE_2.name {
+        // A slot is decided that no other node has.
+        let mut others = cluster.nodes().filter(|other| *other != id);
+        others.all(|other| cluster.believed(other).log.last() < node.decided)
+    } else if feature == WINDOW.name {
+        node.log.from(node.decided + 1).count() > 1
+    } else if feature == FULL_WINDOW {
+        leadership.is_some_and(|leadership| !leadership.waiting.is_empty())
+    } else if feature == COMPACT_AFTER.name {
+        node.snapshot.head > node.log.base()
+    } else if feature == CHUNK.name {
+        node.arriving.is_some()
+    } else {
+        true
+    }
+}
