@@ -13,16 +13,22 @@ const THREE_KEYS: &str = "three-keys";
 const LIMITS: &str = "limits";
 
 pub(super) fn bases() -> Vec<Profile> {
-    let [pair, three] = [2, 3].map(|nodes| Bounds::of(nodes).with(Limit::Operations, 1));
+    let three = Bounds::of(3).with(Limit::Operations, 1);
     vec![
-        Profile::new("pair", pair),
+        // Two writes have too many states for some pairs, so here the first one is a feature.
+        Profile::new("pair", Bounds::of(2)),
         Profile::new("three", three),
         Profile::new("voted", three).behind("voted"),
     ]
 }
 
 pub(super) fn features() -> Vec<Feature> {
-    vec![
+    let all = [
+        Feature::event(Limit::Timers),
+        Feature::event(Limit::Reads),
+        Feature::event(Limit::Crashes),
+        Feature::event(Limit::Duplicates),
+        Feature::event(Limit::Halts),
         // Other kinds of transaction would replace those that skew.
         Feature::named(SKEW.name)
             .setting(SKEW.name, 1)
@@ -30,7 +36,9 @@ pub(super) fn features() -> Vec<Feature> {
         Feature::named(UPGRADES).setting(KINDS.name, 1),
         Feature::named(THREE_KEYS).setting(KINDS.name, 2),
         Feature::named(LIMITS).setting(KINDS.name, 3),
-    ]
+    ];
+    all.map(|feature| feature.needing(Limit::Operations, 1))
+        .into()
 }
 
 /// The first transaction is the one of the feature's kind.
