@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Included};
 use std::ptr;
 
 use crate::election::{Notification, Vote};
-use crate::{Epoch, History, Message, Reply, Snapshot, Txn, Zab, Zxid};
+use crate::{Epoch, History, Message, Promise, Reply, Snapshot, Txn, Zab, Zxid};
 use tribunal_machine::machine::{NodeId, Outcome};
 use tribunal_machine::object::{Answer, Call, Store};
 
@@ -60,7 +60,9 @@ pub(super) fn observe<A: Scope>(
         broken,
     };
     match seen {
-        NodeEvent::Persisted { node, durable } => recorder.record_proposals(node, &durable.history),
+        NodeEvent::Persisted { node, durable } => {
+            recorder.record_proposals(node, durable.accepted, &durable.history)
+        }
         NodeEvent::Shown {
             node,
             before,
@@ -78,7 +80,7 @@ pub(super) fn observe<A: Scope>(
                 recorder.record_leader(node, after);
             }
             if before.is_none_or(|before| !has_same_data(before, after)) {
-                recorder.record_proposals(node, after.history());
+                recorder.record_proposals(node, after.accepted(), after.history());
                 recorder.record_deliveries(node, before.map(Zab::history), after);
                 recorder.check_store(node, before, after);
             }
@@ -166,11 +168,15 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
 
     /// The transactions of a leader's own epoch are its proposals. A leader without followers sends
     /// none, so they are taken from its history.
-    fn record_proposals(&mut self, node: NodeId, history: &History) {
+    fn record_proposals(&mut self, node: NodeId, accepted: Promise, history: &History) {
         let is_same_epoch = |one: &Txn, next: &Txn| one.zxid.epoch == next.zxid.epoch;
         for txns in history.txns().chunk_by(is_same_epoch) {
-            let primary = self.ghost.primaries.get(&txns[0].zxid.epoch);
-            let is_own = primary.is_some_and(|primary| primary.node == node);
+            let epoch = txns[0].zxid.epoch;
+            let is_own = match self.ghost.primaries.get(&epoch) {
+                Some(primary) => primary.node == node,
+                // A leader whose outputs wait for a snapshot can propose before it is ever shown.
+                None => accepted == Promise { epoch, to: node },
+            };
             if is_own && !begins_with(&self.ghost.broadcast, txns) {
                 txns.iter().for_each(|txn| self.record_proposal(txn));
             }
@@ -394,4 +400,41 @@ fn has_no_gap(base: Zxid, txns: &[Txn]) -> bool {
 
 fn value_text(value: Option<i64>) -> String {
     value.map_or("nothing".to_owned(), |value| value.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Durable;
+    use crate::model::ZabSystem;
+
+    #[test]
+    fn a_proposal_on_the_disk_of_a_leader_that_was_never_shown_is_broadcast() {
+        let system = ZabSystem::new(&ZabSystem::default_bounds(), None);
+        let leader = NodeId(2);
+        let zxid = Zxid {
+            epoch: 1,
+            counter: 1,
+        };
+        let mut disk = Durable {
+            accepted: Promise {
+                epoch: 1,
+                to: leader,
+            },
+            ..Durable::default()
+        };
+        let call = system.requested[0].clone();
+        disk.history.extend(&[Txn { zxid, call }]);
+
+        for node in [NodeId(1), leader] {
+            let empty = Ghost::default();
+            let mut ghost = Draft::new(&empty);
+            let written = NodeEvent::Persisted {
+                node,
+                durable: &disk,
+            };
+            observe(&system, &mut ghost, written, &mut Vec::new());
+            assert_eq!(ghost.broadcast.contains_key(&zxid), node == leader);
+        }
+    }
 }
