@@ -38,6 +38,14 @@ pub(super) fn bases() -> Vec<Profile> {
         Profile::new("elected", Bounds::of(3)).behind("elected"),
         Profile::new("decided", written.with(Limit::Elections, 1)).behind("decided"),
         Profile::new("lagging", written.with(Limit::Timers, 1)).behind("lagging"),
+        // The smallest cluster in which a snapshot travels, so that several writes fit next to it.
+        Profile::new(
+            "fetching",
+            written
+                .with_nodes(2)
+                .with_setting(SETTINGS, PHASE_2.name, 1),
+        )
+        .behind("fetching"),
         Profile::new("expiring", expiring).behind("leased"),
     ]
 }
@@ -59,11 +67,7 @@ pub(super) fn features() -> Vec<Feature> {
         of_writes(COMPACT_AFTER.name, 2)
             .setting(COMPACT_AFTER.name, 2)
             .setting(KEEP.name, 1),
-        // With retries, a snapshot has a session as its second part.
-        Feature::named(CHUNK.name)
-            .setting(CHUNK.name, 1)
-            .needing(Limit::Operations, 1)
-            .needing(Limit::Retries, 1),
+        Feature::named(CHUNK.name).setting(CHUNK.name, 0),
     ]
 }
 

@@ -61,8 +61,8 @@ settings! {
             "number of ticks by which each node's clock is ahead of the previous one, from the start";
         CHECK_QUORUM = "check-quorum", 0 in 0..=1:
             "a leader that cannot reach a quorum gives up its role, 0 or 1";
-        CHUNK = "chunk", 2 in 1..=255:
-            "largest number of parts of a snapshot in one message";
+        CHUNK = "chunk", 2 in 0..=255:
+            "largest number of parts of a snapshot in one message; 0 for one part and an idle session, so that every snapshot takes several messages";
         KEEP = "keep", 0 in 0..=255:
             "number of decided slots that an automatic compaction leaves";
         COMPACT_AFTER = "compact-after", 0 in 0..=255:
@@ -99,15 +99,21 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
     Config {
         window: u64::from(set(&WINDOW)),
         batch_max: 2,
-        chunk_max: usize::from(set(&CHUNK)),
+        chunk_max: usize::from(set(&CHUNK).max(1)),
         check_quorum: set(&CHECK_QUORUM) > 0,
         lease: given(&LEASE).map(|length| length - shorter),
         compact_after: given(&COMPACT_AFTER),
         compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
-        sessions_founding: register::sessions_used(bounds),
+        sessions_founding: founding_sessions(bounds),
         bug: bug.and_then(Wrong::named),
         ..Config::new(node, quorums.clone())
     }
+}
+
+/// Without a session, a snapshot of the one key has a single part.
+fn founding_sessions(bounds: &Bounds) -> u64 {
+    let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
+    register::sessions_used(bounds).max(least)
 }
 
 fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
@@ -221,7 +227,7 @@ impl ModelSystem for PaxosSystem {
             bounds: *bounds,
             configs: (1..=bounds.nodes).map(config).collect(),
             quorums,
-            first_store: Store::new(register::sessions_used(bounds)),
+            first_store: Store::new(founding_sessions(bounds)),
             requested: calls.map(Command::Call).collect(),
         }
     }

@@ -88,6 +88,17 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         .then([Lose(N1, N3, any), settle()])
         .then([Administer(N1, Compact), Persist(N1)]),
         Prefix::new(
+            "fetching",
+            "n1 has decided the first operation by itself, and compacted its log; n2 has asked for \
+             what it missed; only with --nodes 2 --set phase2=1",
+        )
+        .with_nodes(2)
+        .with_needs(&[(Limit::Operations, 1)])
+        .then(elect(N1, N2))
+        .then([Request(0, N1), Persist(N1), LoseAll])
+        .then([Administer(N1, Compact), Persist(N1)])
+        .then([Expire(N1, Timer::Heartbeat), Deliver(N1, N2, any)]),
+        Prefix::new(
             "leased",
             "n1, whose clock is a unit ahead, leads the first ballot, and n2 has granted it a \
              lease; only with --set lease=…",
