@@ -14,7 +14,7 @@ impl FailureDetector {
     pub fn tick(&mut self, peers: impl Iterator<Item = NodeId>, patience: u8) {
         for peer in peers {
             let silence = self.0.entry(peer).or_default();
-            *silence = patience.min(*silence + 1);
+            *silence = patience.min(silence.saturating_add(1));
         }
     }
 

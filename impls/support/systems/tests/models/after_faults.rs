@@ -6,6 +6,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 use tribunal_machine::bugs::SEEDS;
+use tribunal_own::failure_detector::FailureDetector;
 use tribunal_own::objects::{Register, RegisterCall};
 use tribunal_own::{Bug, Host, Log, Model, NodeId, Object, Protocol, Replicated, RequestId, Span};
 use tribunal_search::registry::erased;
@@ -325,6 +326,15 @@ fn a_log_on_one_node_promises_no_progress_and_the_report_says_so() {
     let report = with_settings("mvcc", &[("log", 0)], 2..=8);
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
     assert_eq!(tally(&report, PROGRESS).judged, 0);
+}
+
+#[test]
+fn a_node_stays_suspected_with_the_greatest_patience() {
+    let mut detector = FailureDetector::default();
+    for _ in 0..300 {
+        detector.tick([FIRST].into_iter(), u8::MAX);
+    }
+    assert!(detector.suspects(FIRST, u8::MAX));
 }
 
 mod long_sweeps {
