@@ -317,8 +317,13 @@ fn a_recovery_may_wait_for_a_long_lease() {
 
 #[test]
 fn an_erasure_store_with_less_parity_needs_more_nodes() {
-    let report = with_settings("erasure", &[("parity", 1)], 203_003..=203_003);
-    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+    let [one, two] = [1, 2].map(|parity| {
+        let report = with_settings("erasure", &[("parity", parity), ("patience", 40)], 2..=5);
+        assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+        tally(&report, "A Healed Core Makes Progress, with nodes down").judged
+    });
+    assert_eq!(one, 0);
+    assert!(two > 0);
 }
 
 #[test]
@@ -335,6 +340,12 @@ fn a_node_stays_suspected_with_the_greatest_patience() {
         detector.tick([FIRST].into_iter(), u8::MAX);
     }
     assert!(detector.suspects(FIRST, u8::MAX));
+}
+
+#[test]
+fn a_restart_does_not_hide_a_damaged_disk() {
+    let report = with_settings("erasure", &[], 101_405..=101_405);
+    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
 }
 
 mod long_sweeps {
