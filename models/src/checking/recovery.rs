@@ -74,6 +74,10 @@ const ZERO_LIMITS: [Limit; 8] = [
 /// then on, it stays undecided in every state that is not known to recover.
 const UNDECIDED_STATES_MAX: u64 = 4_000_000;
 
+/// A system may need other orders than the calm one. After a few whole searches in vain, calm paths
+/// are tried last.
+const FUTILE_STATES_MAX: u64 = 200_000;
+
 pub(crate) struct RecoveryCheck {
     pub(crate) property: &'static str,
     index: usize,
@@ -89,6 +93,8 @@ pub(crate) struct RecoveryCheck {
     open: AtomicU64,
     /// The states of the searches that ended undecided.
     wasted: AtomicU64,
+    /// The states of the calm searches that found no path, although there is one.
+    futile: AtomicU64,
     /// A description of the first state that stayed undecided.
     first_open: OnceLock<String>,
 }
@@ -124,6 +130,7 @@ impl AnyModel {
                     known: Arc::new(ShardedMap::new()),
                     hard_cases: Arc::new(ShardedMap::new()),
                     wasted: AtomicU64::new(0),
+                    futile: AtomicU64::new(0),
                     first_open: OnceLock::new(),
                     queries: AtomicU64::new(0),
                     open: AtomicU64::new(0),
@@ -151,6 +158,7 @@ impl RecoveryCheck {
             known: Arc::clone(&self.known),
             hard_cases: Arc::clone(&self.hard_cases),
             wasted: AtomicU64::new(0),
+            futile: AtomicU64::new(0),
             first_open: OnceLock::new(),
             queries: AtomicU64::new(0),
             open: AtomicU64::new(0),
@@ -248,32 +256,55 @@ impl RecoveryCheck {
         }
 
         let mut calm = CalmSearch::new(self);
-        if self.rules.exists && calm.finds_path(start.clone(), is_stopped) {
+        let is_calm_first = self.futile.load(Ordering::Relaxed) < FUTILE_STATES_MAX;
+        if self.rules.exists && is_calm_first && calm.finds_path(start.clone(), is_stopped) {
             return Some(PathVerdict::Holds);
         }
 
-        let mut states = calm.state_count();
-        let mut status = PathStatus::Open;
-        for bounds in self.growing_bounds() {
-            let mut start = start.clone();
-            start.reset_budget(&bounds);
-            let mut search = RecoverySearch::new(self, start);
-            // Half is left for other states, of which one may be easier to refute.
-            status = search.run((states_left / 2).saturating_sub(states), is_stopped)?;
-            states += search.state_count();
-            if status == PathStatus::Reaches {
-                self.known.insert(hash, true);
-                return Some(self.verdict(true));
-            }
+        // Half is left for other states, of which one may be easier to refute.
+        let (status, states) = self.try_all_paths(start, states_left / 2, is_stopped)?;
+        if status == PathStatus::Reaches {
+            self.futile.fetch_add(calm.state_count(), Ordering::Relaxed);
+            self.known.insert(hash, true);
+            return Some(self.verdict(true));
+        }
+        if self.rules.exists && !is_calm_first && calm.finds_path(start.clone(), is_stopped) {
+            return Some(PathVerdict::Holds);
+        }
+        if is_stopped() {
+            return None;
         }
 
         let mut verdict = self.verdict(false);
         if status == PathStatus::Open {
-            self.wasted.fetch_add(states, Ordering::Relaxed);
+            self.wasted
+                .fetch_add(states + calm.state_count(), Ordering::Relaxed);
             verdict = PathVerdict::Open;
         }
         self.hard_cases.insert(hash, verdict);
         Some(verdict)
+    }
+
+    /// The status of the start within the grant, and the states that it took to find out.
+    fn try_all_paths(
+        &self,
+        start: &AnyCluster,
+        states_max: u64,
+        is_stopped: &dyn Fn() -> bool,
+    ) -> Option<(PathStatus, u64)> {
+        let mut status = PathStatus::Open;
+        let mut states = 0;
+        for bounds in self.growing_bounds() {
+            let mut start = start.clone();
+            start.reset_budget(&bounds);
+            let mut search = RecoverySearch::new(self, start);
+            status = search.run(states_max.saturating_sub(states), is_stopped)?;
+            states += search.state_count();
+            if status == PathStatus::Reaches {
+                break;
+            }
+        }
+        Some((status, states))
     }
 
     /// Budgets with one more timeout of each kind than the one before. The last is the grant.

@@ -85,6 +85,10 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
+    /// The budget of the generated searches, including the states of recovery paths. `None` means a
+    /// quarter of the states of [`ModelSystem::profiles`].
+    const GENERATED_STATES: Option<u64> = None;
+
     /// The settings with which real servers run, where the model's defaults differ. Generated
     /// searches have them, unless a feature gives another value.
     fn server_settings() -> &'static [(&'static str, u8)] {

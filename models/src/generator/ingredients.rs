@@ -14,6 +14,7 @@ pub struct Ingredients {
     pub(super) bases: Vec<Profile>,
     pub(super) written: Vec<Profile>,
     pub(super) features: Vec<Feature>,
+    pub(super) budget: Option<u64>,
     settings: &'static [Setting],
     server_settings: &'static [(&'static str, u8)],
     is_declared: bool,
@@ -41,6 +42,7 @@ impl Ingredients {
             bases,
             written,
             features: all_features(spec),
+            budget: spec.generated_states,
             settings,
             server_settings,
             is_declared,
@@ -50,11 +52,6 @@ impl Ingredients {
     /// Whether the system has [`crate::ModelSystem::bases`] of its own.
     pub fn is_declared(&self) -> bool {
         self.is_declared
-    }
-
-    /// [`crate::ModelSystem::server_settings`].
-    pub fn server_settings(&self) -> &'static [(&'static str, u8)] {
-        self.server_settings
     }
 
     pub(super) fn as_in_servers(&self, bounds: Bounds) -> Bounds {

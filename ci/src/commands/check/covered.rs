@@ -1,5 +1,6 @@
 //! The rows of a report that say what its verdict covers, and what it leaves out.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -12,6 +13,7 @@ use tribunal_terminal::units::{HumanTime, with_commas};
 use super::generated::GeneratedRun;
 use super::show::{bounds_reached, bounds_text};
 use super::stages::CheckResults;
+use crate::commands::simulate::show::judged_lines;
 
 /// The pairs that a summary names, about three lines of them.
 const PAIRS_SHOWN_MAX: usize = 8;
@@ -60,7 +62,8 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
         rows.push(("reductions", REDUCTIONS.to_owned()));
     }
 
-    for (index, text) in exempt_texts(results).into_iter().enumerate() {
+    let exempt = [exempt_texts(results), exempt_seeds(results, detail)].concat();
+    for (index, text) in exempt.into_iter().enumerate() {
         rows.push((if index == 0 { "exempt" } else { "" }, text));
     }
     rows
@@ -70,6 +73,9 @@ fn generated_text(run: &GeneratedRun) -> String {
     let [whole, states] = [run.whole, run.whole_states].map(with_commas);
     let time = HumanTime(Duration::from_secs_f64(run.seconds));
     let mut text = format!("{whole} complete searches, {states} states in {time}");
+    if run.atomic > 0 {
+        text += &format!("; {} have atomic persists", with_commas(run.atomic));
+    }
     if run.searches > run.whole {
         text += &format!("; {} more were cut", with_commas(run.searches - run.whole));
     }
@@ -179,12 +185,15 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
     }
 
     let is_explained = !texts.is_empty();
-    for exemption in exemptions(results) {
+    let mut exemptions = exemptions(results);
+    exemptions.sort_by_key(|exemption| Reverse(exemption.judged));
+    for alike in
+        exemptions.chunk_by(|one, other| (one.judged, one.reason) == (other.judged, other.reason))
+    {
+        let names = joined(alike.iter().map(|exemption| exemption.property), ", ");
+        let exemption = &alike[0];
         let [judged, states] = [exemption.judged, exemption.states].map(with_commas);
-        let mut text = format!(
-            "{}: judged in {judged} of {states} states",
-            exemption.property
-        );
+        let mut text = format!("{names}: judged in {judged} of {states} states");
         match exemption.reason {
             Some(reason) => text += &format!("; not {reason}"),
             None if is_explained => {}
@@ -193,6 +202,28 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
         texts.push(text);
     }
     texts
+}
+
+fn exempt_seeds(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
+    let Some(run) = results.seeds.main_run() else {
+        return Vec::new();
+    };
+    if detail == Detail::Full {
+        return judged_lines(&run.report);
+    }
+
+    let judged = run.report.judged();
+    match judged
+        .iter()
+        .filter(|count| count.judged < count.seeds)
+        .count()
+    {
+        0 => Vec::new(),
+        partial => vec![format!(
+            "some seeds, from {partial} of the {} properties of progress",
+            judged.len()
+        )],
+    }
 }
 
 /// For each undecided recovery property, a state whose judgement was cut.

@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tribunal_catalog::registered;
-use tribunal_search::bounds::Profile;
 use tribunal_search::check::SearchOutcome;
 use tribunal_search::generator::{GeneratedSearch, Generator, Ingredients, PairCoverage};
 use tribunal_search::registry::System;
 use tribunal_search::report::{PropertyResult, Verdict};
-use tribunal_search::{CheckError, CheckOptions, Report};
+use tribunal_search::{CheckError, CheckOptions, Granularity, Report};
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::with_commas;
@@ -36,6 +35,8 @@ pub struct GeneratedRun {
     pub whole: u64,
     /// The complete ones that began after a prefix.
     pub scripted: u64,
+    /// The complete ones with atomic persists.
+    pub atomic: u64,
     pub states: u64,
     /// The states of the complete searches.
     pub whole_states: u64,
@@ -179,7 +180,7 @@ impl<'a> Generation<'a> {
             Err(error) => return Err(check_error(error)),
         };
         let report = outcome.report;
-        let command = || command_of(self.plan.system, self.plan.args, &search.profile);
+        let command = || command_of(self.plan.system, self.plan.args, search);
         self.run.searches += 1;
         self.run.states += report.states_unique;
         if std::env::var_os("SHOW_SEARCHES").is_some() {
@@ -217,6 +218,7 @@ impl<'a> Generation<'a> {
         if !report.is_cut_short {
             self.run.whole += 1;
             self.run.scripted += u64::from(report.from.is_some());
+            self.run.atomic += u64::from(report.host == Granularity::Atomic);
             self.run.whole_states += report.states_unique;
             results.own_bound = results.own_bound.or(outcome.own_bound);
         }
@@ -279,6 +281,7 @@ impl Batch<'_> {
     fn search(&self, index: usize) -> SearchResult {
         let (system, search) = (self.plan.system, &self.searches[index]);
         let options = CheckOptions {
+            granularity: host_of(search, self.plan.args),
             threads: 1,
             timeout: self.time_left(),
             spill: None,
@@ -311,13 +314,21 @@ impl Batch<'_> {
     }
 }
 
+fn host_of(search: &GeneratedSearch, args: &CheckArgs) -> Granularity {
+    if search.is_atomic {
+        return Granularity::Atomic;
+    }
+    args.host
+}
+
 /// The command that runs one generated search.
-fn command_of(system: &dyn System, args: &CheckArgs, search: &Profile) -> String {
+fn command_of(system: &dyn System, args: &CheckArgs, search: &GeneratedSearch) -> String {
     let args = CheckArgs {
-        bounds: BoundArgs::of(system, &search.bounds),
-        from: search.from.map(str::to_owned),
-        property: search.property.map(str::to_owned),
+        bounds: BoundArgs::of(system, &search.profile.bounds),
+        from: search.profile.from.map(str::to_owned),
+        property: search.profile.property.map(str::to_owned),
         seeds: None,
+        host: host_of(search, args),
         ..args.clone()
     };
     args.command_line("")
@@ -349,7 +360,7 @@ mod tests {
 
             let plain = command(&[name, "--seed-count", "5"]);
             for search in generator.next_batch() {
-                let line = command_of(&*system, &plain, &search.profile);
+                let line = command_of(&*system, &plain, &search);
                 let words = shlex::split(&line).unwrap();
                 let again = command(&Vec::from_iter(words[2..].iter().map(String::as_str)));
                 again.validate().unwrap();

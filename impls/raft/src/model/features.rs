@@ -11,6 +11,9 @@ use super::{
 
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(PRE_VOTE.name, 1), (CHECK_QUORUM.name, 1)];
 
+/// They take about as long as the written searches.
+pub(super) const BUDGET: u64 = 7_000_000;
+
 /// None has a write, because each leader adds an entry anyway.
 pub(super) fn bases() -> Vec<Profile> {
     let pair = Bounds::of(2)
@@ -21,6 +24,7 @@ pub(super) fn bases() -> Vec<Profile> {
         Profile::new("growing", pair.with_setting(SETTINGS, SPARES.name, 1)),
         Profile::new("elected", Bounds::of(3)).behind("elected"),
         Profile::new("fallen", Bounds::of(3).with(Limit::Elections, 1)).behind("fallen"),
+        Profile::new("installing", Bounds::of(3)).behind("installing"),
     ]
 }
 
@@ -41,8 +45,7 @@ pub(super) fn features() -> Vec<Feature> {
         Feature::named(CHUNK.name)
             .setting(CHUNK.name, 1)
             .setting(BATCH.name, 1)
-            .setting(SESSIONS.name, 2)
-            .needing(Limit::Compactions, 1),
+            .setting(SESSIONS.name, 2),
     ]
 }
 

@@ -146,6 +146,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
     const PART_OF: Option<&'static str> = A::PART_OF;
+    const GENERATED_STATES: Option<u64> = Some(features::BUDGET);
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {

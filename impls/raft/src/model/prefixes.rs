@@ -65,6 +65,13 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         )
         .then(behind()),
         Prefix::new(
+            "installing",
+            "n1 leads term 1 and has compacted its log; its snapshot is on the way to n3, which has no entry",
+        )
+        .then(behind())
+        .then([Administer(N1, Compact), Expire(N1, Timer::Heartbeat)])
+        .then([SettleBefore(vec![N1, N2, N3], is_install)]),
+        Prefix::new(
             "fallen",
             "n1 led term 1, committed its first entry with n2, and crashed; n3 received nothing",
         )
@@ -241,6 +248,10 @@ fn vote(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
 
 fn is_vote(message: &Message) -> bool {
     matches!(message, Message::Vote { .. })
+}
+
+fn is_install(message: &Message) -> bool {
+    matches!(message, Message::Install { .. })
 }
 
 fn any(_: &Message) -> bool {
