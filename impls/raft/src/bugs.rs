@@ -481,7 +481,7 @@ wrong_versions! {
             about: "a node that enters a later term keeps its old vote, and never votes again",
             source: "own: votedFor belongs to the current term (§5.2, Figure 2), but is never cleared here; this breaks no safety property",
             property: "Termination",
-            check_args: "--profile late-votes",
+            check_args: "--profile standing",
         }
         "vote-reply-before-persist" of BUGS {
             hosts: STAGED,
