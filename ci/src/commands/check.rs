@@ -199,9 +199,6 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     args.validate()?;
 
     let mut profiles = args.profiles(system, options.bounds)?;
-    if std::env::var_os("ONLY_GENERATED").is_some() {
-        profiles.truncate(1);
-    } // TUNE
     let mut part = None;
     if let Some(shard) = args.shard {
         let begun = shard::begin(&args, shard, &args.command_lines(&profiles));

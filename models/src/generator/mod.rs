@@ -114,6 +114,8 @@ pub struct Generator {
     searched: FxHashMap<SearchKey, Size>,
     met: MetPairs,
     budget: u64,
+    /// The states that were spent when the budget ran out. Its last batch can exceed it by far.
+    exhausted_at: Option<u64>,
     /// Set by [`Generator::go_on`].
     random: Option<ChaCha8Rng>,
 }
@@ -157,12 +159,13 @@ impl Generator {
 
         let derived = BUDGET_MIN.max(sizes.iter().flatten().sum::<u64>() / BUDGET_DIVISOR);
         Generator {
-            budget: tune("BUDGET", ingredients.budget.unwrap_or(derived)),
+            budget: ingredients.budget.unwrap_or(derived),
             met: MetPairs::none_of(ingredients.features.len()),
             ingredients,
             queue,
             states: BTreeMap::new(),
             searched: FxHashMap::default(),
+            exhausted_at: None,
             random: None,
         }
     }
@@ -188,6 +191,10 @@ impl Generator {
 
     /// The next searches, largest first; none if the work is done. Record all before the next call.
     pub fn next_batch(&mut self) -> Vec<GeneratedSearch> {
+        if self.queue.spent() > self.budget {
+            self.exhausted_at.get_or_insert(self.queue.spent());
+        }
+
         let mut batch = self.random_searches();
         let mut postponed = Vec::new();
 
@@ -209,7 +216,7 @@ impl Generator {
 
             search.reserved = expected.min(allowed);
             let is_twin = batch.iter().any(|other| other.key() == search.key());
-            if is_twin || !self.is_affordable(&search, &batch) {
+            if is_twin || is_premature(&mix, &batch) || !self.is_affordable(&search, &batch) {
                 postponed.push((expected, mix));
                 continue;
             }
@@ -266,7 +273,8 @@ impl Generator {
             _ => false,
         };
         let is_tried = batch.iter().any(|other| other.mix.features == mix.features);
-        is_missing && !is_tried && total - self.budget <= self.budget / 2
+        let extra = total - self.exhausted_at.unwrap_or(self.budget);
+        is_missing && !is_tried && extra <= self.budget / 2
     }
 
     fn search_of(&self, mix: Mix, states_max: u64) -> GeneratedSearch {
@@ -382,6 +390,10 @@ impl Generator {
     }
 }
 
-fn tune(name: &str, or: u64) -> u64 {
-    std::env::var(name).map_or(or, |it| it.parse().unwrap())
-} // TUNE
+/// Neighbours wait until the pairs are queued. Otherwise they fill the first batches, however large
+/// they are, and may leave nothing of the budget.
+fn is_premature(mix: &Mix, batch: &[GeneratedSearch]) -> bool {
+    let is_base = |mix: &Mix| matches!(mix.origin, Origin::Base(_));
+    let leads_to_pairs = |mix: &Mix| is_base(mix) && mix.features.len() < 2 && mix.times == 1;
+    !is_base(mix) && batch.iter().any(|search| leads_to_pairs(&search.mix))
+}

@@ -183,17 +183,6 @@ impl<'a> Generation<'a> {
         let command = || command_of(self.plan.system, self.plan.args, search);
         self.run.searches += 1;
         self.run.states += report.states_unique;
-        if std::env::var_os("SHOW_SEARCHES").is_some() {
-            eprintln!(
-                "GEN {} {} {} {:.3} {} {}",
-                self.run.states,
-                report.states_unique,
-                report.states_on_ways,
-                report.time.as_secs_f64(),
-                report.is_cut_short,
-                command()
-            );
-        } // TUNE
 
         if has_violation(&report) {
             results.refute(report, command());

@@ -139,9 +139,6 @@ impl<'a> CheckPlan<'a> {
         if report.violated().next().is_some() {
             seeds.withdraw_objection();
         }
-        if std::env::var_os("ONLY_GENERATED").is_some() {
-            report.defer_goals();
-        } // TUNE
         let missed_goals = match self.args.shard {
             Some(_) => report.defer_goals(),
             None => Vec::new(),

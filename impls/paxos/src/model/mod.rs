@@ -145,6 +145,8 @@ impl ModelSystem for PaxosSystem {
 
     const NAME: &'static str = Paxos::NAME;
     const ABOUT: &'static str = Paxos::ABOUT;
+    /// They take less time than the written searches.
+    const GENERATED_STATES: Option<u64> = Some(5_000_000);
     const HAS_LONG_SEEDS: bool = true;
 
     fn default_bounds() -> Bounds {

@@ -171,6 +171,11 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
     const PART_OF: Option<&'static str> = A::PART_OF;
+    /// They take less time than the written searches.
+    const GENERATED_STATES: Option<u64> = match A::PART_OF {
+        None => Some(4_000_000),
+        Some(_) => None,
+    };
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {

@@ -70,6 +70,11 @@ fn a_written_search_gets_its_neighbours() {
         (name == written.name).then_some(10)
     });
 
+    // They wait for the bases.
+    for base in generator.next_batch() {
+        generator.record(&base, None);
+    }
+
     let batch = generator.next_batch();
     for limit in [Limit::Elections, Limit::Timers, Limit::Crashes] {
         let wanted = (written.bounds.with(limit, 1), written.from);
