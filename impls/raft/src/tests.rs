@@ -557,6 +557,12 @@ fn the_refusal_of_an_earlier_term_confirms_no_round_of_reads() {
         &config(B),
         &durable(2, Some(A), &[]),
         inputs,
-        &expect![[""]],
+        &expect![[r#"
+            > Message { from: n1, message: Append { term: 1, previous: Position { term: 0, index: 0 }, entries: [], commit: 0, round: 7 } }
+              Send { to: n1, message: AppendReply { term: 2, round: 0, result: Rejected { previous: 0, next: 0 } }, gate: Durable }
+            > Message { from: n1, message: Append { term: 2, previous: Position { term: 0, index: 0 }, entries: [], commit: 0, round: 7 } }
+              Send { to: n1, message: AppendReply { term: 2, round: 7, result: Matched(0) }, gate: Durable }
+            = ("follower", 2, 0, 0)
+        "#]],
     );
 }

@@ -106,6 +106,18 @@ impl<A: Scope> RaftModel<A> {
         self.config.bug.is_some()
     }
 
+    /// Whether liveness is judged only on request, for the same reason.
+    fn has_bug_of_safety(&self) -> bool {
+        let is_chosen =
+            |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
+        let chosen = A::BUGS.iter().find(is_chosen);
+        chosen.is_some_and(|bug| {
+            A::properties()
+                .iter()
+                .any(|safety| safety.name == bug.property)
+        })
+    }
+
     /// The voters of the first membership.
     fn first_voters(&self) -> &BTreeSet<NodeId> {
         &self.config.voters
@@ -206,10 +218,15 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         if self.checks_only_elections() {
             return liveness::properties().into();
         }
+
+        let mut all = Vec::new();
         if self.waits_for_harm() {
-            return beliefs::properties().into();
+            all.extend(beliefs::properties());
         }
-        Vec::new()
+        if self.has_bug_of_safety() {
+            all.extend(liveness::properties());
+        }
+        all
     }
 
     fn settings() -> &'static [Setting] {
@@ -312,7 +329,9 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         if !self.waits_for_harm() {
             all.extend(beliefs::properties());
         }
-        all.extend(liveness::properties());
+        if !self.has_bug_of_safety() {
+            all.extend(liveness::properties());
+        }
         all
     }
 
