@@ -25,7 +25,7 @@ pub struct Ghost {
     /// The last transaction that was compacted in the step of its first delivery.
     pub unseen: Zxid,
     /// The votes that were sent, each with its round and its voter.
-    pub cast: Set<(u64, NodeId, Vote)>,
+    pub(super) cast: Set<(u64, NodeId, Vote)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

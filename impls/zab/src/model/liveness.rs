@@ -29,6 +29,7 @@ pub(super) fn exemption(property: &str) -> Option<&'static str> {
             "without a quorum of voters, nor without check-quorum, where a leader may wait forever \
              for a silent follower"
         }
+        "Counted Votes Were Cast" => "against the sent votes without settle-late, to save states",
         LEADER_STAYS => "with counter-max, which makes leaders step down",
         _ => return None,
     })
