@@ -129,7 +129,9 @@ pub(crate) fn check_cluster(
     let first = ClusterCheck::new(spec, options, None)?.with_extras(extras);
     let outcome = first.check(extras, audit.clone(), progress)?;
     let report = &outcome.report;
-    let is_settled = report.is_cut_short || report.violated().next().is_some();
+    // A search that is saved may become complete later, when these drops are forgotten.
+    let is_given_up = report.is_cut_short && options.checkpoint.is_none();
+    let is_settled = is_given_up || report.violated().next().is_some();
     if is_settled || !audit.is_some_and(|audit| audit.finds_effect(&first.model)) {
         return Ok(outcome);
     }

@@ -114,6 +114,7 @@ pub struct Generator {
     searched: FxHashMap<SearchKey, Size>,
     met: MetPairs,
     budget: u64,
+    are_all_atomic: bool,
     /// The states that were spent when the budget ran out. Its last batch can exceed it by far.
     exhausted_at: Option<u64>,
     /// Set by [`Generator::go_on`].
@@ -165,9 +166,15 @@ impl Generator {
             queue,
             states: BTreeMap::new(),
             searched: FxHashMap::default(),
+            are_all_atomic: false,
             exhausted_at: None,
             random: None,
         }
+    }
+
+    /// Gives every search atomic persists, so that none runs twice in a check that has only those.
+    pub fn make_all_atomic(&mut self) {
+        self.are_all_atomic = true;
     }
 
     /// Leaves the searches of the rule to another host. Only random mixes remain.
@@ -181,6 +188,8 @@ impl Generator {
         self.random = Some(ChaCha8Rng::seed_from_u64(seed));
         for (mix, states) in self.states.clone() {
             self.queue_wider(&mix, states);
+            // One that was cut may fit now. The others are known, and do not run again.
+            self.queue.push(states, mix);
         }
     }
 
@@ -292,6 +301,7 @@ impl Generator {
 
         profile.bounds = ingredients.combine(base, &mix.features, mix.times);
         let extras = SearchExtras {
+            skips_liveness: profile.skips_liveness,
             states_max: Some(states_max),
             watched: ingredients.watched(&base, &profile.bounds),
             ..SearchExtras::default()
@@ -299,7 +309,7 @@ impl Generator {
         GeneratedSearch {
             profile,
             extras,
-            is_atomic: mix.is_atomic,
+            is_atomic: mix.is_atomic || self.are_all_atomic,
             reserved: 0,
             mix,
         }

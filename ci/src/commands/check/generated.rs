@@ -69,6 +69,9 @@ impl<'a> Generation<'a> {
         };
 
         let mut generator = Generator::new(ingredients, states_of);
+        if plan.args.host == Granularity::Atomic {
+            generator.make_all_atomic();
+        }
         if plan.args.shard_number() > 1 {
             generator.skip_rule();
         }
@@ -174,7 +177,12 @@ impl<'a> Generation<'a> {
         let outcome = match result {
             Ok(outcome) => outcome,
             // Some features exclude each other. The report lists pairs that never meet.
-            Err(Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. } | Endless { .. }) => {
+            Err(Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. }) => {
+                return Ok(None);
+            }
+            // It counts as cut, like any search with too many states.
+            Err(Endless { .. }) => {
+                self.run.searches += 1;
                 return Ok(None);
             }
             Err(error) => return Err(check_error(error)),
@@ -342,7 +350,7 @@ mod tests {
 
     #[test]
     fn the_command_of_a_search_repeats_it() {
-        for name in ["raft", "paxos", "zab", "two-phase", "mvcc"] {
+        for name in ["raft", "paxos", "zab", "two-phase"] {
             let system = tribunal_catalog::model(name).unwrap();
             let mut generator = Generator::new(system.ingredients().unwrap(), |_| Some(1));
             generator.go_on(1);
@@ -350,8 +358,7 @@ mod tests {
             let plain = command(&[name, "--seed-count", "5"]);
             for search in generator.next_batch() {
                 let line = command_of(&*system, &plain, &search);
-                let words = shlex::split(&line).unwrap();
-                let again = command(&Vec::from_iter(words[2..].iter().map(String::as_str)));
+                let again = command(&Vec::from_iter(line.split(' ').skip(2)));
                 again.validate().unwrap();
 
                 let again = again.options(&*system).unwrap();

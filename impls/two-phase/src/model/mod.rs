@@ -178,6 +178,8 @@ impl ModelSystem for TwoPhaseSystem {
 
     const NAME: &'static str = TwoPhase::NAME;
     const ABOUT: &'static str = TwoPhase::ABOUT;
+    /// They take less time than the written searches.
+    const GENERATED_STATES: Option<u64> = Some(2_000_000);
 
     fn default_bounds() -> Bounds {
         Bounds::of(3)
