@@ -5,6 +5,7 @@ mod adapters;
 mod browser;
 mod campaign;
 mod compose;
+mod coverage;
 mod crashes;
 mod engines;
 mod environment;

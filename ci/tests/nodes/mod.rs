@@ -58,7 +58,12 @@ async fn raft_serves_and_loses_nothing_when_its_leader_is_killed() {
 async fn errors_of_zab_that_show_the_data_have_a_zxid() {
     let mut cluster = Cluster::new("zab", 1);
     cluster.start_all();
-    cluster.leader().await;
+    // A leader of Zab applies nothing before the first write.
+    cluster::until("n1 leads", async || {
+        cluster.status(1).await.filter(|status| status.leads)
+    })
+    .await;
+
     let written = cluster
         .ask(1, r#"{"type": "write", "key": 1, "value": 1}"#)
         .await;
