@@ -317,6 +317,7 @@ wrong_versions! {
             about: "a node with its own uncommitted removal stands only as a voter of the committed membership, which a restart sets back; its longer log then blocks all elections",
             source: "own: Tribunal's Raft up to 0.4.0",
             property: "Whoever Is Healed Catches Up",
+            hosts: STAGED,
             check_args: "--nodes 2 --elections 1 --timers 1 --operations 0 --changes 3 --set spares=1",
         }
         RetryAppliedTwice = "retry-applied-twice" {
