@@ -407,7 +407,14 @@ mod sweeps {
         assert_eq!(code, 0, "{whole}");
         assert_eq!(whole["go_on"], Value::Null);
         let (_, at_once, _) = json(&asked[..asked.len() - 2]);
-        assert_eq!(whole["states"], at_once["states"]);
+        // Which recovery paths are found first depends on the order, but what is judged does not.
+        for field in ["/states/generated", "/states/unique", "/exemptions"] {
+            assert_eq!(
+                whole.pointer(field).unwrap(),
+                at_once.pointer(field).unwrap(),
+                "{field}"
+            );
+        }
         refused(
             &["check", "raft", "--resume", &kept],
             "none of these searches",
