@@ -192,10 +192,8 @@ pub(super) fn are_durable<A: Scope>(
     let membership = ghost.membership();
     let voters = membership.map_or(founding, |membership| &membership.voters);
     let majority = majority(voters.len());
-    // A prefix may have changed the membership, whatever the bounds say.
-    let is_changed = |node| cluster.believed(node).memberships.latest().0 > 0;
     let needed = match system.bounds.get(Limit::Changes) {
-        0 if !cluster.nodes().any(is_changed) => majority,
+        0 => majority,
         _ => voters.len() - majority + 1,
     };
 
