@@ -96,14 +96,14 @@ impl Zab {
         // First the point up to which both histories agree: SNAP, TRUNC, or the follower's end.
         if last < self.history.base() {
             let head = self.snapshot.head;
-            return self.send_window(to, Cursor::Snapshot { head, offset: 0 }, step);
+            return self.begin_transfer(to, Cursor::Snapshot { head, offset: 0 }, step);
         }
         let shared = self.history.floor(last.min(self.end_for(to, step.config)));
         if shared < last {
             let trunc = Message::Trunc { to: shared };
             step.outputs.send_gated(to, trunc, self.history_gate());
         }
-        self.send_window(to, Cursor::After(shared), step);
+        self.begin_transfer(to, Cursor::After(shared), step);
     }
 
     /// A part of the leader's history is dropped if the session breaks before NEWLEADER.

@@ -1,16 +1,18 @@
-//! The leader sends a snapshot and a history of any length, one window at a time.
+//! The leader sends a snapshot and a history of any length, with a few windows in flight.
 //!
 //! ```text
 //!   leader                                   follower
-//!      | -- SNAP, SNAP, …, PING ------------> |
+//!      | -- SNAP, SNAP, PING ---------------> |
+//!      | -- SNAP, SNAP, PING ---------------> |
 //!      | <-------------------------- PONG --- |
-//!      | -- SNAP, DIFF, …, NEWLEADER -------> |
+//!      | -- SNAP, DIFF, NEWLEADER ----------> |
 //! ```
 //!
 //! The papers send the history as one message. But a host breaks a session on which too much is
 //! waiting, and a leader must keep hearing from its quorum. Messages of a session arrive in order,
-//! so the PONG acknowledges the window. The PONG of an earlier heartbeat only brings a window
-//! forward, and proves nothing: the leader counts a follower from its ACK-NEWLEADER on.
+//! so a PONG acknowledges a window, and makes room for the next. The PONG of an earlier heartbeat
+//! adds one window to those in flight, and proves nothing: the leader counts a follower from its
+//! ACK-NEWLEADER on.
 //!
 //! Proposals of the meantime are part of a later window, because NEWLEADER comes only at the
 //! present end of the history.
@@ -19,8 +21,12 @@ use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid}
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Gate, NodeId};
 
-/// So many of a server's messages have about 1 MB. Its host lets 16 MiB wait for a peer.
-const WINDOW_MAX: usize = 32;
+/// So many of a server's messages have about 64 kB. Even a slow link carries that between two checks
+/// of the quorum.
+const WINDOW_MAX: usize = 2;
+
+/// So many windows have about 1 MB. A server's host lets 16 MiB wait for a peer.
+const IN_FLIGHT_MAX: usize = 16;
 
 /// Only for old traces. It is no seeded bug, because a model's links have no limit in bytes.
 pub(super) const SENT_AT_ONCE: LaterBug = LaterBug::new(0, "history-sent-at-once");
@@ -44,8 +50,19 @@ fn window(config: &Config) -> usize {
 }
 
 impl Zab {
-    /// Sends the next window, and NEWLEADER if the history ends within it.
-    pub(super) fn send_window(&mut self, to: NodeId, cursor: Cursor, step: &mut Step<'_>) {
+    /// Sends as many windows as may be in flight.
+    pub(super) fn begin_transfer(&mut self, to: NodeId, mut cursor: Cursor, step: &mut Step<'_>) {
+        let windows = (step.config.chunk_max / WINDOW_MAX).clamp(1, IN_FLIGHT_MAX);
+        for _ in 0..windows {
+            let Some(rest) = self.send_window(to, cursor, step) else {
+                return;
+            };
+            cursor = rest;
+        }
+    }
+
+    /// Sends the next window, and returns the rest. If the history ends within it, NEWLEADER follows.
+    fn send_window(&mut self, to: NodeId, cursor: Cursor, step: &mut Step<'_>) -> Option<Cursor> {
         let gate = self.history_gate();
         let end = self.end_for(to, step.config);
         let mut cursor = self.skip_compacted(cursor);
@@ -59,16 +76,19 @@ impl Zab {
             cursor = next;
 
             if ends_snapshot && step.config.breaks(Wrong::NewleaderBeforeSnapshotComplete) {
-                return self.send_new_leader_before_txns(to, end, step);
+                self.send_new_leader_before_txns(to, end, step);
+                return None;
             }
         }
 
         // NEWLEADER comes last, because the follower takes it for the end of the history.
         if matches!(cursor, Cursor::After(sent) if self.history.between(sent, end).is_empty()) {
-            return self.send_new_leader(to, end, step);
+            self.send_new_leader(to, end, step);
+            return None;
         }
         self.set_learner(to, Learner::Receiving(cursor));
         step.outputs.send_gated(to, Message::Ping, gate);
+        Some(cursor)
     }
 
     pub(super) fn on_pong(&mut self, from: NodeId, step: &mut Step<'_>) {

@@ -4,8 +4,10 @@ use super::*;
 use tribunal_machine::object::Part;
 use tribunal_runtime::systems::ServerMachine;
 
-/// With four parts in a chunk and four chunks in a window, these take ten windows.
+/// With four parts in a chunk and four chunks in flight, these take ten round trips.
 const KEYS: u64 = 160;
+
+const WINDOW_WITH_PING: usize = 3;
 
 /// A node whose disk takes no time.
 struct Node {
@@ -89,7 +91,7 @@ fn large_disk() -> Durable {
     }
 }
 
-/// An established leader, its follower, and an empty node to which the first window is in flight.
+/// An established leader, its follower, and an empty node to which the first windows are in flight.
 fn joining() -> [Node; 3] {
     let [mut leader, mut follower] = [C, B].map(|id| Node::new(id, &large_disk()));
     leader.connect(&mut follower);
@@ -128,7 +130,7 @@ fn with_the_rules_of_old_traces_the_whole_history_leaves_at_once() {
 }
 
 #[test]
-fn one_window_is_in_flight_while_writes_and_heartbeats_go_on() {
+fn two_windows_are_in_flight_while_writes_and_heartbeats_go_on() {
     let [mut leader, mut follower, mut late] = joining();
 
     // Each round has enough writes for a compaction.
@@ -137,7 +139,7 @@ fn one_window_is_in_flight_while_writes_and_heartbeats_go_on() {
             leader.commit(8, &mut follower);
             leader.step(Input::Timer(Timer::Heartbeat));
         }
-        assert!(leader.deliver_to(&mut late) <= 5);
+        assert!(leader.deliver_to(&mut late) <= 2 * WINDOW_WITH_PING);
         late.deliver_to(&mut leader);
     }
     assert!(late.is_level_with(&leader));
@@ -146,10 +148,10 @@ fn one_window_is_in_flight_while_writes_and_heartbeats_go_on() {
 #[test]
 fn a_silent_follower_delays_compaction_only_so_long_and_then_gets_the_new_snapshot() {
     // It falls silent within the snapshot, or within the transactions after it.
-    for windows in [2, 11] {
+    for trips in [2, 11] {
         let [mut leader, mut follower, mut late] = joining();
         leader.commit(64, &mut follower);
-        for _ in 0..windows {
+        for _ in 0..trips {
             leader.round_trip(&mut late);
         }
 
@@ -179,4 +181,30 @@ fn a_leader_waits_for_its_only_follower_as_long_as_the_transfer_advances() {
         leader.step(Input::Timer(Timer::Quorum));
         assert_eq!(leader.zab.role(), "looking");
     }
+}
+
+#[test]
+fn a_follower_behind_a_slow_link_is_heard_after_every_two_chunks() {
+    let mut leader = Node::new(C, &large_disk());
+    leader.config.check_quorum = true;
+    let mut late = Node::new(A, &Durable::default());
+    begin_transfer(&mut leader, &mut late);
+
+    while !leader.zab.is_established() {
+        for (_, message) in leader.sent.drain(..WINDOW_WITH_PING) {
+            late.step(from(C, message));
+        }
+        late.deliver_to(&mut leader);
+        leader.step(Input::Timer(Timer::Quorum));
+        assert_ne!(leader.zab.role(), "looking");
+    }
+}
+
+#[test]
+fn the_pong_of_an_earlier_heartbeat_releases_only_two_chunks() {
+    let [mut leader, ..] = joining();
+    leader.sent.clear();
+
+    leader.step(from(A, Message::Pong));
+    assert_eq!(leader.sent.len(), WINDOW_WITH_PING);
 }
