@@ -51,7 +51,7 @@ impl NodeLabel {
         }
 
         let before = (self.clock, self.outstanding, self.held);
-        let now = (node.clock(), node.outstanding() as u8, node.held());
+        let now = (node.clock(), steppable(node.outstanding()), node.held());
         (self.clock, self.outstanding, self.held) = now;
         has_other_timers || now != before
     }
@@ -65,12 +65,17 @@ fn set_timers<S: ModelSystem>(system: &S, node: &Node<S::Machine>) -> Box<[SetTi
     timers.collect()
 }
 
+/// One step completes at most 255 persists. A long seed can have more, which then wait for their turn.
+fn steppable(outstanding: usize) -> u8 {
+    u8::try_from(outstanding).unwrap_or(u8::MAX)
+}
+
 impl AnyNode {
     pub(crate) fn of<S: ModelSystem>(system: &S, node: Node<S::Machine>) -> Self {
         let label = NodeLabel {
             timers: set_timers(system, &node),
             clock: node.clock(),
-            outstanding: node.outstanding() as u8,
+            outstanding: steppable(node.outstanding()),
             held: node.held(),
         };
         Labelled::new(label, node)
