@@ -21,7 +21,7 @@ use super::{LivenessPhase, LivenessResult};
 
 pub(super) const PARTITIONED: (&str, &str) = (
     "a partial partition is survived",
-    "after the faults, a write completes while a minority keeps only some of its links",
+    "after the faults, two writes complete while a minority keeps only some of its links",
 );
 
 /// Thousandths of the seeds with an odd size that have this stage. All with an even size have it:
@@ -36,6 +36,10 @@ const WITHOUT_LEADER: u64 = 750;
 
 /// Election timeouts before the first write. By then, every node that misses its leader has acted.
 const UNNOTICED: u64 = 2;
+
+/// Election timeouts before the second write. A cluster may take one, and block only when the other
+/// nodes have timed out again.
+const LASTING: u64 = 4;
 
 /// A leader may be in office only between two attempts of a rival, so clients must be quicker.
 const REQUESTS_PER_TIMEOUT: u64 = 4;
@@ -67,7 +71,7 @@ impl LivenessPhase<'_> {
         let all_healed = LivenessPhase { core: &[], ..*self };
         let mut calm = CalmCluster::new(&all_healed, start);
 
-        let result = PartialPartition::draw(&mut calm, rng).await_write(&mut calm);
+        let result = PartialPartition::draw(&mut calm, rng).await_writes(&mut calm);
         let stall = calm.finish(
             result,
             is_from_heal,
@@ -125,7 +129,7 @@ impl PartialPartition {
         PartialPartition { core, cut }
     }
 
-    fn await_write(&self, calm: &mut CalmCluster<'_>) -> StageResult {
+    fn await_writes(&self, calm: &mut CalmCluster<'_>) -> StageResult {
         self.require_promise(calm)?;
         let plan = &calm.phase.world.model.plan;
         let write = plan.iter().rposition(|operation| !operation.read);
@@ -135,8 +139,17 @@ impl PartialPartition {
             calm.phase.faults.sever(*one, *other);
         }
         calm.phase.record_line(&self.describe());
-        calm.wait(calm.timeouts(UNNOTICED))?;
+        for pause in [UNNOTICED, LASTING] {
+            calm.wait(calm.timeouts(pause))?;
+            self.await_write(calm, write)?;
+        }
 
+        calm.phase.counts.reach(PARTITIONED);
+        Ok(())
+    }
+
+    fn await_write(&self, calm: &mut CalmCluster<'_>, write: usize) -> StageResult {
+        calm.phase.repeats().has_succeeded = false;
         let limit = time_limit(calm);
         let pause = calm.timeouts(1) / REQUESTS_PER_TIMEOUT;
         for attempt in 0..limit / pause {
@@ -147,7 +160,6 @@ impl PartialPartition {
             calm.wait(pause)?;
 
             if calm.phase.repeats().has_succeeded {
-                calm.phase.counts.reach(PARTITIONED);
                 return Ok(());
             }
         }
