@@ -242,7 +242,7 @@ fn print_results(
     output::emit(format, &answer, || {
         let mut text = show::to_text(results, args.html.is_none(), detail);
         if args.is_default() && answer.verdict == Conclusion::Valid {
-            text.extend(known_mistakes(system));
+            text.extend(known_mistakes(system, args.host));
         }
         text.extend(go_on.map(|command| format!("\ngo on:   {command}")));
         match detail {
@@ -279,20 +279,25 @@ fn create_folder(folder: &Path) -> anyhow::Result<()> {
 }
 
 /// The known mistakes of a built-in system that its default searches find.
-fn known_mistakes(system: &dyn System) -> Option<String> {
+fn known_mistakes(system: &dyn System, host: Granularity) -> Option<String> {
     let (name, program) = (system.name(), program::name());
     let all = || system.bugs().iter().filter(|bug| is_in_model(bug));
     let (found, all) = (
         all()
-            .filter(|bug| is_found_by_usual_searches(system, bug))
+            .filter(|bug| is_found_by_usual_searches(system, bug) && shows_on(bug, host))
             .count(),
         all().count(),
     );
-    (found > 0 && !registered::is_own(name)).then(|| {
+    (all > 0 && !registered::is_own(name)).then(|| {
         format!(
             "\nknown mistakes: these searches find {found} of {all} ({program} list bugs {name})"
         )
     })
+}
+
+/// Staged persists have all behaviours of atomic ones.
+fn shows_on(bug: &Bug, host: Granularity) -> bool {
+    host == Granularity::Staged || bug.hosts.contains(&host.name())
 }
 
 fn is_in_model(bug: &Bug) -> bool {

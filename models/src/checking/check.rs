@@ -4,6 +4,7 @@
 //! therefore shortened, first by leaving out steps and then by a bounded breadth-first search.
 //! Every path is replayed without any cache before it is reported.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use tribunal_machine::bugs::Bug;
 
 pub use crate::checking::error::CheckError;
 pub(crate) use crate::checking::error::CheckResult;
-pub use crate::checking::extras::{SearchExtras, SearchOutcome};
+pub use crate::checking::extras::{Omissions, SearchExtras, SearchOutcome};
 
 use crate::checking::check_run::{CheckRun, SHORTENING_TIME_MAX};
 use crate::checking::dead_audit::DeadAudit;
@@ -261,7 +262,7 @@ impl<'a> ClusterCheck<'a> {
             )));
         }
 
-        let model = self.observed_model(extras, audit);
+        let model = self.observed_model(extras, audit.clone());
         let meetings = model.meetings.clone();
         let (system, config) = (self.spec.name, self.run.search_config()?);
         let mut until_flaw = |now| match nondeterminism::flaw_of(system) {
@@ -286,12 +287,43 @@ impl<'a> ClusterCheck<'a> {
         Ok(SearchOutcome {
             is_too_large: is_over_limit || end.stop == Some(Stop::Depth),
             report: self.report(&end, &violations),
-            own_bound: end
-                .coverage
-                .has_hit_own_bound
-                .then_some(self.spec.own_bound),
+            omissions: self.omissions(&end, audit.as_deref()),
             meetings: meetings.map_or(Vec::new(), |meetings| meetings.sets()),
         })
+    }
+
+    fn omissions(&self, end: &SearchEnd, audit: Option<&DeadAudit>) -> Omissions {
+        let mut omissions = Omissions {
+            unsearched: self.spec.unsearched,
+            reductions: self.reduction_names(audit),
+            ..Omissions::default()
+        };
+        if end.coverage.has_hit_own_bound {
+            omissions.own_bound = Some(self.spec.own_bound);
+        }
+        if self.model.only.is_none() {
+            let all = self.model.system.properties().into_iter();
+            let optional = all.filter(|property| property.is_optional);
+            omissions.on_request = optional.map(|property| property.name).collect();
+        }
+        omissions
+    }
+
+    fn reduction_names(&self, audit: Option<&DeadAudit>) -> BTreeSet<&'static str> {
+        let chosen = self.options.reductions;
+        let is_staged = self.options.granularity == Granularity::Staged;
+        let all = [
+            ("losses", chosen.loss && self.model.start.network.is_bag()),
+            ("dead messages", audit.is_some_and(DeadAudit::has_drops)),
+            ("idle steps", chosen.no_ops || chosen.timers),
+            ("harmless persists", chosen.at_once && is_staged),
+            (
+                "symmetry",
+                chosen.symmetry && self.model.system.is_symmetric(),
+            ),
+        ];
+        let applied = all.into_iter().filter(|(_, applies)| *applies);
+        applied.map(|(name, _)| name).collect()
     }
 
     /// The violation at the end of a path, with the path shortened. If another property breaks
@@ -387,21 +419,37 @@ impl<'a> ClusterCheck<'a> {
             }
             reports.push(report);
         }
+
         let from = self.options.from.as_deref();
-        let is_required = self.spec.requires_goals(&self.options.bounds, from);
+        let comparable = self.spec.comparable_searches(&self.options.bounds, from);
+        reports.extend(self.goals(end, exhausted, &comparable));
+        reports.extend(self.action_goals(end, exhausted, &comparable));
+        reports
+    }
+
+    /// The goals that the bounds allow. One that no comparable search has may be out of reach.
+    fn goals(
+        &self,
+        end: &SearchEnd,
+        exhausted: bool,
+        comparable: &[Bounds],
+    ) -> Vec<PropertyReport> {
+        let mut reports = Vec::new();
         for (goal, count) in self.model.goals.iter().zip(&end.coverage.goals) {
-            // A goal that needs several nodes is not required of one.
-            if !self.options.bounds.allows(goal.needs) || *count == 0 && !is_required {
+            if !self.options.bounds.allows(goal.needs) {
                 continue;
             }
-            reports.push(PropertyReport {
+
+            let mut report = PropertyReport {
                 everywhere: !goal.needs.is_empty(),
                 ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
-            });
+            };
+            let is_required = comparable.iter().any(|bounds| bounds.allows(goal.needs));
+            if report.result == PropertyResult::NotReached && !is_required {
+                report.result = PropertyResult::NotTested;
+            }
+            reports.push(report);
         }
-        let actions = self.action_goals(end, exhausted).into_iter();
-        reports
-            .extend(actions.filter(|goal| is_required || goal.result == PropertyResult::Reached));
         reports
     }
 
@@ -449,7 +497,12 @@ impl<'a> ClusterCheck<'a> {
     }
 
     /// Goals that every kind of event happened: a fault that never struck proves nothing.
-    fn action_goals(&self, end: &SearchEnd, exhausted: bool) -> Vec<PropertyReport> {
+    fn action_goals(
+        &self,
+        end: &SearchEnd,
+        exhausted: bool,
+        comparable: &[Bounds],
+    ) -> Vec<PropertyReport> {
         let count = |kind: ActionKind| {
             let actions = end.coverage.actions.iter();
             let searched = actions.filter(|(other, _)| *other == kind);
@@ -457,10 +510,12 @@ impl<'a> ClusterCheck<'a> {
             let before = self.prefix_actions().filter(|action| action.kind() == kind);
             searched + before.count() as u64
         };
-        let bounds = self.options.bounds;
-        let goals = ACTION_GOALS.into_iter().filter(|(_, _, nodes, limits)| {
-            let mut needs = limits.iter().chain(&[Limit::Elections]);
-            *nodes <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
+        let goals = ACTION_GOALS.into_iter().filter(|(kind, _, nodes, limits)| {
+            let allows = |bounds: &Bounds| {
+                let mut needs = limits.iter().chain(&[Limit::Elections]);
+                *nodes <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
+            };
+            allows(&self.options.bounds) && (count(*kind) > 0 || comparable.iter().any(allows))
         });
         let report = |(kind, name, _, _)| PropertyReport {
             action: Some(kind),

@@ -39,6 +39,10 @@ impl DeadAudit {
             .insert(receiver.clone());
     }
 
+    pub(crate) fn has_drops(&self) -> bool {
+        !self.dropped.lock().is_empty()
+    }
+
     pub(crate) fn note_step(&self, state: &AnyCluster, action: &Action) {
         let (Some(reaction), Some(outcome)) = (&action.reaction, action.outcome()) else {
             return;

@@ -1,5 +1,7 @@
 //! The options and results of a search that [`crate::CheckOptions`] and [`Report`] lack.
 
+use std::collections::BTreeSet;
+
 use crate::definition::bounds::Limit;
 use crate::results::report::Report;
 
@@ -43,8 +45,8 @@ pub(crate) struct WatchedFeature {
 pub struct SearchOutcome {
     /// The report.
     pub report: Report,
-    /// [`crate::ModelSystem::OWN_BOUND`], if it kept the search from further states.
-    pub own_bound: Option<&'static str>,
+    /// The things that the search has left out.
+    pub omissions: Omissions,
     /// Whether the search was cut for its size or its depth, rather than by time, memory or a user.
     pub is_too_large: bool,
     /// Sets of watched features that occurred in one state.
@@ -55,9 +57,33 @@ impl From<Report> for SearchOutcome {
     fn from(report: Report) -> Self {
         SearchOutcome {
             report,
-            own_bound: None,
+            omissions: Omissions::default(),
             is_too_large: false,
             meetings: Vec::new(),
         }
+    }
+}
+
+/// The things that searches have left out, besides the states beyond their [`Limit`]s.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Omissions {
+    /// [`crate::ModelSystem::OWN_BOUND`], if it kept a search from further states.
+    pub own_bound: Option<&'static str>,
+    /// [`crate::ModelSystem::UNSEARCHED`].
+    pub unsearched: Option<&'static str>,
+    /// The [`crate::ModelSystem::weaknesses`] that a search of all properties has not judged.
+    pub on_request: BTreeSet<&'static str>,
+    /// The reductions that apply to the system, by their names in `docs/coverage.md`.
+    pub reductions: BTreeSet<&'static str>,
+}
+
+impl Omissions {
+    /// Adds those of a further search.
+    pub fn add(&mut self, other: Omissions) {
+        self.own_bound = self.own_bound.or(other.own_bound);
+        self.unsearched = self.unsearched.or(other.unsearched);
+        self.on_request.extend(other.on_request);
+        self.reductions.extend(other.reductions);
     }
 }

@@ -314,6 +314,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// The name of the bound that [`ModelSystem::is_beyond`] sets.
     const OWN_BOUND: &'static str = "rounds";
 
+    /// The parts of the protocol that its searches leave out, for the report of a valid check.
+    const UNSEARCHED: Option<&'static str> = None;
+
     /// Whether every hundredth seed is long: it has about 200 operations, whatever
     /// [`ModelSystem::draws`] says, and faults leave time for them.
     const HAS_LONG_SEEDS: bool = false;

@@ -45,6 +45,7 @@ pub(crate) struct SystemSpec {
     pub(crate) features: fn() -> Vec<Feature>,
     pub(crate) generated_states: Option<u64>,
     pub(crate) own_bound: &'static str,
+    pub(crate) unsearched: Option<&'static str>,
     pub(crate) bounds_are_for_all: bool,
     pub(crate) settings: fn() -> &'static [Setting],
     pub(crate) bugs: fn() -> &'static [Bug],
@@ -87,6 +88,7 @@ impl SystemSpec {
             features: S::features,
             generated_states: S::GENERATED_STATES,
             own_bound: S::OWN_BOUND,
+            unsearched: S::UNSEARCHED,
             bounds_are_for_all: S::BOUNDS_ARE_FOR_ALL,
             settings: S::settings,
             bugs: S::bugs,
@@ -126,9 +128,9 @@ impl SystemSpec {
         system.unwrap_or_else(|| (self.build)(bounds, bug))
     }
 
-    /// Whether a search within these bounds must reach the goals. It must if one of the system's
-    /// own searches has the same settings and start and no larger budgets for timers and ticks.
-    pub(crate) fn requires_goals(&self, bounds: &Bounds, from: Option<&str>) -> bool {
+    /// The bounds of the written searches whose goals this search must reach too. They have the same
+    /// settings and start, and no larger budgets for the events that drive the system.
+    pub(crate) fn comparable_searches(&self, bounds: &Bounds, from: Option<&str>) -> Vec<Bounds> {
         const DRIVES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Ticks];
         let settings = (self.settings)();
         let chosen = |bounds: &Bounds| -> Vec<u8> {
@@ -136,18 +138,31 @@ impl SystemSpec {
             let own = names.map(|name| bounds.setting(settings, name));
             own.chain([bounds.get(Limit::InFlight)]).collect()
         };
-        let has = |usual: &Bounds| {
-            let mut drives = DRIVES.into_iter();
-            bounds.nodes >= usual.nodes && drives.all(|limit| bounds.get(limit) >= usual.get(limit))
-        };
         let wanted = chosen(bounds);
+
+        // A prefix may use up the first writes, and a setting may make them fail.
+        let is_plain = from.is_none() && wanted == chosen(&(self.default_bounds)());
+        let mut drives = DRIVES.to_vec();
+        if !is_plain {
+            drives.push(Limit::Operations);
+        }
+
+        let has = |usual: &Bounds| {
+            bounds.nodes >= usual.nodes
+                && drives
+                    .iter()
+                    .all(|limit| bounds.get(*limit) >= usual.get(*limit))
+        };
         let own_start = |usual: &Profile| match usual.from {
             Some(from) => Some(from).filter(|from| *from != START),
             None => (self.usual_start)(&usual.bounds),
         };
         let whole = Profile::new(WHOLE, (self.default_bounds)());
-        let mut usual = (self.profiles)().into_iter().chain([whole]);
-        usual.any(|it| chosen(&it.bounds) == wanted && own_start(&it) == from && has(&it.bounds))
+        let usual = (self.profiles)().into_iter().chain([whole]);
+        usual
+            .filter(|it| chosen(&it.bounds) == wanted && own_start(it) == from && has(&it.bounds))
+            .map(|it| it.bounds)
+            .collect()
     }
 
     pub(crate) fn lacks(&self, limit: Limit) -> Option<&'static str> {

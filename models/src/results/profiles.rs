@@ -60,24 +60,22 @@ impl Report {
     }
 
     /// Adds the events and the properties that a further search has tested. The figures and the
-    /// goals stay as they are.
+    /// goals stay as they are. A search that was cut adds only the properties that it left undecided.
     pub fn add_tested(&mut self, other: &Report) {
-        self.never.retain(|limit| other.never.contains(limit));
-        self.limits_hit.extend(&other.limits_hit);
-        self.limits_hit.sort_unstable();
-        self.limits_hit.dedup();
+        if !other.is_cut_short {
+            self.never.retain(|limit| other.never.contains(limit));
+            self.limits_hit.extend(&other.limits_hit);
+            self.limits_hit.sort_unstable();
+            self.limits_hit.dedup();
+        }
 
-        let invariants = self
-            .properties
-            .iter_mut()
-            .filter(|known| known.kind == PropertyKind::Always);
-        for known in invariants {
-            if let Some(same) = other
-                .properties
-                .iter()
-                .find(|property| property.name == known.name)
-            {
-                merge_property(known, same.clone());
+        for property in &other.properties {
+            let counts = !other.is_cut_short || property.why.is_some();
+            let is_same = |known: &&mut PropertyReport| {
+                (known.name, known.kind) == (property.name, PropertyKind::Always)
+            };
+            if counts && let Some(known) = self.properties.iter_mut().find(is_same) {
+                merge_property(known, property.clone());
             }
         }
     }
@@ -170,7 +168,7 @@ fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
         (NotReached, Reached) if known.everywhere => {}
         (_, Violated)
         | (Holds | NotTested, Unknown)
-        | (NotTested, Holds)
+        | (NotTested, Holds | Reached | NotReached)
         | (NotReached | Unknown, Reached)
         | (NotReached, Unknown) => {
             *known = other;

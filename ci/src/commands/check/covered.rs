@@ -11,15 +11,15 @@ use tribunal_terminal::output::{Detail, joined};
 use tribunal_terminal::units::{HumanTime, with_commas};
 
 use super::generated::GeneratedRun;
-use super::show::{bounds_reached, bounds_text};
+use super::show::{bounds_reached, bounds_text, own_bound_text};
 use super::stages::CheckResults;
-use crate::commands::simulate::show::judged_lines;
+use crate::commands::simulate::show::judged_line;
 
 /// The pairs that a summary names, about three lines of them.
 const PAIRS_SHOWN_MAX: usize = 8;
 
-/// The reductions of every search; `docs/checking.md` explains them.
-const REDUCTIONS: &str = "lost and dead messages, idle steps, harmless persists, symmetry";
+/// What no search of a cluster judges; `docs/coverage.md` says why.
+const ALWAYS_EXEMPT: &str = "nodes while they wait for a disk; livelocks, except in seeds";
 
 /// A heading and its text.
 pub type Row = (&'static str, String);
@@ -31,7 +31,7 @@ pub struct Exemption {
     judged: u64,
     states: u64,
     /// The cases that the property itself leaves out.
-    reason: Option<&'static str>,
+    reason: Option<String>,
 }
 
 pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
@@ -55,14 +55,22 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     );
     if report.profiles.len() > 1 {
         rows.push(("scripted", scripted_text(results)));
-        rows.extend(widest_text(report).map(|text| ("widest", text)));
+        rows.extend(widest_text(results).map(|text| ("widest", text)));
     }
     rows.extend(bounds_reached(results).map(|names| ("bounds", format!("reached: {names}"))));
-    if results.system.ingredients().is_some() {
-        rows.push(("reductions", REDUCTIONS.to_owned()));
-    }
 
-    let exempt = [exempt_texts(results), exempt_seeds(results, detail)].concat();
+    let omissions = &results.omissions;
+    let mut exempt = [exempt_texts(results), exempt_seeds(results, detail)].concat();
+    // Only the models of clusters have reductions.
+    if !omissions.reductions.is_empty() {
+        rows.push(("reductions", joined(omissions.reductions.iter(), ", ")));
+        exempt.push(ALWAYS_EXEMPT.to_owned());
+    }
+    rows.extend(
+        omissions
+            .unsearched
+            .map(|parts| ("unsearched", parts.to_owned())),
+    );
     for (index, text) in exempt.into_iter().enumerate() {
         rows.push((if index == 0 { "exempt" } else { "" }, text));
     }
@@ -70,16 +78,16 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
 }
 
 fn generated_text(run: &GeneratedRun) -> String {
-    let [whole, states] = [run.whole, run.whole_states].map(with_commas);
-    let time = HumanTime(Duration::from_secs_f64(run.seconds));
-    let mut text = format!("{whole} complete searches, {states} states in {time}");
+    let mut text = format!("{} complete", with_commas(run.whole));
     if run.atomic > 0 {
-        text += &format!("; {} have atomic persists", with_commas(run.atomic));
+        text += &format!(" ({} atomic)", with_commas(run.atomic));
     }
     if run.searches > run.whole {
-        text += &format!("; {} more were cut", with_commas(run.searches - run.whole));
+        text += &format!(", {} cut", with_commas(run.searches - run.whole));
     }
-    text.extend(run.ended_early.iter().map(|why| format!("; {why}")));
+
+    let time = HumanTime(Duration::from_secs_f64(run.seconds));
+    text += &format!("; {} states in {time}", with_commas(run.whole_states));
     text
 }
 
@@ -116,13 +124,14 @@ fn scripted_text(results: &CheckResults<'_>) -> String {
     match &results.generated {
         Some(run) => format!(
             "{written} written and {} generated searches began after a script",
-            run.scripted
+            with_commas(run.scripted)
         ),
         None => format!("{written} of the searches began after a script"),
     }
 }
 
-fn widest_text(report: &Report) -> Option<String> {
+fn widest_text(results: &CheckResults<'_>) -> Option<String> {
+    let report = &results.report;
     let widest = report
         .profiles
         .iter()
@@ -132,6 +141,7 @@ fn widest_text(report: &Report) -> Option<String> {
         widest.name,
         bounds_text(&widest.bounds, report.settings)
     );
+    text.extend(own_bound_text(results, &widest.bounds));
     text.extend(widest.from.map(|from| format!(", from {from}")));
     Some(text)
 }
@@ -161,7 +171,7 @@ pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
                 property: property.name,
                 judged: property.count.unwrap_or(states),
                 states,
-                reason,
+                reason: reason.map(|cases| format!("not {cases}")),
             });
         }
     }
@@ -188,42 +198,49 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
     let mut exemptions = exemptions(results);
     exemptions.sort_by_key(|exemption| Reverse(exemption.judged));
     for alike in
-        exemptions.chunk_by(|one, other| (one.judged, one.reason) == (other.judged, other.reason))
+        exemptions.chunk_by(|one, other| (one.judged, &one.reason) == (other.judged, &other.reason))
     {
         let names = joined(alike.iter().map(|exemption| exemption.property), ", ");
         let exemption = &alike[0];
         let [judged, states] = [exemption.judged, exemption.states].map(with_commas);
         let mut text = format!("{names}: judged in {judged} of {states} states");
-        match exemption.reason {
-            Some(reason) => text += &format!("; not {reason}"),
+        match &exemption.reason {
+            Some(reason) if judged == states => text = format!("{names}: {reason}"),
+            Some(reason) => text += &format!("; {reason}"),
             None if is_explained => {}
             None => text += "; not where its precondition is false",
         }
         texts.push(text);
     }
+
+    let names = results.on_request().join(", ");
+    if !names.is_empty() {
+        texts.push(format!("searched only with --property: {names}"));
+    }
     texts
 }
 
 fn exempt_seeds(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
-    let Some(run) = results.seeds.main_run() else {
-        return Vec::new();
-    };
+    let mut counts = results.seeds.judged();
     if detail == Detail::Full {
-        return judged_lines(&run.report);
+        return counts.iter().map(judged_line).collect();
     }
 
-    let judged = run.report.judged();
-    match judged
-        .iter()
-        .filter(|count| count.judged < count.seeds)
-        .count()
-    {
-        0 => Vec::new(),
-        partial => vec![format!(
-            "some seeds, from {partial} of the {} properties of progress",
-            judged.len()
-        )],
+    let never = counts.extract_if(.., |count| count.judged == 0);
+    let never = joined(never.map(|count| count.name), "; ");
+
+    let mut texts = Vec::new();
+    let least = counts.iter().min_by_key(|count| count.judged);
+    if let Some(least) = least.filter(|count| count.judged < count.seeds) {
+        let [judged, seeds] = [least.judged, least.seeds].map(with_commas);
+        texts.push(format!(
+            "properties of progress: judged in {judged} or more of {seeds} seeds"
+        ));
     }
+    if !never.is_empty() {
+        texts.push(format!("in no seed: {never}"));
+    }
+    texts
 }
 
 /// For each undecided recovery property, a state whose judgement was cut.

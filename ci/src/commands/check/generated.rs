@@ -103,7 +103,10 @@ impl<'a> Generation<'a> {
         self.generator
             .go_on(args.salt.rotate_left(32) ^ args.shard_number() as u64);
 
-        let why = self.run_batches(Some(time), results)?;
+        let mut why = self.run_batches(Some(time), results)?;
+        if self.undecided >= UNDECIDED_MAX {
+            why.get_or_insert(format!("ended after {} undecided searches", self.undecided));
+        }
         if self.plan.began.elapsed() < time
             && let Some(run) = &mut results.generated
         {
@@ -141,7 +144,7 @@ impl<'a> Generation<'a> {
             for (search, result) in searches.iter().zip(batch.run()) {
                 limit = limit.or(self.take(search, result, results)?);
             }
-            limit = limit.or_else(|| self.reached_limit(time, &interrupt));
+            limit = limit.or_else(|| reached_limit(self.plan, time, &interrupt));
         }
 
         line.into_inner().expect("no thread has panicked").finish();
@@ -151,17 +154,6 @@ impl<'a> Generation<'a> {
             results.generated = Some(self.run.clone());
         }
         Ok(limit)
-    }
-
-    /// Tiny searches end before they look at their limits.
-    fn reached_limit(&self, time: Option<Duration>, interrupt: &Interrupt) -> Option<String> {
-        if interrupt.is_set() {
-            return Some("the search was interrupted".to_owned());
-        }
-        if time.is_some_and(|time| self.plan.began.elapsed() >= time) {
-            return Some("the time limit ended the search".to_owned());
-        }
-        None
     }
 
     /// Adds a search to the results. Returns the limit that cut it, unless that is its own.
@@ -208,22 +200,35 @@ impl<'a> Generation<'a> {
                 command()
             ));
         }
-        if undecided.is_some() || !report.is_cut_short {
-            results.report.add_tested(&report);
-        }
 
+        results.report.add_tested(&report);
         if !report.is_cut_short {
             self.run.whole += 1;
             self.run.scripted += u64::from(report.from.is_some());
             self.run.atomic += u64::from(report.host == Granularity::Atomic);
             self.run.whole_states += report.states_unique;
-            results.own_bound = results.own_bound.or(outcome.own_bound);
+            results.omissions.add(outcome.omissions);
         }
         Ok(match report.verdict {
             Verdict::Unknown(why) if report.is_cut_short && !outcome.is_too_large => Some(why),
             _ => None,
         })
     }
+}
+
+/// Tiny searches end before they look at their limits.
+fn reached_limit(
+    plan: &CheckPlan<'_>,
+    time: Option<Duration>,
+    interrupt: &Interrupt,
+) -> Option<String> {
+    if interrupt.is_set() {
+        return Some("the search was interrupted".to_owned());
+    }
+    if time.is_some_and(|time| plan.began.elapsed() >= time) {
+        return Some("the time limit ended the search".to_owned());
+    }
+    None
 }
 
 /// Searches that run at the same time.
@@ -245,6 +250,9 @@ impl Batch<'_> {
             self.searches.iter().map(|_| OnceLock::new()).collect();
         let next = AtomicUsize::new(0);
         let work = || loop {
+            if reached_limit(self.plan, self.time, self.interrupt).is_some() {
+                break;
+            }
             let index = next.fetch_add(1, Ordering::Relaxed);
             if !self.is_needed(index) {
                 break;

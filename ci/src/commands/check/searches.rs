@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tribunal_search::bounds::Profile;
-use tribunal_search::check::SearchExtras;
+use tribunal_search::check::{Omissions, SearchExtras};
 use tribunal_search::registry::System;
 use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
 use tribunal_search::search::{Phase, Progress};
@@ -55,8 +55,7 @@ pub struct SearchResults {
     pub refuting: &'static str,
     /// Whether the first search that left the verdict unknown was given up for its size.
     pub has_overgrown: bool,
-    /// The system's own bound, if it has cut a search.
-    pub own_bound: Option<&'static str>,
+    pub omissions: Omissions,
 }
 
 /// The state of a check between its searches.
@@ -71,7 +70,7 @@ struct Searches<'a> {
     time: Duration,
     growth_max: u64,
     has_overgrown: bool,
-    own_bound: Option<&'static str>,
+    omissions: Omissions,
 }
 
 pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
@@ -88,7 +87,7 @@ pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
         time: Duration::ZERO,
         growth_max: GROWTH_MAX,
         has_overgrown: false,
-        own_bound: None,
+        omissions: Omissions::default(),
     };
 
     let unfit_prefix = searches.run_until_refuted()?;
@@ -201,7 +200,7 @@ impl Searches<'_> {
         })?;
 
         let mut report = outcome.report;
-        self.own_bound = self.own_bound.or(outcome.own_bound);
+        self.omissions.add(outcome.omissions);
         self.states += report.states_unique;
         self.time += report.time;
         if has_violation(&report) {
@@ -295,7 +294,7 @@ impl Searches<'_> {
             report,
             refuting,
             has_overgrown: self.has_overgrown,
-            own_bound: self.own_bound,
+            omissions: self.omissions,
         })
     }
 }

@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use tribunal_search::report::Verdict;
+use tribunal_search::simulate::JudgedSeeds;
 use tribunal_search::{Seeds, System};
 
 use super::{CheckArgs, has_bases, time_left};
@@ -84,8 +85,12 @@ impl<'a> CheckSeeds<'a> {
                 first,
                 last: end - 1,
             };
-            self.runs
-                .push(simulate::for_check(self.args, seeds, limit)?);
+            let mut run = simulate::for_check(self.args, seeds, limit)?;
+            // Its own words count only its own seeds, and may compare them with the endless ones.
+            if let Some(Verdict::Unknown(_)) = run.objection() {
+                run.report.verdict = Verdict::Unknown("the seeds were interrupted".to_owned());
+            }
+            self.runs.push(run);
         }
         Ok(())
     }
@@ -103,6 +108,21 @@ impl<'a> CheckSeeds<'a> {
     pub fn main_run(&self) -> Option<&SeedRun> {
         let largest = || self.runs.iter().max_by_key(|run| run.report.seeds_run);
         self.objecting().or_else(largest)
+    }
+
+    /// The seeds of all runs in which each property of progress was judged.
+    pub fn judged(&self) -> Vec<JudgedSeeds> {
+        let mut sums: Vec<JudgedSeeds> = Vec::new();
+        for count in self.runs.iter().flat_map(|run| run.report.judged()) {
+            let Some(sum) = sums.iter_mut().find(|sum| sum.name == count.name) else {
+                sums.push(count);
+                continue;
+            };
+            sum.judged += count.judged;
+            sum.seeds += count.seeds;
+            sum.exemption = sum.exemption.take().or(count.exemption);
+        }
+        sums
     }
 
     pub fn count(&self) -> u64 {

@@ -45,6 +45,11 @@ pub struct CheckJson {
     exemptions: Vec<Exemption>,
     /// The searches that judge no recovery property.
     without_liveness: Vec<&'static str>,
+    /// The properties that a search judges only with `--property`.
+    on_request: Vec<&'static str>,
+    /// The parts of the protocol that its searches leave out.
+    unsearched: Option<&'static str>,
+    reductions: Vec<&'static str>,
     profiles: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
@@ -94,13 +99,16 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         depth: report.depth,
         memory_bytes: report.memory_peak,
         collision_probability: report.collision_probability(),
-        limits_hit: limits_hit.chain(results.own_bound).collect(),
+        limits_hit: limits_hit.chain(results.omissions.own_bound).collect(),
         coverage: coverage(actions(report), &report.properties),
         properties: properties.map(property_json).collect(),
         never_happened: report.never.iter().map(|limit| limit.name()).collect(),
         profiles: report.profiles.iter().map(profile_json).collect(),
         exemptions: covered::exemptions(results),
         without_liveness: results.without_liveness.clone(),
+        on_request: results.on_request(),
+        unsearched: results.omissions.unsearched,
+        reductions: Vec::from_iter(results.omissions.reductions.clone()),
         notes: notes(report),
         repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
         seeds_run: seeds.count(),
@@ -238,6 +246,16 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
     if *results.verdict() == Verdict::Valid {
         text += &not_covered(report);
     }
+    if let Some(why) = results
+        .generated
+        .as_ref()
+        .and_then(|run| run.ended_early.as_ref())
+    {
+        text += &format!(
+            "\n--for ended early, after {}: {why}",
+            HumanTime(results.time())
+        );
+    }
     text
 }
 
@@ -259,9 +277,26 @@ fn coverage_text(results: &CheckResults<'_>) -> String {
     let states = with_commas(covered::state_count(results));
     let generated = results.generated.as_ref().map_or(0, |run| run.whole);
     match report.profiles.len() as u64 + generated {
-        0 | 1 => describe_bounds(&report.bounds, report.from, report.settings),
+        0 | 1 => {
+            let own = own_bound_text(results, &report.bounds).unwrap_or_default();
+            describe_bounds(&report.bounds, report.from, report.settings) + &own
+        }
         count => format!("all {states} states of {} searches", with_commas(count)),
     }
+}
+
+/// A list of bounds leaves out the settings at their defaults, but not one that has cut a search.
+pub(super) fn own_bound_text(results: &CheckResults<'_>, bounds: &[(&str, u64)]) -> Option<String> {
+    let name = results.omissions.own_bound?;
+    let setting = results
+        .report
+        .settings
+        .iter()
+        .find(|setting| setting.name == name)?;
+    if !bounds.contains(&(name, setting.default.into())) {
+        return None;
+    }
+    Some(format!(", {name} {}", setting.default))
 }
 
 fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> String {
@@ -445,8 +480,12 @@ pub(super) fn bounds_reached(results: &CheckResults<'_>) -> Option<String> {
         !report.never.contains(limit)
             && (report.profiles.len() > 1 || !report.bounds.contains(&(limit.name(), 0)))
     });
-    let names =
-        joined(hit.map(|limit| limit.name()).chain(results.own_bound), ", ").replace('_', "-");
+    let names = joined(
+        hit.map(|limit| limit.name())
+            .chain(results.omissions.own_bound),
+        ", ",
+    )
+    .replace('_', "-");
     Some(names).filter(|names| !names.is_empty())
 }
 
@@ -544,7 +583,7 @@ mod tests {
         seeds.run_first().unwrap();
         let results = CheckResults {
             system: &*system,
-            own_bound: None,
+            omissions: Default::default(),
             without_liveness: Vec::new(),
             of_one_property: Vec::new(),
             report,

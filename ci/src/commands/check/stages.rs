@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use tribunal_catalog::registered;
 use tribunal_search::bounds::Profile;
+use tribunal_search::check::Omissions;
 use tribunal_search::registry::System;
 use tribunal_search::report::Verdict;
 use tribunal_search::{CheckOptions, Report};
@@ -36,8 +37,7 @@ pub struct CheckResults<'a> {
     pub system: &'a dyn System,
     /// The reports of all written searches as one, or that of a generated one with a violation.
     pub report: Report,
-    /// The system's own bound, if it has cut a search.
-    pub own_bound: Option<&'static str>,
+    pub omissions: Omissions,
     /// The written searches that judge no recovery property.
     pub without_liveness: Vec<&'static str>,
     /// The written searches that judge a single property.
@@ -78,6 +78,15 @@ impl CheckResults<'_> {
         }
     }
 
+    /// The properties that a search judges only with `--property`, and that none has asked for.
+    pub fn on_request(&self) -> Vec<&'static str> {
+        let mut names = self.omissions.on_request.clone();
+        for judged in &self.report.properties {
+            names.remove(judged.name);
+        }
+        Vec::from_iter(names)
+    }
+
     fn is_open(&self) -> bool {
         self.goes_on && self.seeds.objection().is_none()
     }
@@ -94,14 +103,14 @@ impl<'a> CheckPlan<'a> {
     /// Runs the stages until one settles the verdict.
     pub fn run(&self) -> anyhow::Result<CheckResults<'a>> {
         let mut results = self.run_first_seeds_and_written()?;
+        if !results.is_open() {
+            return Ok(results);
+        }
+
         let ingredients = self.system.ingredients();
         let mut generation = ingredients.map(|all| Generation::new(self, all, &results.report));
-
         let generates = self.is_own() || has_bases(self.system);
-        if generates
-            && results.is_open()
-            && let Some(generation) = &mut generation
-        {
+        if generates && let Some(generation) = &mut generation {
             generation.run_usual(&mut results)?;
         }
         if results.is_open() && self.system.simulates() {
@@ -134,7 +143,7 @@ impl<'a> CheckPlan<'a> {
             mut report,
             refuting,
             has_overgrown,
-            own_bound,
+            omissions,
         } = self.search(seeds.objection())?;
         if report.violated().next().is_some() {
             seeds.withdraw_objection();
@@ -155,7 +164,7 @@ impl<'a> CheckPlan<'a> {
 
         Ok(CheckResults {
             system: self.system,
-            own_bound,
+            omissions,
             without_liveness: self.names_of(|profile| profile.skips_liveness),
             of_one_property: self.names_of(|profile| profile.property.is_some()),
             report,

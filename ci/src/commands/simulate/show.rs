@@ -100,11 +100,11 @@ fn judged_json(count: &JudgedSeeds) -> Value {
 }
 
 /// For each property of progress, a line such as "NAME: judged in 7 of 9 seeds; not …".
-pub fn judged_lines(report: &Report) -> Vec<String> {
+fn judged_lines(report: &Report) -> Vec<String> {
     report.judged().iter().map(judged_line).collect()
 }
 
-fn judged_line(count: &JudgedSeeds) -> String {
+pub fn judged_line(count: &JudgedSeeds) -> String {
     let [judged, seeds] = [count.judged, count.seeds].map(with_commas);
     let line = format!("{}: judged in {judged} of {seeds} seeds", count.name);
     match &count.exemption {

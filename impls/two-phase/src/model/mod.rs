@@ -180,6 +180,7 @@ impl ModelSystem for TwoPhaseSystem {
     const ABOUT: &'static str = TwoPhase::ABOUT;
     /// They take less time than the written searches.
     const GENERATED_STATES: Option<u64> = Some(2_000_000);
+    const UNSEARCHED: Option<&'static str> = Some("a fourth key, retries of clients");
 
     fn default_bounds() -> Bounds {
         Bounds::of(3)
