@@ -99,6 +99,26 @@ fn a_false_belief_shows_before_any_harm() {
     ));
 }
 
+/// One of two disks overlaps with every majority, but is none itself.
+#[test]
+fn a_commit_needs_a_majority_also_where_the_members_may_change() {
+    let pair = Bounds::of(2)
+        .with(Limit::Elections, 1)
+        .with(Limit::Changes, 1);
+    let report = catalogue::checked::<RaftSystem>(&CheckOptions {
+        bug: Some("leader-counts-itself-before-sync".to_owned()),
+        property: Some("Commit Indexes Are True".to_owned()),
+        ..CheckOptions::new(pair)
+    });
+    let why = report
+        .violated()
+        .find_map(|property| property.why.as_deref());
+    assert_eq!(
+        why,
+        Some("n1 has committed index 1, which no majority has on disk")
+    );
+}
+
 /// The fourth node is no member, so it need not catch up.
 #[test]
 fn a_spare_node_keeps_no_client_waiting() {
@@ -219,7 +239,7 @@ mod long_sweeps {
             assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
             report.states_unique
         });
-        assert_eq!(counts, [489_989, 169_909, 10_573]);
+        assert_eq!(counts, [358_581, 90_725, 10_573]);
     }
 
     /// Without the crashes that are shipped, for the sake of time.
@@ -272,7 +292,7 @@ mod long_sweeps {
             ..CheckOptions::new(bounds)
         });
         assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
-        assert_eq!(report.states_unique, 1_054_490);
+        assert_eq!(report.states_unique, 1_096_377);
     }
 
     #[test]

@@ -7,10 +7,11 @@
 //! | the leader of a term | Known Leaders Are True |
 //! | a follower's match index, on which a transfer and a promotion rest too | Match Indexes Are True |
 //! | a follower's round of reads, and that it was heard | Confirmed Rounds Are True |
+//! | a round of reads is over | Reads Wait for a Majority, in `steps.rs` |
 //! | the commit index | Commit Indexes Are True |
 //!
 //! A pre-vote, the next index, and the arrived parts of a snapshot are only guesses (diss. §9.6;
-//! §5.3). A restart or a late reply may make them false, so the recovery properties cover them.
+//! §5.3). A restart or a late reply may make them false, which can only hinder progress.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::majority;
@@ -26,9 +27,15 @@ const MATCHES: &str = "Match Indexes Are True";
 const ROUNDS: &str = "Confirmed Rounds Are True";
 const COMMITS: &str = "Commit Indexes Are True";
 
-pub(super) const NAMES: [&str; 5] = [VOTES, LEADERS, MATCHES, ROUNDS, COMMITS];
+pub(super) fn properties<A: Scope>(system: &RaftModel<A>) -> Vec<Property<RaftModel<A>>> {
+    let mut all = Vec::from(of_elections());
+    if !system.checks_only_elections() {
+        all.extend(of_replication());
+    }
+    all
+}
 
-pub(super) fn properties<A: Scope>() -> [Property<RaftModel<A>>; 5] {
+fn of_elections<A: Scope>() -> [Property<RaftModel<A>>; 2] {
     [
         Property {
             name: VOTES,
@@ -41,6 +48,11 @@ pub(super) fn properties<A: Scope>() -> [Property<RaftModel<A>>; 5] {
             about: "a node that another takes for the leader of a term has won that term (§5.2)",
             check: Check::Cluster(|_, cluster| judge_each(cluster, known_leader)),
         },
+    ]
+}
+
+fn of_replication<A: Scope>() -> [Property<RaftModel<A>>; 3] {
+    [
         Property {
             name: MATCHES,
             about: "a follower's disk has the leader's log up to its match index, until it enters \
@@ -50,13 +62,13 @@ pub(super) fn properties<A: Scope>() -> [Property<RaftModel<A>>; 5] {
         Property {
             name: ROUNDS,
             about: "a leader counts a follower as heard only once that is in its term, and only \
-                    for rounds of reads that have begun (diss. §6.2, §6.4)",
+                    for rounds of reads that have begun, and that it has answered (diss. §6.2, §6.4)",
             check: Check::Cluster(|_, cluster| judge_each(cluster, confirmed_rounds)),
         },
         Property {
             name: COMMITS,
             about: "the last entry that a node takes for committed is as durable as an \
-                    acknowledged write (§5.3)",
+                    acknowledged write, and that of a leader is on the disks of a majority (§5.3)",
             check: Check::Cluster(commit_index),
         },
     ]
@@ -124,19 +136,23 @@ fn match_indexes<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Ra
     };
     for (follower, progress) in leadership.followers.iter() {
         let (disk, index) = (cluster.durable(*follower), progress.matched);
-        let has_entry = match node.log.term_at(index) {
-            _ if index <= disk.snapshot.head.last.index => true,
-            Some(term) => disk.log.term_at(index) == Some(term),
-            // The leader has compacted the entry.
-            None => index <= disk.log.last_index(),
-        };
-        if index > node.log.last_index() || !has_entry && disk.term <= node.term {
+        if index > node.log.last_index() || !has_entry(disk, node, index) && disk.term <= node.term
+        {
             return Err(format!(
                 "believes that the disk of {follower} has its log up to index {index}"
             ));
         }
     }
     Ok(())
+}
+
+fn has_entry(disk: &Durable, leader: &Raft, index: u64) -> bool {
+    match leader.log.term_at(index) {
+        _ if index <= disk.snapshot.head.last.index => true,
+        Some(term) => disk.log.term_at(index) == Some(term),
+        // The leader has compacted the entry.
+        None => index <= disk.log.last_index(),
+    }
 }
 
 fn confirmed_rounds<A: Scope>(
@@ -154,6 +170,11 @@ fn confirmed_rounds<A: Scope>(
                 "counts {follower} for round {round} of term {term}, which has not begun"
             ));
         }
+        if round > 0 && cluster.ghost().answered_rounds.get(follower) < Some(&(term, round)) {
+            return Err(format!(
+                "counts {follower} for round {round} of term {term}, which that has not answered"
+            ));
+        }
 
         let is_heard = || round > 0 || leadership.roll.clone().call().contains(follower);
         if cluster.durable(*follower).term < term && is_heard() {
@@ -168,5 +189,26 @@ fn confirmed_rounds<A: Scope>(
 fn commit_index<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> Judgement {
     let last = cluster.ghost().commit();
     properties::are_durable(system, cluster, last..=last)
-        .map_err(|why| format!("a node has committed {why}"))
+        .map_err(|why| format!("a node has committed {why}"))?;
+    judge_each(cluster, own_commit)
+}
+
+/// A leader has counted by its latest membership, unless it appended that after the commit.
+fn own_commit<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raft) -> Judgement {
+    if !node.leads() || !node.has_committed_own_term() {
+        return Ok(());
+    }
+
+    let index = node.commit;
+    for membership in [node.membership(), node.committed_membership()] {
+        let holders = cluster
+            .nodes()
+            .filter(|id| has_entry(cluster.durable(*id), node, index));
+        if membership.is_majority(holders) {
+            return Ok(());
+        }
+    }
+    Err(format!(
+        "has committed index {index}, which no majority has on disk"
+    ))
 }

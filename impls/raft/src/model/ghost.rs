@@ -22,6 +22,8 @@ pub struct Ghost {
     /// The vote of each node in each term; empty if votes are not checked
     /// ([`Scope::JUDGES_VOTES`]).
     pub votes: Map<(u64, NodeId), NodeId>,
+    /// The term and the number of the latest round of reads that each node has answered.
+    pub answered_rounds: Map<NodeId, (u64, u64)>,
 }
 
 impl Ghost {
@@ -145,6 +147,17 @@ pub(super) fn observe<A: Scope>(
         } => {
             if !ghost.made_way.contains(term) {
                 ghost.made_way.insert(*term);
+            }
+        }
+        NodeEvent::Sent {
+            from,
+            message:
+                Message::AppendReply { term, round, .. } | Message::InstallReply { term, round, .. },
+            ..
+        } => {
+            let answered = (*term, *round);
+            if *round > 0 && ghost.answered_rounds.get(&from) < Some(&answered) {
+                ghost.answered_rounds.insert(from, answered);
             }
         }
         NodeEvent::Sent { from, to, message } if judges_votes => {

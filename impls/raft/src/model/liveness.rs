@@ -3,8 +3,10 @@
 use tribunal_machine::NodeId;
 use tribunal_search::bounds::{Bounds, Limit};
 use tribunal_search::cluster::Cluster;
+use tribunal_search::simulate::PROGRESS;
 use tribunal_search::system::{
     CATCHES_UP, Check, GOES_ON, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, Property, Recovery,
+    TAKES_WRITES,
 };
 
 use super::{PRE_VOTE, RaftModel, SETTINGS, Scope, membership_in};
@@ -25,7 +27,8 @@ pub(super) fn exemption(property: &str) -> Option<&'static str> {
     match property {
         IS_ANSWERED | LEFT_BEHIND => Some("while an election is needed, or a majority is missing"),
         GOES_ON => Some("while all nodes run, or no majority does"),
-        TERMINATION => Some("without a majority"),
+        TERMINATION | PROGRESS => Some("without a majority"),
+        TAKES_WRITES => Some("without pre-vote, check-quorum or a majority of the voters"),
         LEADER_STAYS => {
             Some("without a majority, or if a node has missed its removal and holds no pre-votes")
         }

@@ -106,7 +106,11 @@ impl<A: Scope> RaftModel<A> {
         self.config.bug.is_some()
     }
 
-    /// Whether liveness is judged only on request, for the same reason.
+    /// With a bug of safety, liveness is judged only on request, for the same reason.
+    fn judges_liveness(&self) -> bool {
+        !self.checks_only_elections() && !self.has_bug_of_safety()
+    }
+
     fn has_bug_of_safety(&self) -> bool {
         let is_chosen =
             |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
@@ -159,6 +163,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     const ABOUT: &'static str = A::ABOUT;
     const PART_OF: Option<&'static str> = A::PART_OF;
     const GENERATED_STATES: Option<u64> = Some(features::BUDGET);
+    const UNSEARCHED: Option<&'static str> = Some("a second key, sessions that run out");
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
@@ -199,6 +204,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
+            "Reads Wait for a Majority" => &[(Limit::Reads, 1)],
             "One Change at a Time" => &[(Limit::Changes, 1)],
             _ => &[],
         }
@@ -211,19 +217,14 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
             register::REPLICA_AGREEMENT,
         ]
         .contains(&property)
-            || beliefs::NAMES.contains(&property)
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        if self.checks_only_elections() {
-            return liveness::properties().into();
-        }
-
         let mut all = Vec::new();
         if self.waits_for_harm() {
-            all.extend(beliefs::properties());
+            all.extend(beliefs::properties(self));
         }
-        if self.has_bug_of_safety() {
+        if !self.judges_liveness() {
             all.extend(liveness::properties());
         }
         all
@@ -321,15 +322,15 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        if self.checks_only_elections() {
-            return scope::election_properties();
-        }
-
-        let mut all = A::properties();
+        let mut all = if self.is_election_only {
+            scope::election_properties()
+        } else {
+            A::properties()
+        };
         if !self.waits_for_harm() {
-            all.extend(beliefs::properties());
+            all.extend(beliefs::properties(self));
         }
-        if !self.has_bug_of_safety() {
+        if self.judges_liveness() {
             all.extend(liveness::properties());
         }
         all

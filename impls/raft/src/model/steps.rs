@@ -2,7 +2,7 @@
 
 use std::ptr;
 
-use crate::{Command, Log, Raft};
+use crate::{Command, Leadership, Log, Raft, Role};
 
 use super::{RaftModel, Scope};
 use tribunal_search::system::{Judgement, Property};
@@ -12,7 +12,7 @@ type StepRule = (&'static str, &'static str, fn(&Raft, &Raft) -> Judgement);
 
 const VOTE_STAYS: &str = "A Vote Stays";
 
-static RULES: [StepRule; 8] = [
+static RULES: [StepRule; 9] = [
     (
         "Terms and Commits Never Go Back",
         "the term and the commit index of a running node never decrease (§5.1, Figure 2)",
@@ -38,6 +38,12 @@ static RULES: [StepRule; 8] = [
         "Leaders Commit Their Own Term",
         "a leader counts replicas only to commit entries of its own term (§5.4.2)",
         commits_own_term,
+    ),
+    (
+        "Reads Wait for a Majority",
+        "a leader ends a round of reads only when a majority of the voters has answered it \
+         (diss. §6.4)",
+        reads_wait,
     ),
     (
         "One Change at a Time",
@@ -164,6 +170,32 @@ fn commits_own_term(before: &Raft, after: &Raft) -> Judgement {
     ))
 }
 
+fn reads_wait(before: &Raft, after: &Raft) -> Judgement {
+    let (Role::Leader(earlier), Role::Leader(leadership)) = (&before.role, &after.role) else {
+        return Ok(());
+    };
+    let round = last_ended_round(leadership);
+    if round <= last_ended_round(earlier) {
+        return Ok(());
+    }
+
+    let followers = leadership.followers.iter();
+    let answered = followers.filter(|(_, progress)| progress.round >= round);
+    let confirming = answered.map(|(node, _)| *node).chain(after.leader());
+    if !after.membership().is_majority(confirming) {
+        return Err(format!(
+            "answered the reads of round {round}, which no majority of the voters has confirmed"
+        ));
+    }
+    Ok(())
+}
+
+/// The last round for which no read waits any more.
+fn last_ended_round(leadership: &Leadership) -> u64 {
+    let awaited = leadership.reads.iter().map(|read| read.round).min();
+    awaited.map_or(leadership.round, |round| round.saturating_sub(1))
+}
+
 fn one_change(before: &Raft, after: &Raft) -> Judgement {
     let last = before.log().last_index();
     if !keeps_leading(before, after) || after.log().last_index() <= last {
@@ -185,5 +217,42 @@ fn one_change(before: &Raft, after: &Raft) -> Judgement {
             "started a membership change at index {latest}, while the one at {earlier} is open"
         )),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_machine::machine::{Context, Machine, NodeId, Outputs};
+
+    use super::*;
+    use crate::{Config, Durable, PeerProgress};
+
+    /// The leader of three voters, after a round of reads that only this node has answered.
+    fn leader_after(round: u64, answering: u8) -> Raft {
+        let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
+        let mut node = Raft::recover(
+            Context::untimed(&config),
+            &Durable::default(),
+            &mut Outputs::new(),
+        );
+
+        let mut leadership = Leadership {
+            round,
+            ..Leadership::default()
+        };
+        let progress = PeerProgress {
+            round,
+            ..PeerProgress::default()
+        };
+        leadership.followers.insert(NodeId(answering), progress);
+        node.leader = Some(config.id);
+        node.role = Role::Leader(leadership);
+        node
+    }
+
+    #[test]
+    fn only_voters_end_a_round_of_reads() {
+        assert_eq!(reads_wait(&leader_after(0, 2), &leader_after(1, 2)), Ok(()));
+        assert!(reads_wait(&leader_after(0, 4), &leader_after(1, 4)).is_err());
     }
 }
