@@ -11,6 +11,7 @@
 //! | `accepted_by`, `heard` | is ignored | Counted Acceptances Are True |
 //! | `leases`, and the other node's `granted` | is ignored | Counted Leases Are True |
 //! | `carried_lease` | cannot change it | One Lease at a Time |
+//! | `has_lost_quorum` | cannot change it | A Connected Majority Takes Writes, in seeds |
 //! | `decided` | is refused | Integrity, State Machine Safety |
 //! | `arriving`, `lent` | is used: a snapshot is the same in all ballots | Snapshot Integrity |
 //!
@@ -32,7 +33,6 @@ const BALLOTS: &str = "Known Ballots Are True";
 const PROMISES: &str = "Counted Promises Are True";
 const ACCEPTANCES: &str = "Counted Acceptances Are True";
 pub(super) const LEASES: &str = "Counted Leases Are True";
-pub(super) const NAMES: [&str; 4] = [BALLOTS, PROMISES, ACCEPTANCES, LEASES];
 
 pub(super) fn properties() -> [Property<PaxosSystem>; 4] {
     [

@@ -1,6 +1,7 @@
 //! The bases and the features of Paxos's generated searches.
 
 use tribunal_machine::NodeId;
+use tribunal_machine::quorum::Phase;
 use tribunal_search::bounds::{Bounds, Limit, Profile};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
@@ -9,7 +10,7 @@ use super::{
     CHECK_QUORUM, CHUNK, COMPACT_AFTER, KEEP, LEASE, PHASE_1, PHASE_2, PaxosSystem, SETTINGS,
     WINDOW,
 };
-use crate::{Role, margin};
+use crate::{Paxos, Role, margin};
 
 /// Servers have a window of 256, which no search fills either.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (WINDOW.name, u8::MAX)];
@@ -100,7 +101,14 @@ pub(super) fn shows_at(
     if feature == LEASE.name {
         node.holds_lease(system.config_of(id), cluster.clock(id))
     } else if feature == CHECK_QUORUM.name {
-        leadership.is_some_and(|leadership| !leadership.heard.is_empty())
+        // A leader that is a quorum by itself passes every check.
+        if system
+            .quorums
+            .is_quorum_where(Phase::Two, |member| member == id)
+        {
+            return leadership.is_some_and(|leadership| !leadership.heard.is_empty());
+        }
+        has_failed_check(id, node)
     } else if feature == PHASE_2.name {
         // A slot is decided that no other node has.
         let mut others = cluster.nodes().filter(|other| *other != id);
@@ -115,5 +123,15 @@ pub(super) fn shows_at(
         node.arriving.is_some()
     } else {
         true
+    }
+}
+
+/// A leader lets its lease run out, or has stepped down although it knows of no higher round.
+fn has_failed_check(id: NodeId, node: &Paxos) -> bool {
+    let ballot = node.promised;
+    match &node.role {
+        Role::Leader(leadership) => leadership.has_lost_quorum.0,
+        Role::Follower => ballot.node == id && ballot.round > node.seen_round,
+        Role::Preparing(_) => false,
     }
 }

@@ -147,6 +147,8 @@ impl ModelSystem for PaxosSystem {
     const ABOUT: &'static str = Paxos::ABOUT;
     /// They take less time than the written searches.
     const GENERATED_STATES: Option<u64> = Some(5_000_000);
+    const UNSEARCHED: Option<&'static str> =
+        Some("a second key, sessions that run out, batches above 2, grid and weighted quorums");
     const HAS_LONG_SEEDS: bool = true;
 
     fn default_bounds() -> Bounds {
@@ -303,7 +305,7 @@ impl ModelSystem for PaxosSystem {
     }
 
     fn is_lasting(property: &str) -> bool {
-        property == register::REPLICA_AGREEMENT || beliefs::NAMES.contains(&property)
+        property == register::REPLICA_AGREEMENT
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
