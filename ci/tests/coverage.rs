@@ -1,7 +1,69 @@
-//! What a plain `check` of the four protocols covers and finds.
+//! What a `check` of the four protocols covers and finds.
+
+use serde_json::{Value, json};
+
+use crate::support::{json, tribunal};
+
+fn valid_report(words: &str) -> Value {
+    let (code, report, stderr) = json(&Vec::from_iter(words.split(' ')));
+    assert_eq!(code, 0, "{words}: {report} {stderr}");
+    report
+}
+
+fn valid_text(words: &str) -> String {
+    let done = tribunal(&Vec::from_iter(words.split(' ')));
+    assert_eq!(done.code, 0, "{words}: {}", done.stdout);
+    done.stdout.replace('\n', " ")
+}
+
+#[test]
+fn a_goal_for_which_the_bounds_leave_no_room_is_named_and_accuses_nobody() {
+    let text = valid_text("check two-phase --profile limits --operations 1");
+    let (_, untested) = text.split_once("not tested: ").expect("the last line");
+    assert!(untested.contains("a transaction commits"), "{text}");
+
+    valid_text("check two-phase --profile limits --operations 0 --reads 1 --elections 1");
+    valid_text("check zab --profile uncommitted --operations 1 --host atomic");
+}
+
+#[test]
+fn a_report_names_what_the_search_has_left_out() {
+    let zab = valid_report("check zab --profile local-reads");
+    assert_eq!(
+        zab["reductions"],
+        json!(["harmless persists", "idle steps"])
+    );
+    assert_eq!(zab["on_request"], json!(["Nothing Is Left Behind"]));
+    assert!(zab["unsearched"].as_str().unwrap().contains("a second key"));
+
+    let seeded = valid_report("check zab --profile local-reads --bug trunc-ignored");
+    let on_request = seeded["on_request"].as_array().unwrap();
+    assert!(
+        on_request.contains(&json!("Counted Copies Exist")),
+        "{seeded}"
+    );
+}
+
+#[test]
+fn a_verdict_names_the_own_bound_of_a_system_also_at_its_default() {
+    let text = valid_text("check zab-election --profile stopped --halts 2");
+    assert!(text.contains(", rounds 1"), "{text}");
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn atomic_persists_do_not_claim_a_mistake_that_needs_staged_ones() {
+        let words = "check single-decree --seed-count 0 --host";
+        assert!(valid_text(&format!("{words} staged")).contains("find 1 of 1"));
+        assert!(valid_text(&format!("{words} atomic")).contains("find 0 of 1"));
+    }
+}
 
 mod long_sweeps {
-    use crate::support::json;
+    use super::*;
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]

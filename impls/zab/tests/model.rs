@@ -16,6 +16,10 @@ fn each_property_is_broken_by_a_wrong_version() {
     catalogue::each_property_is_broken_by_a_wrong_version::<ZabSystem>(&[
         ("Counted Copies Exist", "ack-before-log-sync"),
         ("Counted Promises Were Made", "epoch-from-log-files-only"),
+        (
+            "Counted Quorums Exist",
+            "ack-newleader-before-sync --profile handing-over",
+        ),
         ("Counted Votes Were Cast", "retain-memory-behind-log"),
         (
             "Whoever Asks Is Answered",

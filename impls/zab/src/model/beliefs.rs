@@ -16,7 +16,7 @@
 //! The last row only decides when a leader steps down, which every seed checks at its end.
 
 use crate::election::Vote;
-use crate::{Durable, FollowerInfo, FollowerPhase, Learner, Role, Zab, Zxid};
+use crate::{Durable, FollowerInfo, FollowerPhase, LeaderPhase, Learner, Role, Zab, Zxid};
 use tribunal_machine::NodeId;
 
 use super::{Scope, ZabModel};
@@ -24,7 +24,7 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::system::{Check, Judgement, Property};
 
 pub(super) fn properties<A: Scope>(system: &ZabModel<A>) -> Vec<Property<ZabModel<A>>> {
-    let mut all = vec![votes(), promises()];
+    let mut all = vec![votes(), promises(), quorums()];
     if !system.checks_only_elections() {
         all.push(acknowledgements());
     }
@@ -48,6 +48,15 @@ fn promises<A: Scope>() -> Property<ZabModel<A>> {
                 on their disks, and a promise counts only for the node that received it (DSN 2011, \
                 §IV, phase 1)",
         check: Check::Pair(|_, cluster, one, other| both_ways(cluster, one, other, check_promise)),
+    }
+}
+
+fn quorums<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: "Counted Quorums Exist",
+        about: "a leader synchronizes only once a quorum of voters has promised its epoch, and is \
+                established only once one has entered it (DSN 2011, §IV, phases 1 and 2)",
+        check: Check::Node(check_quorums),
     }
 }
 
@@ -115,6 +124,44 @@ fn check_votes<A: Scope>(
     }
 }
 
+fn check_quorums<A: Scope>(
+    system: &ZabModel<A>,
+    cluster: &Cluster<ZabModel<A>>,
+    node: NodeId,
+) -> Judgement {
+    let Some(zab) = cluster.shown(node) else {
+        return Ok(());
+    };
+    let Role::Leading(leading) = &zab.role else {
+        return Ok(());
+    };
+    let epoch = zab.accepted.epoch;
+
+    let promising = cluster
+        .nodes()
+        .filter(|peer| has_promised(cluster.durable(*peer), zab));
+    if leading.stage > LeaderPhase::Discovery && !system.is_quorum(promising) {
+        return Err(format!(
+            "{node} leads epoch {epoch}, which no quorum has promised to it"
+        ));
+    }
+
+    let entered = cluster
+        .nodes()
+        .filter(|peer| cluster.durable(*peer).current >= epoch);
+    if zab.is_established() && !system.is_quorum(entered) {
+        return Err(format!(
+            "{node} is established in epoch {epoch}, which no quorum has entered"
+        ));
+    }
+    Ok(())
+}
+
+/// Whether the disk rules out a promise of this leader's epoch to another node.
+fn has_promised(disk: &Durable, leader: &Zab) -> bool {
+    disk.accepted == leader.accepted || disk.accepted.epoch > leader.accepted.epoch
+}
+
 fn check_promise(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
     let epoch = zab.accepted.epoch;
     match &zab.role {
@@ -137,8 +184,7 @@ fn check_promise(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
         }
         Role::Following(_) => {}
         Role::Leading(leading) => {
-            let has_promised = disk.accepted == zab.accepted || disk.accepted.epoch > epoch;
-            if leading.promised.contains(&peer) && !has_promised {
+            if leading.promised.contains(&peer) && !has_promised(disk, zab) {
                 return Err(format!(
                     "counts a promise of epoch {epoch} that {peer} has not made"
                 ));

@@ -1,6 +1,6 @@
 //! The bases and the features of Zab's generated searches.
 
-use crate::{Config, Role, Zab};
+use crate::{Config, Cursor, Learner, Role, Zab};
 use tribunal_machine::ActivityTracker;
 use tribunal_machine::object::{Call, Operation};
 
@@ -50,7 +50,7 @@ pub(super) fn features() -> Vec<Feature> {
         setting(&COUNTER_MAX, 1),
         // Real servers compact by themselves, and keep some transactions.
         setting(&COMPACT_AFTER, 2).setting(KEEP.name, 1),
-        setting(&CHUNK, 1).setting(BATCH.name, 1),
+        setting(&CHUNK, 0).setting(BATCH.name, 1),
         setting(&CAS, 1),
     ]);
     all
@@ -87,7 +87,7 @@ pub(super) fn shows<A: Scope>(
     } else if feature == COMPACT_AFTER.name {
         nodes.any(|zab| zab.snapshot.head > zab.history.base())
     } else if feature == CHUNK.name {
-        nodes.any(Zab::is_transferring)
+        nodes.any(is_amid_snapshot)
     } else if feature == CAS.name {
         ghost.broadcast.values().any(is_cas)
     } else {
@@ -101,6 +101,15 @@ fn has_checked_quorum(zab: &Zab) -> bool {
         return false;
     };
     !leading.promised.is_empty() && leading.roll == ActivityTracker::default()
+}
+
+/// A leader has sent only some parts of its snapshot.
+fn is_amid_snapshot(zab: &Zab) -> bool {
+    let Role::Leading(leading) = &zab.role else {
+        return false;
+    };
+    let mut learners = leading.learners.values();
+    learners.any(|learner| matches!(learner, Learner::Receiving(Cursor::Snapshot { .. })))
 }
 
 fn is_cas(call: &Call) -> bool {

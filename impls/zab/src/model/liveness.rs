@@ -24,12 +24,15 @@ pub(super) fn exemption(property: &str) -> Option<&'static str> {
     Some(match property {
         GOES_ON => "where all nodes run, or no quorum does",
         TERMINATION => "without a running quorum, which no election survives",
-        TAKES_WRITES => "in Zab, whose published election may keep choosing a node that few reach",
+        TAKES_WRITES => {
+            "without check-quorum, nor with more than three voters, where the published election may \
+             keep choosing a node that few reach"
+        }
         PROGRESS => {
             "without a quorum of voters, nor without check-quorum, where a leader may wait forever \
              for a silent follower"
         }
-        "Counted Votes Were Cast" => "against the sent votes without settle-late, to save states",
+        "Counted Votes Were Cast" => "in full without settle-late",
         LEADER_STAYS => "with counter-max, which makes leaders step down",
         _ => return None,
     })

@@ -80,8 +80,8 @@ settings! {
             "number of proposals after which a leader must begin a new epoch; 0 for no limit";
         BATCH = "batch", 2 in 1..=255:
             "largest number of transactions of a history in one message";
-        CHUNK = "chunk", 2 in 1..=255:
-            "largest number of parts of a snapshot in one message, and of such messages in flight";
+        CHUNK = "chunk", 2 in 0..=255:
+            "largest number of parts of a snapshot in one message, and of such messages in flight; 0 for one part and an idle session, so that every snapshot takes several messages";
         COMPACT_AFTER = "compact-after", 0 in 0..=255:
             "number of committed transactions after which a node compacts its history; 0 for never";
         KEEP = "keep", 0 in 0..=255:
@@ -109,7 +109,13 @@ impl<A: Scope> ZabModel<A> {
     /// A cluster that a seeded bug has robbed of data may never recover either. To show that takes
     /// far longer than to show the loss, so it is judged only on request.
     fn judges_liveness(&self) -> bool {
-        let is_safe = matches!(self.config.bug, None | Some(Wrong::LeaderNeverGivesUp));
+        let is_chosen =
+            |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
+        let chosen = A::BUGS.iter().find(is_chosen);
+        let is_safe = chosen.is_none_or(|bug| {
+            let all = liveness::properties::<A>();
+            all.iter().any(|property| property.name == bug.property)
+        });
         is_safe && !self.checks_only_elections()
     }
 
@@ -153,13 +159,19 @@ fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
         check_quorum: set(&CHECK_QUORUM) > 0,
         counter_max: given(&COUNTER_MAX).map_or(u32::MAX, u32::from),
         batch_max: set(&BATCH).into(),
-        chunk_max: set(&CHUNK).into(),
+        chunk_max: set(&CHUNK).max(1).into(),
         compact_after: given(&COMPACT_AFTER).map(u64::from),
         compact_keep: set(&KEEP).into(),
-        sessions_founding: register::sessions_used(bounds),
+        sessions_founding: founding_sessions(bounds),
         bug,
         ..Config::new(NodeId(1), (1..=voters).map(NodeId))
     }
+}
+
+/// Without a session, a snapshot of the one key has a single part.
+fn founding_sessions(bounds: &Bounds) -> u64 {
+    let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
+    register::sessions_used(bounds).max(least)
 }
 
 impl<A: Scope> ModelSystem for ZabModel<A> {
@@ -176,6 +188,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         None => Some(4_000_000),
         Some(_) => None,
     };
+    const UNSEARCHED: Option<&'static str> =
+        Some("a second key, sessions that run out, most pairs with settle-late");
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
@@ -275,7 +289,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
             scope: PhantomData,
             bounds: *bounds,
             config: first_config(bounds, bug.and_then(Wrong::named)),
-            first_store: Store::new(register::sessions_used(bounds)),
+            first_store: Store::new(founding_sessions(bounds)),
             requested: wanted.collect(),
         }
     }
@@ -407,7 +421,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
                 ("observers", &[0, 0, 0, 1]),
                 ("counter-max", &[0, 0, 0, 4]),
                 ("batch", &[1, 2, 8]),
-                ("chunk", &[1, 2]),
+                ("chunk", &[0, 1, 2, 4]),
                 ("compact-after", &[0, 0, 3]),
                 ("keep", &[0, 2]),
                 ("cas", &[0, 1]),
@@ -416,6 +430,11 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
             ],
             ..SeedParams::USUAL
         }
+    }
+
+    /// Of three voters, the best candidate has a quorum as soon as another one hears of it.
+    fn survives_partial_partitions(&self) -> bool {
+        self.config.check_quorum && self.config.voters.len() <= 3
     }
 
     /// A leader that does not check its quorum waits forever for nodes that stop silently.

@@ -348,6 +348,19 @@ fn a_restart_does_not_hide_a_damaged_disk() {
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
 }
 
+#[test]
+fn a_disk_with_256_outstanding_persists_goes_on() {
+    let report = with_settings("zab", &[], 20_017_041..=20_017_041);
+    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+}
+
+#[test]
+fn three_voters_of_zab_survive_a_partial_partition() {
+    let report = with_settings("zab", &[("check-quorum", 1), ("observers", 1)], 2..=32);
+    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+    assert!(tally(&report, TAKES_WRITES).judged > 0);
+}
+
 mod long_sweeps {
     use super::*;
 

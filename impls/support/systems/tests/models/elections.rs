@@ -10,9 +10,13 @@ use tribunal_zab::model::ZabElectionSystem;
 /// Every property is broken by some wrong version.
 #[test]
 fn each_property_is_broken_by_a_wrong_version() {
-    catalogue::each_property_is_broken_by_a_wrong_version::<RaftElectionSystem>(&[]);
+    catalogue::each_property_is_broken_by_a_wrong_version::<RaftElectionSystem>(&[
+        ("Counted Votes Are True", "vote-not-persisted"),
+        ("Known Leaders Are True", "stale-vote-reply-counted"),
+    ]);
     catalogue::each_property_is_broken_by_a_wrong_version::<ZabElectionSystem>(&[
         ("Counted Promises Were Made", "epoch-from-log-files-only"),
+        ("Counted Quorums Exist", "epoch-from-log-files-only"),
         ("Counted Votes Were Cast", "epoch-from-log-files-only"),
     ]);
 }
