@@ -264,6 +264,7 @@ impl<'a> ClusterCheck<'a> {
 
         let model = self.observed_model(extras, audit.clone());
         let meetings = model.meetings.clone();
+        let stats = Arc::clone(&model.stats);
         let (system, config) = (self.spec.name, self.run.search_config()?);
         let mut until_flaw = |now| match nondeterminism::flaw_of(system) {
             Some(_) => ControlFlow::Break(()),
@@ -281,11 +282,8 @@ impl<'a> ClusterCheck<'a> {
             None => Vec::new(),
         };
 
-        let is_over_limit = extras
-            .states_max
-            .is_some_and(|most| end.counts.unique > most);
         Ok(SearchOutcome {
-            is_too_large: is_over_limit || end.stop == Some(Stop::Depth),
+            is_too_large: stats.is_over_limit() || end.stop == Some(Stop::Depth),
             report: self.report(&end, &violations),
             omissions: self.omissions(&end, audit.as_deref()),
             meetings: meetings.map_or(Vec::new(), |meetings| meetings.sets()),

@@ -11,7 +11,8 @@ use crate::results::report::Report;
 pub struct SearchExtras {
     /// Whether recovery properties are left out, unless the options name one.
     pub skips_liveness: bool,
-    /// The search is cut after this many states. With one thread, they are always the same ones.
+    /// The search is cut after this many states, including those of costly recoveries. With one
+    /// thread, they are always the same ones.
     pub states_max: Option<u64>,
     pub(crate) watched: Vec<WatchedFeature>,
     pub(crate) frees_states: bool,

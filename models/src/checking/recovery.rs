@@ -51,7 +51,7 @@ use self::exhaustive::{PathStatus, RecoverySearch};
 use crate::definition::bounds::{Bounds, Limit};
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::{AnyProperty, CheckKind, RecoveryRules, SystemSpec};
-use crate::results::coverage::ActionKind;
+use crate::results::coverage::{ActionKind, SearchStats};
 use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
 use crate::state::intern_table::ShardedMap;
 use crate::state::shared::content_hash;
@@ -78,6 +78,10 @@ const UNDECIDED_STATES_MAX: u64 = 4_000_000;
 /// are tried last.
 const FUTILE_STATES_MAX: u64 = 200_000;
 
+/// A recovery that took more states to find counts towards the limit of the main search. Otherwise a
+/// few thousand such states could take minutes and all memory. Most take a few dozen.
+const FREE_STATES_MAX: u64 = 300;
+
 pub(crate) struct RecoveryCheck {
     pub(crate) property: &'static str,
     index: usize,
@@ -95,6 +99,8 @@ pub(crate) struct RecoveryCheck {
     wasted: AtomicU64,
     /// The states of the calm searches that found no path, although there is one.
     futile: AtomicU64,
+    /// The states of costly recoveries that the main search has not counted yet.
+    unpaid: AtomicU64,
     /// A description of the first state that stayed undecided.
     first_open: OnceLock<String>,
 }
@@ -131,6 +137,7 @@ impl AnyModel {
                     hard_cases: Arc::new(ShardedMap::new()),
                     wasted: AtomicU64::new(0),
                     futile: AtomicU64::new(0),
+                    unpaid: AtomicU64::new(0),
                     first_open: OnceLock::new(),
                     queries: AtomicU64::new(0),
                     open: AtomicU64::new(0),
@@ -159,6 +166,7 @@ impl RecoveryCheck {
             hard_cases: Arc::clone(&self.hard_cases),
             wasted: AtomicU64::new(0),
             futile: AtomicU64::new(0),
+            unpaid: AtomicU64::new(0),
             first_open: OnceLock::new(),
             queries: AtomicU64::new(0),
             open: AtomicU64::new(0),
@@ -258,6 +266,7 @@ impl RecoveryCheck {
         let mut calm = CalmSearch::new(self);
         let is_calm_first = self.futile.load(Ordering::Relaxed) < FUTILE_STATES_MAX;
         if self.rules.exists && is_calm_first && calm.finds_path(start.clone(), is_stopped) {
+            self.note_cost(calm.state_count());
             return Some(PathVerdict::Holds);
         }
 
@@ -266,9 +275,11 @@ impl RecoveryCheck {
         if status == PathStatus::Reaches {
             self.futile.fetch_add(calm.state_count(), Ordering::Relaxed);
             self.known.insert(hash, true);
+            self.note_cost(states + calm.state_count());
             return Some(self.verdict(true));
         }
         if self.rules.exists && !is_calm_first && calm.finds_path(start.clone(), is_stopped) {
+            self.note_cost(states + calm.state_count());
             return Some(PathVerdict::Holds);
         }
         if is_stopped() {
@@ -283,6 +294,20 @@ impl RecoveryCheck {
         }
         self.hard_cases.insert(hash, verdict);
         Some(verdict)
+    }
+
+    fn note_cost(&self, states: u64) {
+        if states > FREE_STATES_MAX {
+            self.unpaid.fetch_add(states, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts the costly recoveries since the last call towards the limit of the main search.
+    pub(crate) fn charge(&self, stats: &SearchStats) {
+        // Threads share the counter, so the usual case only reads it.
+        if self.unpaid.load(Ordering::Relaxed) > 0 {
+            stats.spend_states(self.unpaid.swap(0, Ordering::Relaxed));
+        }
     }
 
     /// The status of the start within the grant, and the states that it took to find out.

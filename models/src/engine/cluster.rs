@@ -260,6 +260,7 @@ impl AnyModel {
                 break;
             }
             let answer = catch_panic(|| recovery.query(state, || self.is_stopped()));
+            recovery.charge(&self.stats);
             if !matches!(answer, Ok(PathVerdict::Skipped)) {
                 verdict.queries |= 1 << index;
             }

@@ -256,7 +256,11 @@ impl Generator {
         };
 
         let report = outcome.map(|outcome| &outcome.report);
-        let states = report.map_or(0, |report| report.states_unique + report.states_on_ways);
+        let mut states = report.map_or(0, |report| report.states_unique + report.states_on_ways);
+        if let Size::CutAt(allowed) = size {
+            // Costly recoveries may have used them.
+            states = states.max(allowed);
+        }
         self.queue.refund(&search.mix, search.reserved);
         self.queue.charge(&search.mix, SETUP_STATES + states);
 

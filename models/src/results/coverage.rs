@@ -111,11 +111,22 @@ impl SearchStats {
 
     /// Ends the search at the first state beyond its limit.
     pub(crate) fn spend_state(&self) {
+        self.spend_states(1);
+    }
+
+    pub(crate) fn spend_states(&self, count: u64) {
+        let count = count.cast_signed();
+        // It stops only once, because the path to a violation is rebuilt afterwards.
         if let Some(left) = &self.states_left
-            && left.fetch_sub(1, Ordering::Relaxed) == 0
+            && (0..count).contains(&left.fetch_sub(count, Ordering::Relaxed))
         {
             self.set_stopped(true);
         }
+    }
+
+    pub(crate) fn is_over_limit(&self) -> bool {
+        let left = self.states_left.as_ref();
+        left.is_some_and(|left| left.load(Ordering::Relaxed) < 0)
     }
 
     pub(crate) fn mark_own_bound(&self) {

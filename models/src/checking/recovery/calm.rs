@@ -18,6 +18,12 @@ use crate::steps::action::{Action, ModelStep};
 /// The most states of one search. Nine nodes with pre-votes need a few thousand for an election.
 const STATES_MAX: usize = 30_000;
 
+/// Nearly all searches end within this many states.
+const USUAL_STATES_MAX: usize = 300;
+
+/// The most states without clients. It is a small part of all, since a system may need its clients.
+const STATES_ASIDE_MAX: usize = STATES_MAX / 10;
+
 /// A cluster that is not at rest after this many steps is taken as it is: its messages may go round
 /// forever. An election of nine nodes takes a few hundred.
 const STEPS_TO_REST_MAX: usize = 1_000;
@@ -29,6 +35,10 @@ pub(super) struct CalmSearch<'a> {
     trail: Vec<(u64, Option<usize>)>,
     /// The states at rest whose timeouts are still to be tried, with their places in `trail`.
     resting: VecDeque<(AnyCluster, usize)>,
+    /// Whether clients send requests on these paths.
+    has_clients: bool,
+    /// The states of the search without clients.
+    states_aside: u64,
 }
 
 impl<'a> CalmSearch<'a> {
@@ -38,23 +48,50 @@ impl<'a> CalmSearch<'a> {
             seen: FxHashSet::default(),
             trail: Vec::new(),
             resting: VecDeque::new(),
+            has_clients: true,
+            states_aside: 0,
         }
     }
 
     pub(super) fn state_count(&self) -> u64 {
-        self.trail.len() as u64
+        self.trail.len() as u64 + self.states_aside
     }
 
     pub(super) fn finds_path(&mut self, start: AnyCluster, is_stopped: &dyn Fn() -> bool) -> bool {
-        if self.come_to_rest(start, None) {
-            return true;
+        self.come_to_rest(start.clone(), None)
+            || self.branch(USUAL_STATES_MAX, is_stopped)
+            || self.finds_path_without_clients(start, is_stopped)
+            || self.branch(STATES_MAX, is_stopped)
+    }
+
+    /// A long log takes several heartbeats to catch up. Before each of them, every client could ask
+    /// every node, which multiplies the paths and only makes the log longer.
+    fn finds_path_without_clients(
+        &mut self,
+        start: AnyCluster,
+        is_stopped: &dyn Fn() -> bool,
+    ) -> bool {
+        if self.resting.is_empty() || !self.triggers(&start).iter().any(is_request) {
+            return false;
         }
 
+        let mut aside = CalmSearch {
+            has_clients: false,
+            ..CalmSearch::new(self.check)
+        };
+        let has_path =
+            aside.come_to_rest(start, None) || aside.branch(STATES_ASIDE_MAX, is_stopped);
+        self.states_aside = aside.state_count();
+        has_path
+    }
+
+    /// Tries the triggers of the states at rest. Returns whether one leads to a recovery.
+    fn branch(&mut self, states_max: usize, is_stopped: &dyn Fn() -> bool) -> bool {
         let model = &self.check.model;
-        while let Some((state, place)) = self.resting.pop_front() {
-            if self.trail.len() > STATES_MAX || is_stopped() {
-                return false;
-            }
+        while self.trail.len() <= states_max
+            && !is_stopped()
+            && let Some((state, place)) = self.resting.pop_front()
+        {
             for action in self.triggers(&state) {
                 if self.come_to_rest(model.successor(&state, &action), Some(place)) {
                     return true;
@@ -141,6 +178,7 @@ impl<'a> CalmSearch<'a> {
     fn triggers(&self, state: &AnyCluster) -> Vec<Action> {
         let mut actions = self.check.steps(state);
         actions.retain(|action| action.kind() != ActionKind::Tick);
+        actions.retain(|action| self.has_clients || !is_request(action));
         actions.sort_by_key(|action| match action.step.spent_limit() {
             Some(Limit::Timers) => 0,
             Some(Limit::Elections) => 1,
@@ -161,4 +199,8 @@ impl<'a> CalmSearch<'a> {
         }
         state
     }
+}
+
+fn is_request(action: &Action) -> bool {
+    matches!(action.kind(), ActionKind::Invoke | ActionKind::Retry)
 }

@@ -6,7 +6,7 @@ use tribunal_search::bounds::START;
 use tribunal_search::check::{SearchExtras, SearchOutcome};
 use tribunal_search::generator::{GeneratedSearch, Generator};
 use tribunal_search::report::Verdict;
-use tribunal_search::{Bounds, CheckOptions, Limit, System};
+use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, System};
 
 use crate::models::catalogue::named;
 
@@ -110,4 +110,38 @@ fn a_limit_on_states_cuts_a_search_at_the_same_place_each_time() {
 
     let [one, other] = [20, 20].map(|most| search(Some(most)).report.states_unique);
     assert!(one == other && one < all, "{one} {other} {all}");
+}
+
+/// With so many retries, the recovery of one state can take hundreds of others.
+#[test]
+fn costly_recoveries_count_towards_the_limit_on_states() {
+    let paxos = named("paxos");
+    let mut bounds = Bounds::of(2)
+        .with(Limit::Elections, 2)
+        .with(Limit::Timers, 1)
+        .with(Limit::Operations, 1)
+        .with(Limit::Reads, 3)
+        .with(Limit::Retries, 3)
+        .with(Limit::Halts, 1);
+    for (name, value) in [
+        ("check-quorum", 1),
+        ("lease", 3),
+        ("phase1", 1),
+        ("window", 255),
+    ] {
+        bounds = bounds.with_setting(paxos.settings(), name, value);
+    }
+    let options = CheckOptions {
+        granularity: Granularity::Atomic,
+        threads: 1,
+        ..CheckOptions::new(bounds)
+    };
+    let mut extras = SearchExtras::default();
+    extras.states_max = Some(5_000);
+
+    let outcome = paxos
+        .search(&options, &extras, &mut |_| ControlFlow::Continue(()))
+        .unwrap();
+    assert!(outcome.is_too_large);
+    assert!(outcome.report.states_unique < 5_000, "{:?}", outcome.report);
 }
