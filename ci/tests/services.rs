@@ -175,7 +175,8 @@ mod needs_switch {
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_lost_answer_shows_a_blind_retry_and_the_run_can_be_repeated() {
         let stack = Stack::new(MANIFEST);
-        let flags = "--set BUG=blind-retry --faults lost-answers --targets app->store --time 4s";
+        let flags = "--set BUG=blind-retry --faults lost-answers --targets app->store --time 4s \
+                     --fault-interval 2s";
         let (done, report) = stack.run(flags);
         assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
         assert_eq!(report["faults"][0]["targets"], json!(["app->store"]));

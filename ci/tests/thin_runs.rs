@@ -169,7 +169,7 @@ mod sweeps {
             "--time 2s --faults none --set flaw=hangs {deadline}"
         ));
         assert_eq!(code, 1, "{}: {stderr}", report["reason"]);
-        assert_contains(&report["checks"], "n3 answered no read for 6");
+        assert_contains(&report["checks"], "n3 served no read for 6");
     }
 
     #[test]

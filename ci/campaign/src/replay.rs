@@ -104,7 +104,7 @@ mod tests {
     /// The scripts of each run, after a failure in the second of two rounds.
     fn planned(failed: Value, missed_step: Value) -> Vec<String> {
         let plan = json!({"system": "raft", "failed": failed, "scenario": [
-            {"name": "random", "optional": true, "steps": ["kill n2 --for 0s --at 0s"]},
+            {"name": "random", "optional": true, "drawn": true, "steps": ["kill n2 --for 0s --at 0s"]},
             {"name": "slow", "optional": true, "steps": ["pause leader", "await failover", "heal"]},
         ]});
         let steps = [Some(1), Some(2), None].map(|ms| json!({"says": "", "from_ms": ms}));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::parse_node;
+use tribunal_nemesis::{FaultKind, parse_node};
 use tribunal_plan::Plan;
 use tribunal_report::rounds::RoundReport;
 use tribunal_report::run::LIVENESS;
@@ -16,7 +16,7 @@ use tribunal_terminal::exit::Conclusion;
 pub const SUSPECTS_MAX: usize = 3;
 
 /// The calm before a round, and the check after it, on a small system.
-const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
+pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 
 /// A run gives a snapshot a few seconds, and goes on. A round that must count gives it this time.
 const RARE_CALL_WITHIN: Duration = Duration::from_secs(20);
@@ -46,13 +46,15 @@ impl FailedScripts {
 
         // Users and drills mean the nodes that they name, but a generator has only drawn them.
         for suspect in &mut found.suspects {
-            if suspect.script.has_drawn_nodes() && plan.system.info.stack().is_none() {
+            if suspect.script.has_drawn_nodes && plan.system.info.stack().is_none() {
                 suspect.cast_in_roles(plan, report);
             }
             suspect.script.is_optional = !suspect.script.can_be_repeated();
             suspect.script.rounds = 1;
             wait_longer_for_rare_calls(&mut suspect.script);
+            accept_unread_clocks(&mut suspect.script);
         }
+        found.all.iter_mut().for_each(accept_unread_clocks);
         Ok(found)
     }
 
@@ -177,7 +179,24 @@ fn wait_longer_for_rare_calls(script: &mut Script) {
     for fault in script.steps.iter_mut().filter_map(Step::fault_mut) {
         let is_rare = fault.can_change_file || fault.after.is_some_and(|it| it.changes_names());
         if is_rare && !fault.order.is_optional {
-            fault.within.get_or_insert(RARE_CALL_WITHIN);
+            fault.within = fault.within.max(Some(RARE_CALL_WITHIN));
+        }
+    }
+}
+
+/// The fix of a bug that needs a clock jump may be to read that clock no more.
+fn accept_unread_clocks(script: &mut Script) {
+    let mut is_clock_latest = false;
+    for step in &mut script.steps {
+        match step {
+            Step::Start(fault) => {
+                is_clock_latest = fault.kind() == FaultKind::Clock;
+                fault.order.is_optional |= is_clock_latest;
+            }
+            Step::Await(wait) if wait.condition == Condition::Effect => {
+                wait.is_optional |= is_clock_latest
+            }
+            _ => {}
         }
     }
 }

@@ -49,6 +49,14 @@ impl OutageLog {
         self.asked_since = Some(self.asked_since.map_or(invoked, |since| since.min(invoked)));
     }
 
+    /// Keeps a pause of the clients out of an outage that has not ended.
+    pub fn end_at_last_failure(&mut self) {
+        if let Some(at) = self.last_failure {
+            self.record_ok(at, at);
+        }
+        self.asked_since = None;
+    }
+
     /// The beginning of the outage that has not ended. Operations that are still open are not known
     /// here, so without a later request it is the time of the last success.
     pub fn open_since(&self) -> Option<Duration> {

@@ -12,10 +12,10 @@ pub enum Phase {
     /// Many clients, no limit on the rate, and no faults.
     Pressure,
     Load,
-    Heal,
     /// A few nodes stay broken, and the others must serve.
     #[serde(rename = "without some")]
     MinorityDown,
+    Heal,
     #[serde(rename = "quiet")]
     Recovery,
     /// Replicas that may differ for a while must come to agree.

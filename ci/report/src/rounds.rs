@@ -42,6 +42,9 @@ pub struct FailedRound {
     pub says: String,
     /// The indices of the rounds that may have caused it, beginning with this one.
     pub suspects: Vec<usize>,
+    /// The number of rounds from the last right response until the wrong one, if a history shows them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spans: Option<usize>,
 }
 
 impl RoundReport {
@@ -70,7 +73,20 @@ impl FailedRound {
             round,
             step,
             suspects,
+            spans: None,
         })
+    }
+
+    /// Adds the rounds that the evidence leaves open.
+    pub fn add_span(&mut self, rounds: &[RoundReport]) {
+        self.spans = Some(rounds.len());
+        if let [first, .., last] = rounds {
+            let [first, last] = [first, last].map(|it| format!("{} #{}", it.scenario, it.round));
+            self.says += &format!(
+                "; the evidence spans {} rounds, from {first} to {last}",
+                rounds.len()
+            );
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use serde_json::Value;
 use tribunal_nemesis::{FaultKind, FaultReport};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
+use tribunal_terminal::units::HumanTime;
 
 use super::assertions::AssertionReport;
 use super::circumstances::Circumstances;
@@ -33,6 +34,9 @@ pub const ASSERTIONS: &str = "assertions";
 pub const DURABILITY: &str = "durability";
 pub const INVARIANTS: &str = "invariants";
 pub const LOG: &str = "log-lines";
+
+/// A smaller difference may be only the time until a client sends the next request of that kind.
+const OWN_OUTAGE_SECONDS: f64 = 1.0;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RunReport {
@@ -103,6 +107,9 @@ pub struct RunReport {
     pub seconds_to_first_operation: Option<f64>,
     pub ok_per_second: f64,
     pub seconds_without_ok_max: f64,
+    /// The same for each kind alone, during the load.
+    pub seconds_without_read_max: f64,
+    pub seconds_without_write_max: f64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds_to_recover: Option<f64>,
     /// Milliseconds since 1970, to find the run in the nodes' logs.
@@ -319,6 +326,21 @@ impl RunReport {
         self.workload == TESTS && !self.tests.is_empty()
     }
 
+    /// Names reads or writes only if they alone were down for much longer.
+    pub fn describe_longest_outage(&self) -> String {
+        let all = self.seconds_without_ok_max.max(0.0);
+        let mut text = format!("longest outage {}", HumanTime::secs(all));
+        for (kind, seconds) in [
+            ("reads", self.seconds_without_read_max),
+            ("writes", self.seconds_without_write_max),
+        ] {
+            if seconds >= all + OWN_OUTAGE_SECONDS {
+                text += &format!(", of {kind} {}", HumanTime::secs(seconds));
+            }
+        }
+        text
+    }
+
     pub fn first_check(&self, verdict: Conclusion) -> Option<&Check> {
         self.checks.iter().find(|check| check.verdict == verdict)
     }
@@ -357,6 +379,14 @@ impl Check {
             shown: Some(shown),
             ..Check::valid(checker, about)
         }
+    }
+
+    /// What it has seen, as the beginning of a sentence.
+    pub fn finding(&self) -> &str {
+        self.says
+            .as_ref()
+            .unwrap_or(&self.about)
+            .trim_end_matches('.')
     }
 
     /// Adds the mistake in one sentence.

@@ -189,9 +189,8 @@ fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
 fn figures(report: &RunReport) -> String {
     let mut figures = Vec::new();
     if report.ok_per_second > 0.0 && !report.has_only_tests() {
-        let outage = HumanTime::secs(report.seconds_without_ok_max.max(0.0));
         figures.push(format!("{:.0} ok/s", report.ok_per_second));
-        figures.push(format!("longest outage {outage}"));
+        figures.push(report.describe_longest_outage());
     }
     figures.push(format!("{} in all", HumanTime::secs(report.seconds)));
     figures.push("more in the HTML report".to_owned());

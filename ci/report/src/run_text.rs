@@ -82,8 +82,8 @@ fn footer(report: &RunReport) -> String {
         seconds(report.seconds),
     )];
     if !report.has_only_tests() {
-        let (rate, outage) = (report.ok_per_second, seconds(report.seconds_without_ok_max));
-        let service = format!("{rate:.0} ok/s; served after {served}; longest outage {outage}; ");
+        let (rate, outage) = (report.ok_per_second, report.describe_longest_outage());
+        let service = format!("{rate:.0} ok/s; served after {served}; {outage}; ");
         lines[0].insert_str(0, &service);
     }
     lines.push(format!("verdict: {}", verdict_with_reason(report)));

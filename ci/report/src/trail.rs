@@ -58,6 +58,8 @@ pub struct Trail {
     wrong: Span,
     /// The invocation of the last equal request that the same node answered correctly.
     last_right: u64,
+    /// A fault that was over before this time is known not to be the cause.
+    cleared_until: u64,
     /// The nodes that have served the operations.
     serving_nodes: BTreeSet<String>,
     /// Set if the wrong read waits for work in the background. Its proof does not say which work is
@@ -101,6 +103,7 @@ impl Trail {
             window,
             wrong: until..until,
             last_right: 0,
+            cleared_until: 0,
             serving_nodes: BTreeSet::new(),
             changes: None,
         }
@@ -116,6 +119,7 @@ impl Trail {
             wrong: operations.pop()?,
             operations,
             last_right: 0,
+            cleared_until: 0,
             serving_nodes: BTreeSet::new(),
             changes: None,
         })
@@ -145,6 +149,7 @@ impl Trail {
             operations,
             wrong,
             last_right: 0,
+            cleared_until: 0,
             serving_nodes,
             changes: None,
         };
@@ -163,9 +168,22 @@ impl Trail {
         Some(trail)
     }
 
+    /// The beginning of the wrong operation, or the moment of the violation.
+    pub fn wrong_from(&self) -> u64 {
+        self.wrong.start
+    }
+
+    /// Leaves out all that came before a time at which the system was seen to be right.
+    pub fn clear_until(&mut self, at: u64) {
+        self.cleared_until = at;
+        self.last_right = self.last_right.max(at);
+        self.window.start = self.window.start.max(at);
+    }
+
     /// Returns the faults that may have caused the violation. The likeliest comes first, and the later
     /// one of two that are equally likely.
-    pub fn rank(&self, faults: Vec<TimedFault>) -> Vec<RankedFault> {
+    pub fn rank(&self, mut faults: Vec<TimedFault>) -> Vec<RankedFault> {
+        faults.retain(|it| it.time.end >= self.cleared_until);
         let unranked = faults.into_iter().rev().map(|fault| RankedFault {
             fault,
             weight: 0.0,
@@ -459,6 +477,7 @@ mod tests {
             operations: vec![seconds(1.0..1.1), seconds(second_change)],
             wrong: seconds(20.0..20.1),
             last_right: 0,
+            cleared_until: 0,
             serving_nodes: BTreeSet::new(),
             changes: None,
         }
@@ -489,6 +508,7 @@ mod tests {
     #[test]
     fn a_fault_that_held_up_an_operation_outweighs_a_later_one() {
         let trail = Trail {
+            cleared_until: 0,
             window: seconds(0.0..4.2),
             operations: vec![seconds(0.0..0.6)],
             wrong: seconds(4.15..4.2),

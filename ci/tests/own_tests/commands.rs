@@ -194,7 +194,13 @@ mod sweeps {
         let system = Scripted::new("", &tables);
 
         let (folder, out) = (system.path(""), system.path("runs"));
-        let flags = ["--seed=1", "--time=3s", "--faults=kill", "--targets=one"];
+        let flags = [
+            "--seed=1",
+            "--time=3s",
+            "--faults=kill",
+            "--targets=one",
+            "--recovery=1ms",
+        ];
         let (code, report, stderr) = json(&[&["run", &folder, "--out", &out], &flags[..]].concat());
         assert_eq!(code, 0, "{report} {stderr}");
         assert!(stderr.contains("the load goes on with a kill"), "{stderr}");

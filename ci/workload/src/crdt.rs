@@ -30,6 +30,8 @@ pub struct CrdtWorkload {
     /// What the end must show.
     added: BTreeSet<Value>,
     sum: i64,
+    /// The values of the adds that are open, or whose outcome is unknown.
+    uncertain: Vec<i64>,
 }
 
 impl CrdtWorkload {
@@ -41,7 +43,13 @@ impl CrdtWorkload {
             next_element: 0,
             added: BTreeSet::new(),
             sum: 0,
+            uncertain: Vec::new(),
         }
+    }
+
+    fn lacks_element(&self, elements: &[Value]) -> bool {
+        let elements: BTreeSet<&Value> = elements.iter().collect();
+        self.added.iter().any(|it| !elements.contains(it))
     }
 }
 
@@ -58,16 +66,41 @@ impl Workload for CrdtWorkload {
             }
             CrdtKind::Counter => stream.random_range(self.delta_min..=DELTA_MAX),
         };
+        self.uncertain.push(value);
         op("add", 0, Value::Int(value))
     }
 
     fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
-        if let ("add", Completion::Ok(_)) = (&*invocation.f, completion) {
-            self.added.insert(invocation.value.clone());
-            if let Value::Int(delta) = invocation.value {
-                self.sum += delta;
+        match (&invocation.value, completion) {
+            (_, Completion::Info(_)) => {}
+            (Value::Int(value), _) => {
+                if let Some(place) = self.uncertain.iter().rposition(|it| it == value) {
+                    self.uncertain.remove(place);
+                }
+                if let Completion::Ok(_) = completion {
+                    self.added.insert(invocation.value.clone());
+                    self.sum += value;
+                }
             }
+            // An element that a read has returned must stay, whatever became of its add.
+            (_, Completion::Ok(Value::List(all))) => {
+                let seen = self
+                    .uncertain
+                    .extract_if(.., |it| all.contains(&Value::Int(*it)));
+                self.added.extend(seen.map(Value::Int));
+            }
+            _ => {}
         }
+    }
+
+    fn lacks_update(&self, state: &Value) -> bool {
+        let Value::Int(sum) = state else {
+            return self.object == CrdtKind::Set
+                && self.lacks_element(state.as_list().unwrap_or_default());
+        };
+        let below: i64 = self.uncertain.iter().filter(|it| **it < 0).sum();
+        let above: i64 = self.uncertain.iter().filter(|it| **it > 0).sum();
+        !(self.sum + below..=self.sum + above).contains(sum)
     }
 
     fn settle_time(&self) -> Duration {
@@ -77,10 +110,7 @@ impl Workload for CrdtWorkload {
     /// With updates of unknown outcome, a counter may never show this sum.
     fn is_at_rest(&self, completion: &Completion) -> bool {
         match (completion, self.object) {
-            (Completion::Ok(Value::List(all)), CrdtKind::Set) => {
-                let all: BTreeSet<&Value> = all.iter().collect();
-                self.added.iter().all(|element| all.contains(element))
-            }
+            (Completion::Ok(Value::List(all)), CrdtKind::Set) => !self.lacks_element(all),
             (Completion::Ok(value), CrdtKind::Counter) => *value == Value::Int(self.sum),
             _ => false,
         }

@@ -222,6 +222,12 @@ pub trait Workload: Send {
         true
     }
 
+    /// Whether a replica with this state certainly lacks an update, if replicas may differ for a while.
+    fn lacks_update(&self, state: &Value) -> bool {
+        let _ = state;
+        false
+    }
+
     /// An operation that does not affect the run. A system that completes it can serve.
     fn probe(&self) -> Invocation;
 }
@@ -394,6 +400,11 @@ const RELEASE: &str = "release";
 /// A transaction whose reads are one search for keys by value: each holds its own number, or
 /// nothing. In a history, it is an ordinary transaction.
 pub const SCAN: &str = "scan";
+
+/// The key in a step of a transaction, such as `["append", 7, 1]`.
+pub fn key_of_step(step: &Value) -> Option<&Value> {
+    step.as_list()?.get(1)
+}
 
 /// Every workload there is, those of the program's own protocols last.
 pub fn all() -> Vec<&'static WorkloadInfo> {
@@ -777,6 +788,28 @@ impl WorkloadInfo {
             Some(own) if self.has_own_operations() => !own.access(&invocation.f).is_read(),
             _ => is_write(invocation),
         }
+    }
+
+    /// Whether a healthy node refuses the operation with this name if its condition does not hold.
+    pub fn is_conditional(&self, f: &str) -> bool {
+        self.is_register() && f == "cas" || self.refusable.contains(&f)
+    }
+
+    /// The keys of an operation. The only object of a workload has the key nil.
+    pub fn keys_of(&self, invocation: &Invocation) -> Vec<Value> {
+        match &invocation.value {
+            Value::List(steps) if self.has_transactions() => {
+                steps.iter().filter_map(key_of_step).cloned().collect()
+            }
+            _ => vec![invocation.key.clone()],
+        }
+    }
+
+    /// Whether its final reads can also come during the load. Those of a queue or a lock take something,
+    /// and jobs and suspicions have times of their own.
+    pub fn can_be_read_back(&self) -> bool {
+        use ObjectKind::{Detectors, Jobs, Locks, Queues, Tests};
+        !matches!(self.object, Detectors | Jobs | Locks | Queues | Tests)
     }
 
     /// Whether the operation with this name only has to be right eventually.

@@ -15,7 +15,7 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 use tribunal_terminal::units::plural;
 
-use super::{Judge, SCAN};
+use super::{Judge, SCAN, key_of_step};
 
 #[derive(Default)]
 pub struct UnreadWrites {
@@ -91,7 +91,7 @@ impl UnreadWrites {
     /// Whether a transaction reads a key that has an unread write.
     pub fn has_write_for(&self, read: &Invocation) -> bool {
         let steps = steps_of(read).iter();
-        let mut keys = steps.filter_map(|step| step.as_list()?.get(1));
+        let mut keys = steps.filter_map(key_of_step);
         keys.any(|key| self.elements.contains_key(key) || self.registers.contains_key(key))
     }
 

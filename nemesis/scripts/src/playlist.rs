@@ -7,7 +7,6 @@ use std::str::FromStr;
 use tribunal_nemesis::FaultKind;
 
 use crate::Step;
-use crate::scenarios::{LAST_JOBS, MINORITY_DOWN, RANDOM};
 
 /// A script is given up after so many rounds that did not count, and two more for each that did. One that
 /// meets its waits in two rounds of three gets there in fewer than one of 100 runs.
@@ -15,11 +14,15 @@ const MISSES_MAX: u32 = 5;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Script {
-    /// The name of its scenario.
+    /// The name of its scenario. It decides nothing.
     pub name: String,
     pub rounds: u32,
     /// Whether a round that misses a wait is not repeated, and leaves the verdict alone.
     pub is_optional: bool,
+    /// Whether no request follows a round, because one could wake up a queue that has lost its last jobs.
+    pub is_quiet: bool,
+    /// Whether a seed has drawn its nodes, so that a replay may hit those with the same roles instead.
+    pub has_drawn_nodes: bool,
     pub steps: Vec<Step>,
 }
 
@@ -53,20 +56,29 @@ impl Script {
             name: name.to_owned(),
             rounds: 1,
             is_optional: true,
+            is_quiet: false,
+            has_drawn_nodes: false,
             steps,
         }
     }
 
-    /// Whether its nodes come from a timed schedule, and not from their roles.
-    pub fn has_drawn_nodes(&self) -> bool {
-        [RANDOM, MINORITY_DOWN].contains(&&*self.name)
+    /// The same for faults of a schedule.
+    pub fn drawn(name: &str, steps: Vec<Step>) -> Script {
+        Script {
+            has_drawn_nodes: true,
+            ..Script::generated(name, steps)
+        }
+    }
+
+    pub fn has_faults(&self) -> bool {
+        self.steps.iter().any(|step| step.fault().is_some())
     }
 
     /// Whether each round is a new try. An upgrade may have no way back, and the next round would wake up
     /// a queue that has lost its last jobs.
     pub fn can_be_repeated(&self) -> bool {
         let mut faults = self.steps.iter().filter_map(Step::fault);
-        self.name != LAST_JOBS && faults.all(|it| it.kind() != FaultKind::Upgrade)
+        !self.is_quiet && faults.all(|it| it.kind() != FaultKind::Upgrade)
     }
 }
 

@@ -59,20 +59,28 @@ pub const SCRIPTED_KINDS: [FaultKind; 8] = [
 pub const RANDOM: &str = "random";
 pub const MINORITY_DOWN: &str = "minority-down";
 
-pub const CRASH: &str = crash::SCENARIO.name;
-pub const FAILOVER: &str = failover::SCENARIO.name;
-pub const RESTART_ALL: &str = restart_all::SCENARIO.name;
-
-/// They find most bugs, so they come first, and every service needs them.
-pub const ESSENTIAL: [&str; 2] = [CRASH, FAILOVER];
-
 /// The scenario that only the workload `jobs` has.
 pub const LAST_JOBS: &str = last_jobs::SCENARIO.name;
 
+/// Returns at least one attempt, or the reason why there is none.
+type PlanAttempts = fn(&Layout) -> Result<Vec<Attempt>, Obstacle>;
+
+#[derive(Clone, Copy, Debug)]
 pub struct Scenario {
     pub name: &'static str,
-    /// Returns at least one attempt, or the reason why there is none.
-    pub attempts: fn(&Layout) -> Result<Vec<Attempt>, Obstacle>,
+    pub attempts: PlanAttempts,
+    pub essential: Option<Essential>,
+    /// Whether a turn hits all services at once, so that they share one tally.
+    pub is_of_all_services: bool,
+    /// Whether a report mentions it. Some exist only for one workload, or for built-in systems.
+    pub is_listed: fn(&Layout) -> bool,
+}
+
+/// The goals that find most bugs. Their scenarios come first, and every service needs them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Essential {
+    Crash,
+    Failover,
 }
 
 /// In the order of the report.
@@ -91,11 +99,15 @@ pub const SCRIPTED: [Scenario; 12] = [
     last_jobs::SCENARIO,
 ];
 
-/// Whether a report mentions a scenario. Some exist only for one workload, or for built-in systems.
-pub fn is_listed(scenario: &Scenario, layout: &Layout) -> bool {
-    let name = scenario.name;
-    if [crash_at_output::SCENARIO.name, quorum_swap::SCENARIO.name].contains(&name) {
-        return (scenario.attempts)(layout).is_ok();
+impl Scenario {
+    /// A scenario that counts its turns at each service, and that every report mentions.
+    const fn new(name: &'static str, attempts: PlanAttempts) -> Scenario {
+        Scenario {
+            name,
+            attempts,
+            essential: None,
+            is_of_all_services: false,
+            is_listed: |_| true,
+        }
     }
-    name != LAST_JOBS || layout.has_jobs
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use tribunal_nemesis::schedule::{LastFault, ScheduledFault, TriggerEvent};
+use tribunal_nemesis::schedule::{LastFault, ScheduledFault, Targets, TriggerEvent};
 use tribunal_nemesis::{FaultOption, Node, node_name};
 
 use crate::fault_step::FaultStep;
@@ -25,7 +25,7 @@ pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
         step.at = Some(fault.at - from);
         steps.push(step.into());
     }
-    Script::generated(RANDOM, steps)
+    Script::drawn(RANDOM, steps)
 }
 
 /// The `last` of a schedule.
@@ -35,12 +35,23 @@ pub fn minority_down(last: &LastFault) -> Script {
         fault += " --quiet";
     }
     let steps = [&fault, "await survivors"].map(generated_step);
-    Script::generated(MINORITY_DOWN, steps.into())
+    Script::drawn(MINORITY_DOWN, steps.into())
 }
 
 /// Divides the schedule of a file with `paced` into the scripts that it was recorded from.
 pub fn split_at_heals(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
     split(faults, |fault, part| part.end + STEP_GAP_MAX <= fault.at)
+}
+
+/// Divides a schedule where no fault is in place for this time. It stays whole if a fault may have to wait
+/// for its moment or its role.
+pub fn split_at_gaps(faults: &[ScheduledFault], gap: Duration) -> Vec<Range<usize>> {
+    let is_punctual = faults
+        .iter()
+        .all(|it| it.after.is_none() && matches!(it.targets, Targets::Nodes(_)));
+    split(faults, |fault, part| {
+        is_punctual && part.end + gap <= fault.at
+    })
 }
 
 /// Divides a schedule into short parts. Each lasts at least as long as the user's suite, so that faults

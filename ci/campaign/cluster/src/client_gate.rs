@@ -5,18 +5,33 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tribunal_nemesis::Node;
 
 /// Lets clients begin operations, except during a pause.
 #[derive(Default)]
 pub struct ClientGate(watch::Sender<GateState>);
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 struct GateState {
     open_operations: usize,
     pauses: usize,
     bursts: usize,
-    /// The pause before each operation, while the system recovers.
-    rest: Duration,
+    relief: Relief,
+}
+
+/// Less load for a system that is slow to recover.
+#[derive(Default, PartialEq, Eq)]
+pub struct Relief {
+    /// The pause before each operation.
+    pub rest: Duration,
+    /// The nodes whose clients wait.
+    pub spared: Vec<Node>,
+}
+
+impl GateState {
+    fn is_open_for(&self, node: Node) -> bool {
+        self.pauses == 0 && !self.relief.spared.contains(&node)
+    }
 }
 
 /// An open operation. It counts until this is dropped.
@@ -28,42 +43,42 @@ pub struct PauseGuard(Arc<ClientGate>);
 /// Clients ignore their rate until this is dropped.
 pub struct BurstGuard(Arc<ClientGate>);
 
-/// Clients rest before each operation until this is dropped.
-pub struct RestGuard(Arc<ClientGate>);
-
 impl ClientGate {
     pub fn begin_burst(self: &Arc<Self>) -> BurstGuard {
         self.0.send_modify(|state| state.bursts += 1);
         BurstGuard(Arc::clone(self))
     }
 
-    pub fn slow_down(self: &Arc<Self>, rest: Duration) -> RestGuard {
-        self.0.send_modify(|state| state.rest = rest);
-        RestGuard(Arc::clone(self))
+    pub fn set_relief(&self, relief: Relief) {
+        self.0.send_if_modified(|state| {
+            let is_new = state.relief != relief;
+            state.relief = relief;
+            is_new
+        });
     }
 
     pub fn is_in_burst(&self) -> bool {
         self.0.borrow().bursts > 0
     }
 
-    /// Waits until a client may begin an operation.
-    pub async fn enter(self: &Arc<Self>) -> OperationGuard {
+    /// Waits until a client of this node may begin an operation.
+    pub async fn enter(self: &Arc<Self>, node: Node) -> OperationGuard {
         let mut state = self.0.subscribe();
-        let rest = state.borrow().rest;
+        let rest = state.borrow().relief.rest;
         if !rest.is_zero() {
-            let _ = timeout(rest, state.wait_for(|state| state.rest.is_zero())).await;
+            let _ = timeout(rest, state.wait_for(|state| state.relief.rest.is_zero())).await;
         }
 
         loop {
             let begins = self.0.send_if_modified(|state| {
-                state.open_operations += usize::from(state.pauses == 0);
-                state.pauses == 0
+                state.open_operations += usize::from(state.is_open_for(node));
+                state.is_open_for(node)
             });
             if begins {
                 return OperationGuard(Arc::clone(self));
             }
             // The sender lives as long as this.
-            let _ = state.wait_for(|state| state.pauses == 0).await;
+            let _ = state.wait_for(|state| state.is_open_for(node)).await;
         }
     }
 
@@ -91,12 +106,6 @@ impl Drop for BurstGuard {
     }
 }
 
-impl Drop for RestGuard {
-    fn drop(&mut self) {
-        self.0.0.send_modify(|state| state.rest = Duration::ZERO);
-    }
-}
-
 impl Drop for PauseGuard {
     fn drop(&mut self) {
         self.0.0.send_modify(|state| state.pauses -= 1);
@@ -110,17 +119,17 @@ mod tests {
     #[tokio::test]
     async fn silence_begins_after_the_last_answer_and_no_client_speaks_during_it() {
         let gate = Arc::new(ClientGate::default());
-        let operation = gate.enter().await;
+        let operation = gate.enter(1).await;
         let answer = async { drop(operation) };
         let ((pause, is_idle), ()) = tokio::join!(gate.close(Duration::MAX), answer);
         assert!(is_idle);
         tokio::select! {
             biased;
-            _ = gate.enter() => panic!("a client spoke"),
+            _ = gate.enter(1) => panic!("a client spoke"),
             () = tokio::task::yield_now() => {}
         }
         drop(pause);
-        let _hangs = gate.enter().await;
+        let _hangs = gate.enter(1).await;
         assert!(!gate.close(Duration::ZERO).await.1);
     }
 
@@ -128,11 +137,14 @@ mod tests {
     async fn a_client_rests_only_while_the_gate_is_slow() {
         let gate = Arc::new(ClientGate::default());
         let began = tokio::time::Instant::now();
-        let slow = gate.slow_down(Duration::from_secs(1));
-        drop(gate.enter().await);
+        gate.set_relief(Relief {
+            rest: Duration::from_secs(1),
+            spared: vec![2],
+        });
+        drop(gate.enter(1).await);
         assert_eq!(began.elapsed(), Duration::from_secs(1));
 
-        let _ = tokio::join!(gate.enter(), async { drop(slow) });
+        let _ = tokio::join!(gate.enter(1), async { gate.set_relief(Relief::default()) });
         assert_eq!(began.elapsed(), Duration::from_secs(1));
     }
 }

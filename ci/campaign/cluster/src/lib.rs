@@ -23,7 +23,7 @@
 #[macro_use]
 extern crate tribunal_terminal;
 
-mod client_gate;
+pub mod client_gate;
 pub mod commands;
 // Only Linux has a switch, which containers need.
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]

@@ -11,12 +11,13 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tribunal_histories::{Header, Kind, Recorder, Value, recorder};
-use tribunal_nemesis::{Edge, Node, Notice, node_name};
+use tribunal_nemesis::{Edge, Node, Notice, Outcome, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::ClientRecord;
 use tribunal_record::fault_exposure::FaultExposure;
 use tribunal_record::meter::{LoadMeter, NO_FAULT, OpSample};
+use tribunal_record::recovery::{OperationKind, RecoveryRule, RecoveryTerms, Request, Response};
 use tribunal_record::timeline::Timeline;
 use tribunal_report::phase::Phase;
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
@@ -27,18 +28,13 @@ use super::client_gate::ClientGate;
 use super::fd_limit;
 use super::outputs::OutputWatch;
 use super::padded_client::PaddedClient;
+use super::workers::is_late;
 use crate::progress::RunProgress;
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
 const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-#[derive(Clone, Default)]
-pub struct WriteOutcomes {
-    pub is_any_acknowledged: bool,
-    pub last_error: String,
-}
 
 pub struct RunState {
     pub system: Arc<dyn System>,
@@ -68,7 +64,9 @@ pub struct RunState {
     timeline: Mutex<Timeline>,
     exposure: Mutex<FaultExposure>,
     observations: watch::Sender<Observations>,
-    write_outcomes: Mutex<WriteOutcomes>,
+    origin: tokio::time::Instant,
+    recovery: Mutex<RecoveryRule>,
+    written_keys: Mutex<BTreeSet<Value>>,
     unsettled_keys: Mutex<BTreeSet<Value>>,
     next_process: AtomicU64,
     /// The lowest number of a process that began after the last crash.
@@ -80,6 +78,8 @@ pub struct OpenOperation<'a> {
     invocation: &'a Invocation,
     recorded: recorder::Invocation,
     asked_node: Node,
+    /// `None` for an execution of a test, which has its own limits.
+    request: Option<Request>,
     began: Instant,
     /// The kinds of fault that were active at its invocation.
     conditions: Vec<String>,
@@ -106,11 +106,14 @@ impl RunState {
         let recorder = Recorder::create(&folder.history(), &header)
             .with_context(|| format!("write {}", folder.history().display()))?;
 
+        let has_standbys = service.is_some_and(|it| it.has_standbys);
+        let terms = recovery_terms(plan, &*system, &*workload, has_standbys);
+
         Ok(RunState {
             system,
             plans,
             client_nodes: plan.system.client_nodes().into(),
-            has_standbys: service.is_some_and(|it| it.has_standbys),
+            has_standbys,
             promised_settle: plan.system.promised_settle().unwrap_or_default(),
             options: ClientOptions {
                 timeout: load.timeout.0,
@@ -133,7 +136,9 @@ impl RunState {
             meter: Mutex::default(),
             exposure: Mutex::new(FaultExposure::new(&plan.system)),
             observations: watch::Sender::default(),
-            write_outcomes: Mutex::default(),
+            origin: tokio::time::Instant::now(),
+            recovery: Mutex::new(RecoveryRule::new(terms)),
+            written_keys: Mutex::default(),
             first_process_since_crash: AtomicU64::new(0),
             unsettled_keys: Mutex::default(),
             next_process: AtomicU64::new(0),
@@ -142,9 +147,13 @@ impl RunState {
 
     /// Waits until a test or an assertion fails.
     pub async fn await_failed_test(&self) {
-        while !self.has_failed_test.load(Ordering::Relaxed) && !self.outputs.has_violation() {
+        while !self.has_failed_test() {
             tokio::time::sleep(FAILURE_POLL_INTERVAL).await;
         }
+    }
+
+    pub fn has_failed_test(&self) -> bool {
+        self.has_failed_test.load(Ordering::Relaxed) || self.outputs.has_violation()
     }
 
     pub fn note_failed_test(&self) {
@@ -293,7 +302,16 @@ impl RunState {
             self.unsettled_keys().insert(invocation.key.clone());
         }
 
+        let mut request = None;
+        if !self.entry.has_only_tests() {
+            request = Some(
+                self.recovery()
+                    .note_request(asked_node, f, is_write, self.now()),
+            );
+        }
+
         Ok(OpenOperation {
+            request,
             invocation,
             recorded: invoked.map_err(history_error)?,
             asked_node,
@@ -315,6 +333,7 @@ impl RunState {
             invocation,
             recorded,
             asked_node,
+            request,
             began,
             conditions,
             open_faults,
@@ -357,18 +376,18 @@ impl RunState {
         self.observations.send_modify(|seen| {
             seen.on_completion(asked_node, is_write, invoked_at, acknowledged_by)
         });
-        if is_write {
-            let mut outcomes = self.write_outcomes.lock();
-            outcomes.is_any_acknowledged |= is_answer;
-            error
-                .unwrap_or_default()
-                .clone_into(&mut outcomes.last_error);
+        if let Some(request) = &request {
+            self.note_response(request, f, completion, latency);
+        }
+        if is_write && kind != Kind::Fail {
+            self.written_keys().extend(self.entry.keys_of(invocation));
         }
 
         self.meter()
             .record_at_node(asked_node, completion, is_answer);
         self.meter().record(&OpSample {
             f,
+            is_write,
             refusable: self.entry.refusable.contains(&f.as_str())
                 || matches!(completion, Completion::Refused(_)),
             phase,
@@ -395,8 +414,42 @@ impl RunState {
         self.observations.borrow().clone()
     }
 
-    pub fn write_outcomes(&self) -> WriteOutcomes {
-        self.write_outcomes.lock().clone()
+    /// The time of the history, on a clock that tests can pause.
+    pub fn now(&self) -> Duration {
+        self.origin.elapsed()
+    }
+
+    pub fn recovery(&self) -> MutexGuard<'_, RecoveryRule> {
+        self.recovery.lock()
+    }
+
+    /// Tells the rule for recovery how a request has ended.
+    pub fn note_response(
+        &self,
+        request: &Request,
+        f: &str,
+        completion: &Completion,
+        took: Duration,
+    ) {
+        let response = match completion {
+            Completion::Ok(_) => Response::Served,
+            _ if self.entry.is_answer(completion) => Response::Served,
+            Completion::Refused(_) if self.entry.is_conditional(f) => Response::Declined,
+            Completion::Fail(why) | Completion::Refused(why)
+                if !is_late(self, completion, took) =>
+            {
+                Response::Refused(why)
+            }
+            Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
+                Response::Missing(why)
+            }
+        };
+        self.recovery().note_response(request, response, self.now());
+    }
+
+    /// The keys that may have changed since they were last read back.
+    pub fn written_keys(&self) -> MutexGuard<'_, BTreeSet<Value>> {
+        self.written_keys.lock()
     }
 
     /// The keys of the user's model that have changed since their eventual reads were last right.
@@ -415,6 +468,13 @@ impl RunState {
             Edge::End => self.progress.remove_fault(fault),
         }
         self.exposure().on_notice(notice);
+
+        let is_skipped = notice.report.outcome == Outcome::Skipped;
+        match notice.edge {
+            Edge::Begin if !is_skipped => self.recovery().note_fault(fault),
+            Edge::End if is_skipped || notice.report.healed => self.recovery().note_heal(fault),
+            _ => {}
+        }
         Ok(())
     }
 
@@ -453,6 +513,28 @@ impl RunState {
 
     pub fn meter(&self) -> MutexGuard<'_, LoadMeter> {
         self.meter.lock()
+    }
+}
+
+fn recovery_terms(
+    plan: &Plan,
+    system: &dyn System,
+    workload: &dyn Workload,
+    has_standbys: bool,
+) -> RecoveryTerms {
+    let load = &plan.load;
+    let with_standbys = plan.system.info.conventions.workloads_with_standbys;
+    RecoveryTerms {
+        nodes: plan.system.client_nodes(),
+        limit: plan.recovery_limit(),
+        limit_after_faults: plan.recovery_limit().max(system.patience().restart),
+        has_standbys: has_standbys || with_standbys.contains(&load.workload.name),
+        has_writers_everywhere: plan.has_writers_everywhere()
+            && !plan.system.info.is_built_in()
+            && !load.workload.has_jobs(),
+        probe: OperationKind::of(
+            !load.workload.has_only_tests() && load.workload.is_write(&workload.probe()),
+        ),
     }
 }
 

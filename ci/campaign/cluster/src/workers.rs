@@ -127,6 +127,7 @@ async fn run_worker(
 ) -> anyhow::Result<()> {
     let mut background = JoinSet::new();
     let mut free = None;
+    let node = run.plans[worker % run.client_plans().len()].node;
     loop {
         let now = Instant::now();
         let due = if run.gate.is_in_burst() {
@@ -141,8 +142,8 @@ async fn run_worker(
         }
         let operation = tokio::select! {
             biased;
-            operation = run.gate.enter() => operation,
             _ = stop.wait_for(|stop| *stop) => break,
+            operation = run.gate.enter(node) => operation,
         };
 
         let client = free.take().unwrap_or_else(|| run.client(worker));
@@ -188,14 +189,8 @@ async fn invoke(
     invocation: Invocation,
 ) -> anyhow::Result<(ProcessClient, Completion)> {
     let process = run.continue_process(process);
-    let sent_at = Instant::now();
     let completion = run.perform(process, client.as_mut(), &invocation).await?;
     run.workload().observe(worker, &invocation, &completion);
-    if let Completion::Ok(_) = completion {
-        run.meter().record_answer(worker, Some(&invocation.f));
-    } else if is_refusal(&run, &completion, sent_at.elapsed()) {
-        run.meter().record_answer(worker, None);
-    }
     Ok(((process, client), completion))
 }
 
@@ -207,8 +202,11 @@ pub fn has_timed_out(completion: &Completion, took: Duration) -> bool {
 /// Whether a node of a third-party system refused the request before the timeout, like a standby.
 pub fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
     let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
-    let is_late = has_timed_out(completion, took) || took >= run.options.timeout;
-    has_failed && !is_late && run.system.described_in().is_some()
+    has_failed && !is_late(run, completion, took) && run.system.described_in().is_some()
+}
+
+pub(crate) fn is_late(run: &RunState, completion: &Completion, took: Duration) -> bool {
+    has_timed_out(completion, took) || took >= run.options.timeout
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use tribunal_report::phase::Phase;
 
 use super::jobs::JobWatch;
 use super::settling::Settling;
-use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states};
+use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states, recovery};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -28,6 +28,7 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Recovery);
         self.await_recovery().await;
+        live.run.recovery().note_all_healed();
         let agreement = convergence::await_agreement(&live.run, self.plan.deadlines).await;
 
         live.run.enter_phase(Phase::FinalReads);
@@ -163,11 +164,10 @@ impl Conductor<'_> {
         let detects = run.system.detects(self.plan.system.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
-        let mut silence = self.limit_of_at_least(self.plan.system.promised_recovery());
-        if let Some(breakdown) = &self.course.breakdown
-            && (self.course.stuck.is_some() || matches!(breakdown.symptom, Symptom::SilentNode(_)))
-        {
-            silence = self.rest_of(silence, &breakdown.symptom);
+        // After a crash or a lapse, a longer wait changes no verdict.
+        let mut silence = recovery::request_limit(run);
+        if self.has_lost_node() || self.course.stuck.is_some() || self.course.lapse().is_some() {
+            silence = self.plan.deadlines.after_crash();
         }
 
         let of_jobs = self.settle_jobs().await?;
@@ -178,10 +178,11 @@ impl Conductor<'_> {
             final_reads::read_at_answering_nodes(run, &reads, silence, &mut unanswered).await?;
         }
 
+        let settle = self.rest_of(self.plan.load.settle, &Symptom::StalledWork);
         let settling = Settling {
             run,
             live_check: self.live_check,
-            limit: self.rest_of(self.plan.load.settle, &Symptom::StalledWork),
+            limit: self.rest_of(settle, &Symptom::MissingWrites),
             silence,
             is_well: self.course.is_well(),
         };

@@ -1,5 +1,7 @@
 //! Gives the replicas of a converging workload time to agree. The reads are not recorded.
 
+use std::time::Duration;
+
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tribunal_adapter::{Completion, Invocation};
 use tribunal_cluster::probes;
@@ -7,10 +9,13 @@ use tribunal_cluster::run_state::RunState;
 use tribunal_histories::Value;
 use tribunal_nemesis::node_name;
 use tribunal_plan::deadlines::Deadlines;
+use tribunal_record::course::{ReadBack, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_report::phase::Phase;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::{REST_AFTER_FAILURE, SETTLE_TIME};
+
+use crate::settling::poll_interval;
 
 /// Compares what the replicas hold in the end. `None` if the workload needs no time to agree.
 pub async fn await_agreement(run: &RunState, deadlines: Deadlines) -> Option<Digests> {
@@ -50,6 +55,33 @@ pub async fn await_agreement(run: &RunState, deadlines: Deadlines) -> Option<Dig
             return Some(seen);
         }
         sleep(REST_AFTER_FAILURE).await;
+    }
+}
+
+/// Waits between two rounds until all replicas have every update. A checker would take recorded reads
+/// for final ones, because no update is under way.
+pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symptom> {
+    let (began, probe) = (run.now(), run.workload().probe());
+    loop {
+        let waited = run.now() - began;
+        let held = read_all_nodes(run, &probe, Instant::now() + limit)
+            .await
+            .held;
+
+        let symptom = if held.iter().any(|(_, it)| run.workload().lacks_update(it)) {
+            Symptom::MissingWrites
+        } else if held.iter().any(|(_, it)| *it != held[0].1) {
+            Symptom::DivergedReplicas
+        } else {
+            return Ok(ReadBack {
+                time: began..run.now(),
+                keys: [Value::Null].into(),
+            });
+        };
+        if waited >= limit.max(run.promised_settle) {
+            return Err(symptom);
+        }
+        sleep(poll_interval(waited)).await;
     }
 }
 

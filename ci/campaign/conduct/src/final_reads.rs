@@ -1,4 +1,5 @@
-//! The reads at the end of a run: everything that clients wrote, through every node.
+//! The reads at the end of a run: everything that clients wrote, through every node. Each round reads a
+//! part of that in the same way.
 //!
 //! A node may refuse all reads as a standby, or those of other shards. Every read needs an answer somewhere.
 
@@ -6,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::is_refusal;
@@ -16,8 +18,16 @@ use tribunal_record::course::MissedReads;
 use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
 use tribunal_workload::{REST_AFTER_FAILURE, ReadProgress};
 
+use crate::recovery;
+
 /// Number of clients that share the final reads of a node.
 const READERS: usize = 4;
+
+/// A new connection costs about as much as so many reads.
+const READS_PER_CONNECTION: usize = 8;
+
+/// A built-in node has no login, and answers many reads with one round of messages.
+const BUILT_IN_READERS: usize = 12;
 
 /// How long a read is repeated while it lacks an acknowledged write. The cluster is healed and idle
 /// by then, so a copy that is only behind needs a few heartbeats.
@@ -28,6 +38,9 @@ const REFUSALS_UNTIL_REST: usize = 8;
 
 /// A node refuses far quicker than this. A failure that takes so long may be a timeout of its client.
 const SLOW_FAILURE: Duration = Duration::from_millis(450);
+
+/// The rule needs three failures after the last success of any reader.
+const TIMEOUTS_MAX: u32 = 4;
 
 /// The progress of all nodes. Reads and nodes are known by their positions.
 struct ReadBoard {
@@ -71,6 +84,22 @@ struct ReadLimits {
     rests_by: Instant,
     /// Until then, a read is repeated if it lacks an acknowledged write.
     catches_up_by: Instant,
+    /// The number of clients at each node.
+    readers: usize,
+    is_final: bool,
+}
+
+impl ReadLimits {
+    fn at_end(run: &RunState, silence: Duration, settles: Duration) -> ReadLimits {
+        let now = Instant::now();
+        ReadLimits {
+            silence,
+            rests_by: now + settles,
+            catches_up_by: now + CATCH_UP_TIME.max(run.promised_settle),
+            readers: READERS,
+            is_final: true,
+        }
+    }
 }
 
 /// One of the clients that read through a node.
@@ -83,6 +112,8 @@ struct FinalReader {
     answers: Arc<Mutex<NodeAnswers>>,
     limits: ReadLimits,
     board: Arc<Mutex<ReadBoard>>,
+    /// Once it is closed, the reader only ends its open request, which the history needs.
+    results: mpsc::UnboundedSender<anyhow::Result<Option<MissedReads>>>,
     /// The reads of this client that have failed in a row, and the time that they took.
     failures: u32,
     waited: Duration,
@@ -100,7 +131,7 @@ pub async fn read_everything(
     run.progress
         .set_total(reads.len() * run.client_plans().len());
     let nodes: Vec<usize> = (0..run.client_plans().len()).collect();
-    read_through(run, &reads, &nodes, limit, settles).await
+    read_through(run, &reads, &nodes, ReadLimits::at_end(run, limit, settles)).await
 }
 
 /// Performs these reads at every node that has not `missed` any. Nodes that miss one are added.
@@ -117,38 +148,62 @@ pub async fn read_at_answering_nodes(
     let answers = |index: &usize| missed.iter().all(|it| it.node != run.plans[*index].node);
     let nodes: Vec<usize> = (0..run.client_plans().len()).filter(answers).collect();
     run.progress.set_total(reads.len() * nodes.len());
-    missed.extend(read_through(run, reads, &nodes, limit, Duration::ZERO).await?);
+    missed.extend(
+        read_through(
+            run,
+            reads,
+            &nodes,
+            ReadLimits::at_end(run, limit, Duration::ZERO),
+        )
+        .await?,
+    );
     Ok(())
 }
 
+/// Performs these reads once at every node that serves them. Returns whether all have responded.
+pub async fn read_between_rounds(
+    run: &Arc<RunState>,
+    reads: &[Invocation],
+) -> anyhow::Result<bool> {
+    let mut nodes = Vec::from_iter(0..run.client_plans().len());
+    nodes.retain(|index| run.recovery().has_answered_probe(run.plans[*index].node));
+
+    let readers = match run.system.described_in() {
+        Some(_) => reads.len().div_ceil(READS_PER_CONNECTION).min(READERS),
+        None => reads.len().min(BUILT_IN_READERS),
+    };
+    let limits = ReadLimits {
+        silence: recovery::request_limit(run),
+        rests_by: Instant::now(),
+        catches_up_by: Instant::now(),
+        readers,
+        is_final: false,
+    };
+    let missed = read_through(run, reads, &nodes, limits).await?;
+    Ok(missed.iter().all(|it| it.refused) && missed.len() < nodes.len().max(1))
+}
+
 /// Performs these reads at the nodes with these positions.
-pub async fn read_through(
+async fn read_through(
     run: &Arc<RunState>,
     reads: &[Invocation],
     nodes: &[usize],
-    limit: Duration,
-    settles: Duration,
+    limits: ReadLimits,
 ) -> anyhow::Result<Vec<MissedReads>> {
     let began = Instant::now();
-    let limits = ReadLimits {
-        silence: limit,
-        rests_by: began + settles,
-        catches_up_by: began + CATCH_UP_TIME.max(run.promised_settle),
-    };
-
     let board = Arc::new(Mutex::new(ReadBoard {
         unread: (0..reads.len()).collect(),
         refused: nodes.iter().map(|it| (*it, BTreeSet::new())).collect(),
         has_whole_node: false,
     }));
-    let mut readers = JoinSet::new();
+    let (results, mut ended) = mpsc::unbounded_channel();
     for &index in nodes {
         let answers = Arc::new(Mutex::new(NodeAnswers {
             count: 0,
             last: began,
             finished: 0,
         }));
-        for part in 0..READERS {
+        for part in 0..limits.readers {
             let (process, client) = run.client(index);
             let reader = FinalReader {
                 run: Arc::clone(run),
@@ -158,6 +213,7 @@ pub async fn read_through(
                 answers: Arc::clone(&answers),
                 limits,
                 board: Arc::clone(&board),
+                results: results.clone(),
                 failures: 0,
                 waited: Duration::ZERO,
             };
@@ -166,16 +222,21 @@ pub async fn read_through(
                 .cloned()
                 .enumerate()
                 .skip(part)
-                .step_by(READERS)
+                .step_by(limits.readers)
                 .collect();
-            let reading: BoxFuture<'static, _> = Box::pin(reader.read_all(share));
-            readers.spawn(reading);
+            let reading: BoxFuture<'static, _> = Box::pin(reader.read_and_report(share));
+            run.side_clients.lock().spawn(reading);
         }
     }
 
+    drop(results);
+
     let mut missed = Vec::new();
-    while let Some(done) = readers.join_next().await {
-        missed.extend(done??);
+    for _ in 0..nodes.len() * limits.readers {
+        missed.extend(ended.recv().await.context("a reader panicked")??);
+    }
+    while let Some(finished) = run.side_clients.lock().try_join_next() {
+        finished??;
     }
     Ok(merge_by_node(missed))
 }
@@ -191,8 +252,14 @@ fn merge_by_node(mut missed: Vec<MissedReads>) -> Vec<MissedReads> {
 }
 
 impl FinalReader {
+    async fn read_and_report(mut self, reads: VecDeque<(usize, Invocation)>) -> anyhow::Result<()> {
+        let result = self.read_all(reads).await;
+        let _ = self.results.send(result);
+        Ok(())
+    }
+
     async fn read_all(
-        mut self,
+        &mut self,
         mut reads: VecDeque<(usize, Invocation)>,
     ) -> anyhow::Result<Option<MissedReads>> {
         let mut refusals = 0;
@@ -224,6 +291,10 @@ impl FinalReader {
             if untried == 0 && self.board.lock().shows_shards() {
                 return Ok(None);
             }
+            let is_done_here = untried == 0 || self.answers.lock().count == 0;
+            if is_done_here && self.may_leave_reads() && self.board.lock().unread.is_empty() {
+                return Ok(None);
+            }
             if refusals >= reads.len().clamp(1, REFUSALS_UNTIL_REST)
                 && !self.board.lock().shows_shards()
             {
@@ -234,7 +305,7 @@ impl FinalReader {
 
         let mut answers = self.answers.lock();
         answers.finished += 1;
-        if answers.finished == READERS {
+        if answers.finished == self.limits.readers {
             self.board.lock().has_whole_node = true;
         }
         Ok(None)
@@ -248,7 +319,9 @@ impl FinalReader {
             .entry(self.index)
             .or_default()
             .remove(&position);
-        self.run.progress.advance();
+        if self.limits.is_final {
+            self.run.progress.advance();
+        }
     }
 
     /// Performs a read, and those that must follow it: a log or a queue is read in parts.
@@ -287,7 +360,9 @@ impl FinalReader {
             return ReadProgress::Complete;
         };
         let mut unread = self.run.unread_writes();
-        unread.remove_read(read, value);
+        if self.limits.is_final {
+            unread.remove_read(read, value);
+        }
 
         match workload.read_progress(read, value) {
             next @ ReadProgress::Continue(_) => next,
@@ -304,6 +379,10 @@ impl FinalReader {
         read: &Invocation,
     ) -> anyhow::Result<Result<Completion, Unanswered>> {
         loop {
+            if self.results.is_closed() {
+                return Ok(Err(Unanswered::Missed(self.missed_read(read))));
+            }
+
             let sent_at = Instant::now();
             let done = self.run.perform(self.process, &mut *self.client, read);
             let done = done.await?;
@@ -325,7 +404,9 @@ impl FinalReader {
 
             let silent_since = self.answers.lock().last;
             let refused = is_refusal(&self.run, &done, took);
-            if silent_since.elapsed() >= self.limits.silence || refused && self.may_be_standby() {
+            if self.has_asked_enough(silent_since.elapsed(), refused)
+                || refused && self.may_be_standby()
+            {
                 return Ok(Err(Unanswered::Missed(MissedReads {
                     why: Some(why),
                     refused,
@@ -333,7 +414,11 @@ impl FinalReader {
                     ..self.missed_read(read)
                 })));
             }
-            if refused && (self.run.has_standbys || self.run.meter().are_refusals_usual()) {
+            if refused
+                && (self.run.has_standbys
+                    || self.may_leave_reads()
+                    || self.run.meter().are_refusals_usual())
+            {
                 return Ok(Err(Unanswered::Postponed));
             }
 
@@ -343,6 +428,21 @@ impl FinalReader {
                 sleep(REST_AFTER_FAILURE).await;
             }
         }
+    }
+
+    /// A single read that hangs needs a few timeouts before the rule for recovery counts it.
+    fn has_asked_enough(&self, silence: Duration, is_refused: bool) -> bool {
+        let (rule, mut limit) = (self.run.recovery(), self.limits.silence);
+        let is_owed = !is_refused && rule.has_answered_probe(self.run.plans[self.index].node);
+        if is_owed && limit > rule.limit() && rule.lapse().is_none() {
+            limit += TIMEOUTS_MAX * self.run.options.timeout;
+        }
+        silence >= limit
+    }
+
+    /// Between rounds, a node that may be a follower is not asked again for what another one has served.
+    fn may_leave_reads(&self) -> bool {
+        !self.limits.is_final && self.run.recovery().has_roles()
     }
 
     /// Whether the node may refuse until the end, because another one serves in its place.
@@ -363,18 +463,15 @@ impl FinalReader {
     }
 
     fn missed_read(&self, read: &Invocation) -> MissedReads {
-        let answers = *self.answers.lock();
-        let nodes = self.run.client_plans().len();
+        let node = self.run.plans[self.index].node;
         MissedReads {
-            node: self.run.plans[self.index].node,
+            node,
             reads: 1,
             first: describe_read(read),
-            answers: answers.count,
-            time: answers.last.elapsed(),
             why: None,
             refused: false,
             slow: false,
-            served: self.run.meter().ever_answered(self.index, nodes),
+            served: self.run.recovery().has_answered_probe(node),
         }
     }
 }

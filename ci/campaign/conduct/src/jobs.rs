@@ -19,6 +19,7 @@ use tribunal_record::course::{Settlement, Symptom};
 use tribunal_terminal::units::plural;
 use tribunal_workload::{Jobs, REST_AFTER_FAILURE};
 
+use super::recovery;
 use super::settling::{BACKLOG_FACTOR, poll_interval};
 
 /// Once the new job has run, those that it has woken up get this time to follow.
@@ -97,7 +98,7 @@ impl<'a> JobWatch<'a> {
         for limit in [RECONNECT_TIME.min(self.limit), self.limit] {
             if progress == Progress::Stopped {
                 if !self.submit().await? {
-                    return Ok(Some(Symptom::NoWrites(self.last_error.clone())));
+                    return Ok(Some(Symptom::RefusedJobs));
                 }
                 progress = self.await_until(limit, &has_new_run).await?;
             }
@@ -256,7 +257,7 @@ impl<'a> JobWatch<'a> {
 
     /// Returns whether a job was accepted within the limit.
     async fn submit(&mut self) -> anyhow::Result<bool> {
-        let deadline = Instant::now() + self.limit;
+        let deadline = Instant::now() + recovery::request_limit(self.run);
         while Instant::now() < deadline {
             let submission = self.jobs().submit();
             if self.perform(&submission).await?.is_some() {

@@ -3,7 +3,7 @@
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
 //! ```text
-//!   start ── pressure ── load ── heal ─ minority down ─ quiet ── final reads ── digests ── stop
+//!   start ── pressure ── load ─ minority down ─ heal ── quiet ── final reads ── digests ── stop
 //!                         │                                                                ▲
 //!                         └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
 //! ```
@@ -13,12 +13,12 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`pressure`], [`edges`], [`load`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
+//! | [`pressure`], [`edges`], [`load`], [`rounds`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
 //! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
-//! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
+//! | [`recovery`], [`idle_followers`], [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 #![cfg(unix)]
@@ -33,6 +33,7 @@ mod digests;
 mod edges;
 mod final_reads;
 mod flood;
+mod idle_followers;
 mod in_doubt;
 pub mod jobs;
 mod leaders;
@@ -44,6 +45,8 @@ mod overtime;
 pub mod own_tests;
 mod pressure;
 mod printed_states;
+mod recovery;
+mod rounds;
 mod scenarios;
 pub mod settling;
 mod shard_writes;
@@ -65,7 +68,7 @@ use tribunal_nemesis::{BoxFuture, Nemesis};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::test_plan::TestPlan;
-use tribunal_record::course::Course;
+use tribunal_record::course::{Breakdown, Course};
 use tribunal_record::in_doubt::DoubtTracker;
 use tribunal_record::live_check::LiveCheck;
 use tribunal_record::{NodeRecord, RunRecord};
@@ -89,6 +92,7 @@ pub struct Conductor<'a> {
     in_doubt: Option<NodePoller<DoubtTracker>>,
     leaders: Option<NodePoller<RoleLog>>,
     machine: MachineWatch,
+    recovery_watch: JoinSet<()>,
     /// It comes last, so that it is dropped after everything that uses the nodes.
     running: RunningCluster,
 }
@@ -109,6 +113,7 @@ impl<'a> Conductor<'a> {
             .transpose()?;
 
         Ok(Conductor {
+            recovery_watch: recovery::spawn_watch(run, plan.deadlines),
             plan,
             schedule,
             folder,
@@ -175,6 +180,7 @@ impl<'a> Conductor<'a> {
 
     /// Returns the record, and the cluster, which is stopped unless it is to keep running.
     pub async fn finish(mut self, keeps_running: bool) -> (RunRecord, RunningCluster) {
+        self.end_clients();
         let finished_jobs = self.finished_jobs();
         let machine = self.machine.finish();
         // Stopping the nodes one after the other can cause elections, which do not count.
@@ -224,6 +230,22 @@ impl<'a> Conductor<'a> {
             cpu: cpu::since(self.running.cpu_before),
         };
         (record, self.running)
+    }
+
+    /// Ends the readers that Ctrl-C has left, and keeps a lapse that has come after the rounds.
+    fn end_clients(&mut self) {
+        let run = &self.running.live.run;
+        run.side_clients.lock().abort_all();
+        self.recovery_watch.abort_all();
+
+        if let Some(lapse) = run.recovery().take_lapse()
+            && !lapse.is_under_fault
+            && self.course.lapse().is_none()
+            && self.course.stuck.is_none()
+        {
+            let after = self.course.faults.first().map(|_| "the heal".to_owned());
+            self.course.breakdown = Some(Breakdown::of_lapse(lapse, after));
+        }
     }
 
     /// Returns false if the cluster failed to start, which the judge holds against the system.

@@ -11,15 +11,18 @@ use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::workers::{LoadPace, Workers, join_all};
 use tribunal_nemesis::nemesis::Limits;
 use tribunal_nemesis::{Cluster, Nemesis, Notice};
+use tribunal_record::course::Course;
+use tribunal_record::live_check::LiveCheck;
 use tribunal_report::phase::Phase;
-use tribunal_scripts::timed::minority_down;
 use tribunal_terminal::exit::is_usage;
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_workload::ObjectKind;
 
 use super::overtime::RunningLoad;
-use super::scenarios::ScenarioRun;
+use super::rounds::RoundLoop;
+use super::scenarios::LiveStage;
 use super::scenarios::journal::FaultJournal;
+use super::scenarios::supply::LoadSupply;
 use super::scenarios::tally::ScenarioTally;
 use super::{Conductor, flood, in_doubt, leaders, pressure, shard_writes};
 
@@ -33,6 +36,27 @@ struct LoadTasks {
     nemesis: Nemesis,
     /// The errors from recording the notices of the nemesis.
     errors: mpsc::UnboundedReceiver<anyhow::Error>,
+}
+
+enum LoadEnd {
+    AfterRounds,
+    /// The phases after the heal still follow.
+    Violation,
+    Stopped,
+    Interrupted,
+    Flood(String),
+}
+
+impl LoadEnd {
+    fn add_to(self, course: &mut Course) {
+        match self {
+            LoadEnd::AfterRounds => {}
+            LoadEnd::Violation => course.has_failed_round = true,
+            LoadEnd::Stopped => course.stopped = true,
+            LoadEnd::Interrupted => course.interrupted = true,
+            LoadEnd::Flood(flood) => course.flood = Some(flood),
+        }
+    }
 }
 
 impl Conductor<'_> {
@@ -57,9 +81,6 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Heal);
         self.heal(&mut tasks, interrupt).await?;
-        let journal = self
-            .run_minority_down(journal, &tasks.nemesis, interrupt)
-            .await?;
         shard_writes::finish(&live.run).await?;
         (self.schedule, self.course.rounds) = journal.finish(&tasks.nemesis, self.folder)?;
 
@@ -115,7 +136,6 @@ impl Conductor<'_> {
             plan: &self.plan,
             folder: self.folder,
             live: &self.running.live,
-            live_check: self.live_check,
             nemesis,
             tests: self.tests.as_deref(),
             exits: &self.running.exits,
@@ -135,49 +155,49 @@ impl Conductor<'_> {
         let flood = flood::await_flood(&self.plan.system, self.folder);
         let load = self.running_load(&tasks.nemesis);
 
-        let journal = FaultJournal::new(load, self.schedule.clone());
-        let mut scenarios = ScenarioRun::new(load, journal);
+        let mut stage = LiveStage::new(load, self.schedule.clone());
+        let mut supply = LoadSupply::new(&stage);
+        let mut rounds = RoundLoop::new(&self.plan, run, self.live_check, &mut course);
+        let mut seen = None;
 
-        tokio::select! {
-            done = Box::pin(scenarios.run()) => {
-                done?;
-                course.uptime = Some(load.uptime());
-            }
+        let end = tokio::select! {
+            done = Box::pin(rounds.run(&mut stage, &mut supply)) => done.map(|()| LoadEnd::AfterRounds)?,
             () = live.maintenance.run_during_load() => unreachable!("it never ends"),
 
             // The run ends early.
-            flood = flood => course.flood = Some(flood),
-            is_final = await_violation(load, &mut course.violation_seen) => course.stopped = is_final,
-            () = run.await_own_failure() => course.stopped = true,
-            () = interrupt.wait() => course.interrupted = true,
+            flood = flood => LoadEnd::Flood(flood),
+            end = await_violation(load, self.live_check, &mut seen) => end,
+            () = run.await_own_failure() => LoadEnd::Stopped,
+            () = interrupt.wait() => LoadEnd::Interrupted,
             Err(error) = join_all(&mut tasks.drivers) => {
                 // A test that fails before the first fault is not to blame if the system has failed.
                 if !is_usage(&error) || exits.is_empty() && !run.outputs.has_violation() {
                     return Err(error);
                 }
-                course.stopped = true;
+                LoadEnd::Stopped
             }
 
             // The harness has failed.
             error = live.damage_reads.run_during_load(run) => return Err(error),
             error = tasks.workers.await_failure() => return Err(error),
             Some(error) = tasks.errors.recv() => return Err(error),
-        }
+        };
+        // The loop may be holding the clients back.
+        tasks.workers.stop();
+        drop(rounds);
 
-        if course.interrupted {
-            course.uptime = Some(load.uptime());
+        let has_failed = course.has_failed_round || course.breakdown.is_some();
+        if matches!(end, LoadEnd::AfterRounds | LoadEnd::Interrupted) && !has_failed {
+            course.uptime = supply.uptime.take().or_else(|| Some(load.uptime()));
         }
-        if scenarios.is_refuted {
-            course.violation_seen = Some(run.recorder.started().elapsed());
-        }
-        course.breakdown = scenarios.breakdown;
-        course.unreached = scenarios.unreached;
-        course.survivors = scenarios.survivors.result;
+        end.add_to(&mut course);
+        course.violation_seen = seen.or(course.violation_seen);
+        course.unreached = supply.unreached.take();
 
-        let (mut journal, tally) = (scenarios.journal, scenarios.tally);
-        journal.cut_round_short();
+        let records = stage.finish(&mut course);
+        drop(supply);
         self.course = course;
-        Ok((journal, tally))
+        Ok(records)
     }
 
     /// Heals all faults. Open operations and tests may need that to come to their end.
@@ -187,12 +207,14 @@ impl Conductor<'_> {
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<()> {
         self.running.live.maintenance.stop();
-        tasks.workers.stop();
         if let Some(tests) = &self.tests {
             tests.end_load();
         }
 
-        self.course.healing = tasks.nemesis.heal_all().await;
+        // A heal that has failed in the last round has had its time.
+        if self.course.healing.complete() {
+            self.course.healing = tasks.nemesis.heal_all().await;
+        }
 
         self.end_drivers(&mut tasks.drivers, interrupt).await?;
         tasks.workers.join().await?;
@@ -227,53 +249,17 @@ impl Conductor<'_> {
         }
         Ok(())
     }
-
-    /// Breaks a few nodes again, if the schedule says so and the cluster is whole.
-    async fn run_minority_down(
-        &mut self,
-        journal: FaultJournal,
-        nemesis: &Nemesis,
-        interrupt: &mut Interrupt,
-    ) -> anyhow::Result<FaultJournal> {
-        let script = match &journal.schedule.last {
-            Some(last) if self.course.can_take_more_faults() => minority_down(last),
-            _ => return Ok(journal),
-        };
-
-        self.running.live.run.enter_phase(Phase::MinorityDown);
-        let faults_of_load = journal.len();
-        let mut scenarios = ScenarioRun::new(self.running_load(nemesis), journal);
-        if nemesis.resume().await {
-            let playing = async {
-                scenarios.await_leaders().await;
-                scenarios.play_once(&script).await
-            };
-            tokio::select! {
-                played = playing => played?,
-                () = interrupt.wait() => {}
-            }
-        }
-
-        // A schedule has this fault as its `last`.
-        let (mut journal, survivors) = (scenarios.journal, scenarios.survivors);
-        journal.cut_round_short();
-        journal.schedule.faults.truncate(faults_of_load);
-
-        self.course.survivors = survivors.result;
-        self.course.healing = nemesis.heal_all().await;
-        if let Some(mut workers) = survivors.workers {
-            workers.stop();
-            workers.join().await?;
-        }
-        Ok(journal)
-    }
 }
 
 /// Shows the first violation when it is seen, and notes its time. Returns only if the load is to stop
-/// there, and says whether the rest of the run is skipped, too.
-async fn await_violation(load: RunningLoad<'_>, seen: &mut Option<Duration>) -> bool {
+/// there, within its round.
+async fn await_violation(
+    load: RunningLoad<'_>,
+    live_check: &dyn LiveCheck,
+    seen: &mut Option<Duration>,
+) -> LoadEnd {
     let place = tokio::select! {
-        place = load.live_check.await_violation() => Some(place),
+        place = live_check.await_violation() => Some(place),
         () = load.run().await_failed_test() => None,
     };
     *seen = Some(load.run().recorder.started().elapsed());
@@ -287,14 +273,18 @@ async fn await_violation(load: RunningLoad<'_>, seen: &mut Option<Duration>) -> 
         None => "violation: a test or an assertion has failed".to_owned(),
     });
     if load.plan.checks.stop_on_invalid {
-        return true;
+        return LoadEnd::Stopped;
     }
     if load.plan.faults.playlist.is_some() {
         // The first wrong read does not show its kind. The final reads do.
-        return place.is_none();
+        return place.map_or(LoadEnd::Stopped, |_| LoadEnd::Violation);
     }
 
-    progress.print_line("the run goes on; Ctrl-C shows the counterexample now");
+    progress.print_line(if load.plan.time.can_grow && load.plan.is_paced() {
+        "the run ends with this round, unless it has seen only stale reads"
+    } else {
+        "the run goes on; Ctrl-C shows the counterexample now"
+    });
     std::future::pending().await
 }
 

@@ -12,7 +12,6 @@ use tribunal_nemesis::Nemesis;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
-use tribunal_record::live_check::LiveCheck;
 use tribunal_record::untested;
 use tribunal_record::uptime::LoadUptime;
 
@@ -26,7 +25,6 @@ pub struct RunningLoad<'a> {
     pub plan: &'a Plan,
     pub folder: &'a RunFolder,
     pub live: &'a LiveCluster,
-    pub live_check: &'a dyn LiveCheck,
     pub nemesis: &'a Nemesis,
     pub tests: Option<&'a OwnTests>,
     /// Nodes that have crashed. After a crash, more time changes no verdict.
@@ -57,8 +55,7 @@ impl<'a> RunningLoad<'a> {
         }
     }
 
-    /// Whether a kind of fault, a kind of operation or a node has yet to take effect, for the first
-    /// time or again.
+    /// Whether a kind of fault, a kind of operation or a node has yet to take effect.
     fn lacks_effect(&self) -> bool {
         if self.nemesis.awaits_effect() {
             return true;
@@ -67,8 +64,7 @@ impl<'a> RunningLoad<'a> {
         let (load, meter) = (&self.plan.load, self.run().meter());
         let lacks_operation = !untested::operations_without_effect(load, &meter).is_empty();
         let failing = untested::failing_nodes(&self.plan.system.info, load.workload, &meter);
-        let has_stopped = !meter.stopped_operations().is_empty();
-        (lacks_operation || !failing.is_empty() || has_stopped) && self.can_gain_from_time()
+        (lacks_operation || !failing.is_empty()) && self.can_gain_from_time()
     }
 
     pub fn can_gain_from_time(&self) -> bool {

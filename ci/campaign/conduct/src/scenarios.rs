@@ -1,15 +1,12 @@
-//! Takes a running load through its scenarios.
-//!
-//! After each round, the system must work again. If it does not, no later fault may cure it:
-//! the load ends, and the phases after the heal collect the evidence.
+//! The two sides of [the loop](crate::rounds) in a real run: the supply of scripts, and the stage for them.
 //!
 //! | module | holds |
 //! |---|---|
-//! | `generated`, `casting` | the usual scenarios, and what their scripts get to know |
-//! | `listed`, `timed`, `make_up` | the scripts of a file, of a schedule, and for faults that tested too little |
+//! | `supply` | the order in which a load gets its scripts from the next four |
+//! | `generated`, `listed`, `timed`, `make_up` | the usual scenarios; the scripts of a file, of a schedule, and for faults that tested too little |
+//! | `casting` | what a generated script gets to know |
 //! | `stage` | the load as the player sees it |
 //! | `failover`, `leader_claims` | the wait until other nodes have taken over |
-//! | `health` | the check that the system works again |
 //! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
 //! | `journal`, `tally` | the scripts and faults as they were played, and the result of each scenario |
 
@@ -17,62 +14,61 @@ mod casting;
 mod failover;
 mod failover_limits;
 mod generated;
-pub mod health;
 pub mod journal;
 mod leader_claims;
-mod listed;
+pub mod listed;
 mod make_up;
 mod stage;
+pub mod supply;
 pub mod tally;
 mod time_budget;
-mod timed;
+pub mod timed;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
+use tribunal_cluster::readiness;
+use tribunal_nemesis::Healing;
 use tribunal_nemesis::nemesis::HeldFault;
-use tribunal_record::course::Breakdown;
-use tribunal_scripts::Script;
-use tribunal_scripts::player::{self, Miss, MissedStep, NodeOrder, Stage};
-use tribunal_scripts::scenarios::{Attempt, Layout, RANDOM, Rank};
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_record::course::{Breakdown, Course, MinorityLoss, Symptom};
+use tribunal_scripts::player::{self, Miss, MissedStep};
+use tribunal_scripts::scenarios::Layout;
 
-use self::failover::Takeover;
+use self::failover::{MissedFailover, Takeover};
 use self::failover_limits::FailoverLimits;
-use self::health::{Depth, Health};
 use self::journal::FaultJournal;
 use self::leader_claims::LeaderClaims;
 use self::tally::ScenarioTally;
 use self::time_budget::TimeBudget;
-use super::minority_loss::SurvivorWatch;
-use super::overtime::RunningLoad;
+use crate::digests;
+use crate::idle_followers::find_idle_follower;
+use crate::jobs::JobWatch;
+use crate::overtime::RunningLoad;
+use crate::rounds::{Round, RoundResult, RoundStage, Timing};
 
-/// Before the first fault, the nodes must have data to lose, and must have shown their usual calls.
-const WARM_UP: Duration = Duration::from_millis(700);
+/// The time that a node gets to begin with a request of a test suite.
+const SUITE_CALM: Duration = Duration::from_millis(25);
 
 /// It outlives the future that drives it, which Ctrl-C or a violation may drop at any point.
-pub struct ScenarioRun<'a> {
-    pub load: RunningLoad<'a>,
-    pub journal: FaultJournal,
-    pub tally: ScenarioTally,
-    pub breakdown: Option<Breakdown>,
-    pub survivors: SurvivorWatch,
-    /// Whether a check between rounds has found a violation in the history.
-    pub is_refuted: bool,
-    /// The reason why a script of the plan has not had its rounds.
-    pub unreached: Option<String>,
+pub struct LiveStage<'a> {
+    load: RunningLoad<'a>,
+    journal: FaultJournal,
+    tally: ScenarioTally,
+    survivors: Option<MinorityLoss>,
+    missed_failover: Option<MissedFailover>,
+    /// Set from a heal of everything until the next fault.
+    healing: Option<Healing>,
     /// The time of the schedule at which the current round began, and its faults by id.
     round_began: Duration,
     handles: BTreeMap<u64, HeldFault>,
     seen: RoundSightings,
     leaders: Mutex<LeaderClaims>,
     layout: Layout,
-    health: Health<'a>,
     budget: TimeBudget,
     failovers: FailoverLimits,
-    /// The attempts whose clock nobody reads, or whose edge nobody uses.
-    unused: Vec<Attempt>,
     /// The place of the next fault within a test suite, from 0 to 1.
     suite_offset: f64,
 }
@@ -84,121 +80,184 @@ struct RoundSightings {
     takeover: Option<Takeover>,
 }
 
-impl<'a> ScenarioRun<'a> {
-    pub fn new(load: RunningLoad<'a>, journal: FaultJournal) -> ScenarioRun<'a> {
-        ScenarioRun {
+impl<'a> LiveStage<'a> {
+    pub fn new(load: RunningLoad<'a>, schedule: Schedule) -> LiveStage<'a> {
+        LiveStage {
             layout: load.plan.layout(),
-            health: Health::new(load),
             budget: TimeBudget::new(load.plan, load.began),
             suite_offset: casting::first_offset(load.plan.seed),
             tally: ScenarioTally::default(),
-            breakdown: None,
-            survivors: SurvivorWatch::default(),
-            is_refuted: false,
-            unreached: None,
+            survivors: None,
+            missed_failover: None,
+            healing: None,
             round_began: Duration::ZERO,
             handles: BTreeMap::new(),
             seen: RoundSightings::default(),
             leaders: Mutex::default(),
             failovers: FailoverLimits::default(),
-            unused: Vec::new(),
-            journal,
+            journal: FaultJournal::new(load, schedule),
             load,
         }
     }
 
-    /// Returns when the load can end.
-    pub async fn run(&mut self) -> anyhow::Result<()> {
-        let faults = &self.load.plan.faults;
-        let mut has_ended = false;
-        match &faults.playlist {
-            Some(playlist) => self.run_listed(playlist).await?,
-            None if faults.has_scripts() => self.run_generated().await?,
-            None => has_ended = self.run_whole_schedule().await?,
-        }
-        let has_verdict = self.breakdown.is_some() || self.is_refuted || self.unreached.is_some();
-        if has_verdict || faults.has_steps() && self.is_broken() {
-            return Ok(());
-        }
-
-        // Nothing may follow the last fault that could wake up a queue.
-        if self.layout.has_jobs && !faults.has_scripts() && self.journal.len() > 0 {
-            return Ok(());
+    /// Adds what only the stage has seen to the course.
+    pub fn finish(mut self, course: &mut Course) -> (FaultJournal, ScenarioTally) {
+        course.survivors = self.survivors;
+        course.healing = self.healing.unwrap_or_default();
+        if let Some(MissedFailover { time, .. }) = self.missed_failover {
+            let after = Some("a fault".to_owned());
+            course.breakdown.get_or_insert(Breakdown {
+                after,
+                symptom: Symptom::NoFailover,
+                time,
+            });
         }
 
-        if !has_ended {
-            self.load.await_end().await;
+        self.journal.cut_round_short();
+        (self.journal, self.tally)
+    }
+
+    /// Returns false if the round will meet no request.
+    async fn await_start(&mut self, round: &Round) -> bool {
+        match round.timing {
+            Timing::Now | Timing::AsWritten | Timing::RestOfLoad => {}
+            Timing::AfterCalm => {
+                return self
+                    .await_traffic(self.draw_calm(&round.label, round.turn))
+                    .await;
+            }
+            Timing::AfterElections => self.await_leaders().await,
+            Timing::At(due) => {
+                if self.load.plan.faults.is_drawn() && !self.layout.has_workload {
+                    self.await_traffic(SUITE_CALM).await;
+                }
+                sleep_until(due).await;
+            }
         }
-        if self.journal.len() > 0 && self.load.run().exposure().open_faults().is_empty() {
-            self.check(RANDOM, Depth::EndOfLoad).await?;
+        true
+    }
+
+    fn begin_round(&mut self, round: &Round) -> anyhow::Result<()> {
+        self.handles.clear();
+        self.seen = RoundSightings::default();
+        self.leaders.lock().begin_round();
+        if !matches!(round.timing, Timing::AsWritten | Timing::RestOfLoad) {
+            self.round_began = self.journal.now();
         }
-        if faults.is_drawn() {
-            self.run_make_up_rounds().await?;
+
+        let (script, mut index) = (&round.script, round.index);
+        if index.is_none() && script.has_faults() {
+            index = self.journal.save_script(script, self.load.folder)?;
         }
-        if faults.has_scripts() {
-            self.run_ranks(0, &[Rank::Last]).await?;
+        if let Some(index) = index {
+            let number = self.journal.begin_round(script, index);
+            self.load
+                .run()
+                .progress
+                .set_scenario(&format!("{} #{number}", script.name));
         }
         Ok(())
     }
 
-    async fn warm_up(&mut self) {
-        self.health.take_baseline().await;
-        // Services have had their clients already, to show their edges.
-        let plan = self.load.plan;
-        let has_had_clients = self.layout.is_composed() && plan.faults.is_drawn();
-        if plan.load.pressure.0.is_zero() && !has_had_clients {
-            sleep(WARM_UP).await;
-        }
-    }
-
-    /// Plays a generated script whose faults the judge looks at, whether the round counts or not.
-    pub async fn play_once(&mut self, script: &Script) -> anyhow::Result<()> {
-        let index = self.journal.save_script(script, self.load.folder)?;
-        let order = self.node_order(&script.name, 0);
-        self.play_round(script, index, &order, true).await.map(drop)
-    }
-
-    /// `index` is that of the script in the campaign file, if it is there. A round counts only if it
-    /// `has_traffic`.
-    async fn play_round(
-        &mut self,
-        script: &Script,
-        index: Option<usize>,
-        order: &NodeOrder,
-        has_traffic: bool,
-    ) -> anyhow::Result<Result<(), MissedStep>> {
-        self.handles.clear();
-        self.seen = RoundSightings::default();
-        self.leaders.lock().begin_round();
-        self.round_began = self.journal.now();
-        if let Some(index) = index {
-            let round = self.journal.begin_round(script, index);
-            self.load
-                .run()
-                .progress
-                .set_scenario(&format!("{} #{round}", script.name));
+    async fn take_steps(&mut self, round: &Round) -> RoundResult {
+        let (load, order) = (self.load, self.node_order(&round.label, round.turn));
+        let playing = Box::pin(player::play(&round.script.steps, &order, self));
+        if round.timing != Timing::RestOfLoad {
+            return playing.await;
         }
 
-        let mut result = Box::pin(player::play(&script.steps, order, self)).await;
+        // The judge reports the faults that have had no effect.
+        tokio::select! {
+            biased;
+            _ = playing => load.await_end().await,
+            () = load.await_end() => {}
+        }
+        Ok(())
+    }
+}
+
+impl RoundStage for LiveStage<'_> {
+    async fn play(&mut self, round: &Round) -> anyhow::Result<RoundResult> {
+        if self.healing.take().is_some() && !self.load.nemesis.resume().await {
+            return Ok(miss_first_step("the cluster was not whole"));
+        }
+        let has_traffic = self.await_start(round).await;
+        self.begin_round(round)?;
+
+        let mut result = self.take_steps(round).await;
         if !has_traffic {
-            let miss = Miss::Goal("the test sent no request".to_owned());
-            result = result.and(Err(MissedStep { position: 0, miss }));
+            result = result.and(miss_first_step("the test sent no request"));
         }
 
         self.journal
             .end_round(result.as_ref().err().map(|it| it.position));
-        self.journal.save_if_due(self.load.folder)?;
+        if round.script.has_faults() {
+            self.journal.save_if_due(self.load.folder)?;
+        }
         Ok(result)
     }
 
-    async fn check(&mut self, after: &str, depth: Depth) -> anyhow::Result<()> {
-        if !self.is_broken() {
-            self.breakdown = self.health.check(after, depth).await?;
+    async fn heal(&mut self, round: &Round) {
+        if round.timing == Timing::RestOfLoad && self.journal.len() > 0 {
+            self.healing = Some(self.load.nemesis.heal_all().await);
         }
-        Ok(())
     }
 
-    fn has_lost_node(&self) -> bool {
+    fn has_failed(&self) -> bool {
         !self.load.exits.is_empty()
+            || self.healing.as_ref().is_some_and(|it| !it.complete())
+            || self
+                .survivors
+                .as_ref()
+                .is_some_and(|it| !it.missing.is_empty())
     }
+
+    async fn await_ready_nodes(&self) -> Option<Symptom> {
+        // A heal of everything has just asked them, and a needless probe could pass for a request of the
+        // user's tests.
+        let mut faults = self
+            .handles
+            .keys()
+            .filter_map(|id| self.load.nemesis.report(*id));
+        let is_verified =
+            !self.layout.has_workload && !self.layout.is_composed() && faults.all(|it| it.healed);
+        if self.handles.is_empty() || self.healing.is_some() || is_verified {
+            return None;
+        }
+        let deadline = Instant::now() + self.load.run().recovery().limit();
+        let ready = readiness::await_nodes(self.load.live, deadline).await;
+        ready.err().map(|_| Symptom::NoService)
+    }
+
+    async fn await_test(&self) -> Option<Symptom> {
+        let tests = self.load.tests?;
+        if tests.must_pass_between_faults() && !tests.await_pass().await {
+            return Some(Symptom::FailingTest);
+        }
+        None
+    }
+
+    async fn await_background_work(&self) -> anyhow::Result<Option<Symptom>> {
+        if let Some(symptom) = find_idle_follower(self.load).await {
+            return Ok(Some(symptom));
+        }
+        match JobWatch::new(self.load.run(), self.load.plan) {
+            Some(mut jobs) => jobs.check_workers().await,
+            None => Ok(None),
+        }
+    }
+
+    async fn compare_replicas(&self) -> Option<Symptom> {
+        if digests::have_diverged(self.load.live).await {
+            return Some(Symptom::DivergedReplicas);
+        }
+        None
+    }
+}
+
+fn miss_first_step(why: &str) -> RoundResult {
+    Err(MissedStep {
+        position: 0,
+        miss: Miss::Goal(why.to_owned()),
+    })
 }

@@ -18,7 +18,7 @@ use tribunal_cluster::run_state::RunState;
 use tribunal_record::course::{MissedReads, Settlement};
 use tribunal_record::live_check::{Backlog, LiveCheck};
 
-use super::final_reads::{read_at_answering_nodes, read_through};
+use super::final_reads::{read_at_answering_nodes, read_between_rounds};
 
 /// Most reads are right within moments. One that stays wrong must not fill the history.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
@@ -86,9 +86,9 @@ impl Settling<'_> {
         Ok(Settlement::Right)
     }
 
-    /// Stops the clients during the load, until the eventual reads at these nodes are right or the
+    /// Stops the clients during the load, until the eventual reads are right or the
     /// backlog shrinks. Returns false if neither happens within the limit.
-    pub async fn await_progress(&self, nodes: &[usize]) -> anyhow::Result<bool> {
+    pub async fn await_progress(&self) -> anyhow::Result<bool> {
         let run = self.run;
         if run.workload().eventual_reads().is_empty() {
             return Ok(true);
@@ -106,7 +106,7 @@ impl Settling<'_> {
         let has_progress = loop {
             let look = began.elapsed();
             reads.retain(|read| backlog.keys.contains(&read.key));
-            read_through(run, &reads, nodes, self.silence, Duration::ZERO).await?;
+            read_between_rounds(run, &reads).await?;
 
             let has_shrunk = self.update(&mut backlog).await?;
             if backlog.keys.is_empty() || has_shrunk && last_look >= PROGRESS_AFTER {
@@ -141,6 +141,7 @@ mod tests {
 
     use tribunal_adapter::{BoxFuture, Completion};
     use tribunal_histories::{Header, Recorder, Value};
+    use tribunal_record::live_check::RoundFinding;
 
     use super::*;
     use crate::testing::fake_run;
@@ -154,7 +155,7 @@ mod tests {
     }
 
     impl LiveCheck for SlowWorker {
-        fn is_refuted_so_far(&self) -> BoxFuture<'_, bool> {
+        fn check_round(&self) -> BoxFuture<'_, RoundFinding> {
             unreachable!("there are no rounds")
         }
 

@@ -17,11 +17,14 @@ use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::run_state::RunState;
 use tribunal_histories::Value;
 use tribunal_nemesis::Node;
+use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::testing::resolved;
 
 /// The response of a node, at a time since the start.
 pub type Responder = fn(Node, Duration) -> Completion;
+
+pub type RespondTo = dyn Fn(Node, &Invocation, Duration) -> Completion + Send + Sync;
 
 /// Returns the state of the run, and the folder with its history.
 pub fn fake_run(respond: Responder) -> (RunState, TempDir) {
@@ -32,10 +35,18 @@ pub fn fake_run(respond: Responder) -> (RunState, TempDir) {
 pub fn fake_run_by_key(
     respond: impl Fn(Node, i64, Duration) -> Completion + Send + Sync + 'static,
 ) -> (RunState, TempDir) {
-    let respond = Arc::new(respond);
     let plan = resolved(serde_json::json!({ "system": "etcd", "nodes": 3, "seed": 1 })).unwrap();
+    let by_key = move |node, invocation: &Invocation, time| match invocation.key {
+        Value::Int(key) => respond(node, key, time),
+        _ => unreachable!("registers have numbers"),
+    };
+    fake_run_of(&plan, Arc::new(by_key))
+}
+
+/// The same for any plan of three nodes, which see the whole request.
+pub fn fake_run_of(plan: &Plan, respond: Arc<RespondTo>) -> (RunState, TempDir) {
     let out = tempfile::tempdir().unwrap();
-    let folder = RunFolder::create(out.path(), &plan).unwrap();
+    let folder = RunFolder::create(out.path(), plan).unwrap();
 
     let unused = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let plans = (1..=3).map(|node| NodePlan {
@@ -53,7 +64,7 @@ pub fn fake_run_by_key(
         Arc::new(FakeSystem { respond, began }),
         plans.collect(),
         OutputWatch::default(),
-        &plan,
+        plan,
         &folder,
         &Arc::new(RunProgress::new(began.into_std(), None)),
         began.into_std(),
@@ -63,7 +74,7 @@ pub fn fake_run_by_key(
 
 #[derive(Clone)]
 struct FakeSystem {
-    respond: Arc<dyn Fn(Node, i64, Duration) -> Completion + Send + Sync>,
+    respond: Arc<RespondTo>,
     began: Instant,
 }
 
@@ -103,11 +114,9 @@ impl Client for FakeClient {
     }
 
     fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
-        let Value::Int(key) = invocation.key else {
-            unreachable!("registers have numbers")
-        };
         Box::pin(async move {
-            let completion = (self.system.respond)(self.node, key, self.system.began.elapsed());
+            let completion =
+                (self.system.respond)(self.node, invocation, self.system.began.elapsed());
             if completion.is_timeout() {
                 sleep(Duration::from_millis(200)).await;
             }

@@ -57,8 +57,8 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         // The report of the scenarios names what has had no turn.
         needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
     }
-    if plan.faults.playlist.is_some() {
-        // A round counts only if its faults took effect.
+    if plan.faults.playlist.is_some() || course.has_failed_round {
+        // A round counts only if its faults took effect, and none follows one that has failed.
         needed.clear();
     }
     let has_all = plan.faults.has_all_kinds;
@@ -114,6 +114,10 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     for fault in &course.healing.unhealed {
         reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
     }
+    if course.lapse().is_some() {
+        // The check of liveness has the words for it, and it explains all that is missing.
+        return reasons;
+    }
     if let Some(breakdown) = &course.breakdown {
         let mut why = breakdown.describe();
         if let Some(fault) = fault_before(&course.faults, breakdown.time.start) {
@@ -141,8 +145,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     }
     // A node that has never come back explains a thin run, and other flags would not help.
     let is_down_for_good = !course.healing.unhealed.is_empty() && course.stuck.is_some();
-    let has_failed_round = plan.faults.playlist.is_some() && course.violation_seen.is_some();
-    if !course.stopped && !has_failed_round && !is_down_for_good {
+    if !course.stopped && !course.has_failed_round && !is_down_for_good {
         reasons.extend(thin::find_reasons(plan, record));
     }
     reasons

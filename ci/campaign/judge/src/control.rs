@@ -2,78 +2,57 @@
 
 use tribunal_record::control::{ControlOutcome, Experiment, FOLDER};
 use tribunal_record::course::Course;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_report::run::{Check, LIVENESS, TESTS};
-use tribunal_terminal::exit::Conclusion;
 
 use super::own_tests::RESET_ADVICE;
 
-/// Names both causes unless the control stayed healthy. The evidence stays.
-pub fn excuse_own_failures(checks: &mut [Check], course: &Course) {
-    let Some((experiment, outcome)) = &course.control else {
-        return;
+/// `None` unless a control has left the cause of this violation open.
+pub fn excuse(check: &Check, course: &Course) -> Option<Failure> {
+    let (experiment, outcome) = course.control.as_ref()?;
+    let kind = match (experiment, check.checker, outcome) {
+        // A suite shows nothing without its control. An outage is past its limit all the same.
+        (Experiment::Suite(_), TESTS, _) => FailureKind::SuiteLeftover,
+        (Experiment::Load(_), LIVENESS, ControlOutcome::Failed(_)) => FailureKind::OwnLoad,
+        _ => return None,
     };
-    let (checker, kind, cause, advice) = match experiment {
-        Experiment::Suite(_) => (
-            TESTS,
-            FailureKind::SuiteLeftover,
-            "The suite itself may be the cause",
-            RESET_ADVICE,
-        ),
+    let seen = check.says.as_deref().unwrap_or_default().trim_end();
+    Some(kind.because(format!("{seen} {}", name_both_causes(experiment, outcome)?)))
+}
+
+/// The sentences about a control that has not excused an outage, with a space before them.
+pub fn describe_for_outage(course: &Course) -> Option<String> {
+    let (experiment @ Experiment::Load(_), outcome) = course.control.as_ref()? else {
+        return None;
+    };
+    let text = match outcome {
+        ControlOutcome::Healthy => "A fresh system without faults took the same load",
+        ControlOutcome::Deadlocked => {
+            "A fresh system without faults hung too, and stayed so without clients"
+        }
+        ControlOutcome::Incomplete(_) => &name_both_causes(experiment, outcome)?,
+        ControlOutcome::Failed(_) => return None,
+    };
+    Some(format!(" {text}."))
+}
+
+/// `None` if the control has ruled out the run's own clients.
+fn name_both_causes(experiment: &Experiment, outcome: &ControlOutcome) -> Option<String> {
+    let finding = match outcome {
+        ControlOutcome::Failed(how) => {
+            format!("On a fresh system without faults, {how}; see `{FOLDER}` in the run's folder")
+        }
+        ControlOutcome::Incomplete(why) => format!("No fresh system could tell, because {why}"),
+        ControlOutcome::Healthy | ControlOutcome::Deadlocked => return None,
+    };
+    let (cause, advice) = match experiment {
+        Experiment::Suite(_) => ("The suite itself may be the cause", RESET_ADVICE),
         Experiment::Load(_) => (
-            LIVENESS,
-            FailureKind::OwnLoad,
             "The load itself may be the cause, as with a rate limit",
             "try a lower --rate, and --pressure 0s",
         ),
     };
-
-    // A suite shows nothing without its control. An outage is past its limit all the same.
-    let is_proved = matches!(
-        (experiment, outcome),
-        (Experiment::Load(_), ControlOutcome::Incomplete(_))
-    );
-
-    let Some(check) = checks
-        .iter_mut()
-        .find(|it| it.checker == checker && it.verdict == Conclusion::Invalid)
-    else {
-        return;
-    };
-    let finding = match (outcome, experiment) {
-        (ControlOutcome::Failed(how), _) => {
-            format!("On a fresh system without faults, {how}; see `{FOLDER}` in the run's folder")
-        }
-        (ControlOutcome::Incomplete(why), _) => {
-            format!("No fresh system could tell, because {why}")
-        }
-        (ControlOutcome::Deadlocked, _) => {
-            return add_sentence(
-                check,
-                "A fresh system without faults hung too, and stayed so without clients.",
-            );
-        }
-        (ControlOutcome::Healthy, Experiment::Load(_)) => {
-            return add_sentence(check, "A fresh system without faults took the same load.");
-        }
-        // The lines of the test's failure say so.
-        (ControlOutcome::Healthy, Experiment::Suite(_)) => return,
-    };
-
-    let seen = check.says.take().unwrap_or_default();
-    let text = format!(
-        "{} {cause}, or the system has not recovered. {finding}. To tell them apart, {advice}",
-        seen.trim_end()
-    );
-    if is_proved {
-        check.says = Some(text + ".");
-    } else {
-        check.reason = Some(text);
-        check.verdict = Conclusion::Unknown;
-        check.kind = Some(kind);
-    }
-}
-
-fn add_sentence(check: &mut Check, sentence: &str) {
-    *check.says.get_or_insert_default() += &format!(" {sentence}");
+    Some(format!(
+        "{cause}, or the system has not recovered. {finding}. To tell them apart, {advice}"
+    ))
 }

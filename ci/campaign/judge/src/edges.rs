@@ -72,12 +72,6 @@ impl NodeEdges {
         NodeEdges(edges.collect())
     }
 
-    /// Whether the node has stopped talking to a service, and has no reason to.
-    pub fn is_cut_off(&self, node: Node) -> bool {
-        self.of_nodes(&[node])
-            .any(|it| it.silent_since.is_some() && !it.may_stand_by)
-    }
-
     /// The earliest time at which a node fell silent on one of the edges with these names.
     pub fn first_silence(&self, names: &[&str]) -> Option<Duration> {
         let is_named = |it: &&NodeEdge| names.contains(&it.edge.to_string().as_str());

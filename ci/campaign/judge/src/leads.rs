@@ -4,6 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use tribunal_histories::Value;
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
 use tribunal_record::course::Course;
@@ -18,10 +19,11 @@ use tribunal_report::stack::{EdgeReport, ServiceReport};
 use tribunal_report::trail::{RankedFault, Span, TimedFault, Trail};
 use tribunal_report::witness::WitnessFields;
 use tribunal_terminal::exit::Conclusion;
+use tribunal_workload::key_of_step;
 
 use super::edges::NodeEdges;
 use super::history::Refutation;
-use super::outages;
+use super::{outages, suspects};
 
 /// The time of a log line is that of the next look at its file, or of a coarse clock of the kernel.
 const LOG_PRECISION_MS: LogTime = 25;
@@ -43,16 +45,21 @@ pub fn add_to(
     let hint = silence_hint(edges).or_else(|| background_hint(&report.services, &report.edges));
     let checks = report.checks.iter_mut();
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
-        let trail = match refutation.filter(|it| it.checker == check.checker) {
+        let refuted = refutation.filter(|it| it.checker == check.checker);
+        let trail = match refuted {
             Some(refutation) => refutation.diagnosis.trail.clone(),
             None => trail_in_record(check, record, edges),
         };
-        if let Some(trail) = trail {
+        if let Some(mut trail) = trail {
             // The headline has ranked those of the history, and the list must agree with it.
-            let faults = trail.rank(match refutation {
+            let all = match refutation {
                 Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
                 None => TimedFault::all_of_run(&report.faults),
-            });
+            };
+            let keys = refuted.and_then(wrong_keys);
+            suspects::fit_to_rounds(&mut trail, keys.as_deref(), &record.course, &all);
+
+            let faults = trail.rank(all);
             let found = collect(&trail, &faults, report.began_unix_ms, folder);
             if let Some(says) = check.says.as_mut().filter(|_| trail.changes.is_some()) {
                 says.extend(hint);
@@ -62,10 +69,37 @@ pub fn add_to(
                     .get_or_insert_default()
                     .extend(silence_hint(edges));
             }
+            report.failed_in =
+                suspects::find_failed_round(&record.course, Some(&found), refuted.is_some());
             check.circumstances = Some(found);
             return;
         }
     }
+    if report.verdict == Conclusion::Invalid {
+        report.failed_in = suspects::find_failed_round(&record.course, None, false);
+    }
+}
+
+/// The keys of the operation that completes the violation. `None` for an eventual read, which no round
+/// has judged.
+fn wrong_keys(refutation: &Refutation) -> Option<Vec<Value>> {
+    let diagnosis = &refutation.diagnosis;
+    if diagnosis.trail.as_ref()?.changes.is_some() {
+        return None;
+    }
+
+    let witness = WitnessFields::of(&refutation.judged.witness.as_ref()?.0);
+    let invoked = diagnosis.wrong_operation.or(witness.invocations().max())?;
+    let event = refutation
+        .excerpt
+        .history
+        .events
+        .iter()
+        .find(|it| it.index == invoked)?;
+    Some(match (&event.key, &event.value) {
+        (None, Value::List(steps)) => steps.iter().filter_map(key_of_step).cloned().collect(),
+        (key, _) => vec![key.clone().unwrap_or(Value::Null)],
+    })
 }
 
 fn add_to_outage(report: &mut RunReport, record: &RunRecord, folder: &RunFolder) {

@@ -3,7 +3,7 @@
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
-//! `docs/run-reference.md` has the table of checkers, with what makes each invalid or unknown.
+//! The checkers say what they have seen, and `rules` is the table that turns that into verdicts.
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 // Windows has no node processes, so code for them is unused there.
@@ -17,6 +17,7 @@ mod assertions;
 mod circumstances;
 #[cfg(unix)]
 mod containers;
+#[cfg(unix)]
 mod contract;
 #[cfg(unix)]
 mod control;
@@ -28,6 +29,8 @@ mod edges;
 pub mod history;
 #[cfg(unix)]
 mod invariants;
+#[cfg(unix)]
+mod key_index;
 #[cfg(unix)]
 mod leads;
 #[cfg(unix)]
@@ -49,6 +52,10 @@ pub mod own_check;
 mod own_tests;
 #[cfg(unix)]
 mod replicas;
+#[cfg(unix)]
+mod round_check;
+#[cfg(unix)]
+pub mod rules;
 pub mod streamed;
 #[cfg(unix)]
 mod summary;

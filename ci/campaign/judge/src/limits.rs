@@ -59,11 +59,12 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
     use FailureKind::*;
 
     let key = match (&check.kind, &check.waited) {
+        (Some(NeedsOperator | NotHealed), _) => return None,
         (Some(NoRecovery), _) if !course.hung_nodes.is_empty() => "`limits.restart`",
         (
             Some(
                 NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads
-                | OwnLoad | SuiteLeftover,
+                | OwnLoad | LateRecovery | OperationStopped(_) | SuiteLeftover,
             ),
             _,
         ) => "`limits.recovery`",

@@ -16,18 +16,20 @@ use tribunal_checker::model::{Access, ModelSpec};
 use tribunal_checker::{Limits, Online, Spec};
 use tribunal_histories::{Event, Header, History, Kind, Recorder, Value};
 use tribunal_nemesis::BoxFuture;
-use tribunal_plan::Plan;
 use tribunal_plan::checks::CheckPlan;
 use tribunal_record::course::Course;
-use tribunal_record::live_check::{Backlog, LiveCheck};
+use tribunal_record::live_check::{Backlog, LiveCheck, RoundFinding};
 use tribunal_report::diagnosis::find_lacking_keys;
 use tribunal_report::failure::FailureKind;
-use tribunal_report::run::{Check, LINEARIZABILITY, RunNote};
+use tribunal_report::run::{Check, RunNote};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::{Judge, WorkloadInfo};
 
-use super::history::{checker_panic, judge_file, panic_message};
+use super::history::{checker_panic, panic_message};
+use super::key_index::KeyIndex;
+use super::round_check::RoundChecker;
+use super::time_limit;
 
 /// The minimum pause before the checker judges all events that wait.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
@@ -35,14 +37,15 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
 /// The pause is also this many times as long as the last flush took.
 const FLUSH_BACKOFF: u32 = 20;
 
-/// The next round waits for the check of the history. A harder one is left to the end of the run.
-const BETWEEN_ROUNDS_MAX: Duration = Duration::from_secs(5);
+/// The next round waits so long for the checker to get through the last one.
+const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 pub struct LiveChecker {
     /// The specification, if the operations need a valid order.
     spec: Option<Spec>,
-    /// Otherwise the checker, if no later event can take a violation back.
-    between_rounds: Option<Checker>,
+    judge: Judge,
+    workload: &'static WorkloadInfo,
+    rounds: Arc<Mutex<Option<RoundChecker>>>,
     /// The user's model, if it has stale or eventual reads.
     lagging_model: Option<&'static ModelSpec>,
     has_weaker_model: bool,
@@ -64,6 +67,9 @@ pub struct LiveResult {
     pub violation: Option<LiveViolation>,
     /// The message, if the checker has panicked.
     pub panic: Option<String>,
+    pub refuted_keys: BTreeSet<Value>,
+    /// Set by a round, and cleared by the checker when no event is left.
+    pub is_awaited: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -84,6 +90,10 @@ impl LiveViolation {
 }
 
 impl LiveResult {
+    fn is_catching_up(&self) -> bool {
+        self.is_awaited && self.ended.is_none() && self.panic.is_none()
+    }
+
     /// Keeps the earliest violation. The checker may find them in another order.
     fn add_violation(&mut self, violation: LiveViolation) {
         let earliest = self.violation.as_ref();
@@ -132,24 +142,20 @@ impl LiveResult {
 }
 
 impl LiveChecker {
-    pub fn new(checks: &CheckPlan, workload: &WorkloadInfo, history: PathBuf) -> LiveChecker {
+    pub fn new(
+        checks: &CheckPlan,
+        workload: &'static WorkloadInfo,
+        history: PathBuf,
+    ) -> LiveChecker {
         let spec = match checks.judge {
             Judge::History(Checker::Order(spec)) => Some(spec),
             _ => None,
         };
-        let between_rounds = match checks.judge {
-            Judge::History(
-                checker @ (Checker::Level(_)
-                | Checker::Bank { .. }
-                | Checker::Weaker { .. }
-                | Checker::UniqueIds
-                | Checker::Echo),
-            ) => Some(checker),
-            _ => None,
-        };
         LiveChecker {
             spec,
-            between_rounds,
+            judge: checks.judge,
+            workload,
+            rounds: Arc::default(),
             lagging_model: workload.own.and_then(|own| own.model_with_lagging_reads()),
             has_weaker_model: checks.has_weaker_model(),
             history,
@@ -183,6 +189,11 @@ impl LiveCheck for LiveChecker {
         if let Some(spec) = self.spec {
             self.spawn(spec, header, recorder);
         }
+        if let Judge::History(checker) = self.judge
+            && let Ok(index) = KeyIndex::open(&self.history, header, self.workload)
+        {
+            *self.rounds.lock() = Some(RoundChecker::new(checker, self.limits.clone(), index));
+        }
     }
 
     fn await_violation(&self) -> BoxFuture<'_, String> {
@@ -202,20 +213,22 @@ impl LiveCheck for LiveChecker {
         })
     }
 
-    fn is_refuted_so_far(&self) -> BoxFuture<'_, bool> {
-        let (checker, path) = (self.between_rounds, self.history.clone());
-        let mut limits = self.limits.clone();
-        limits.time = limits.time.min(Some(BETWEEN_ROUNDS_MAX));
-
-        // The check after the run reports any error.
-        let find_witness = move || {
-            judge_file(&path, checker?, limits)
-                .ok()?
-                .judged
-                .ok()?
-                .witness
+    fn check_round(&self) -> BoxFuture<'_, RoundFinding> {
+        let (rounds, result) = (Arc::clone(&self.rounds), Arc::clone(&self.result));
+        let is_live = self.spec.is_some();
+        let check = move || {
+            if is_live {
+                catch_up(&result);
+            }
+            let refuted = result.lock().refuted_keys.clone();
+            Some(rounds.lock().as_mut()?.check(&refuted))
         };
-        Box::pin(async { matches!(tokio::task::spawn_blocking(find_witness).await, Ok(Some(_))) })
+
+        // The check after the run reports a panic.
+        Box::pin(async {
+            let finding = tokio::task::spawn_blocking(check).await.ok().flatten();
+            finding.unwrap_or(RoundFinding::Nothing)
+        })
     }
 
     fn find_backlog(
@@ -264,32 +277,45 @@ fn mark_eventual_reads(history: &mut History, model: &ModelSpec) -> usize {
     responses.len()
 }
 
-/// Turns a valid verdict into an unknown one if the live checker found a violation. One of the
-/// two checkers must be wrong.
-pub fn cross_check(live: &LiveResult, checks: &mut [Check]) {
-    let Some(place) = live.violation.as_ref().map(LiveViolation::place) else {
-        return;
-    };
-
-    for check in checks.iter_mut() {
-        if check.checker == LINEARIZABILITY && check.verdict == Conclusion::Valid {
-            let why = format!(
-                "the checker contradicts itself: during the run it found a violation {place}"
-            );
-            let reason = FailureKind::CheckerContradiction.because(why);
-            *check = Check::unknown(LINEARIZABILITY, check.about.clone(), reason);
-        }
+/// Waits until the checker has judged all events so far.
+fn catch_up(result: &Mutex<LiveResult>) {
+    let deadline = Instant::now() + CATCH_UP_MAX;
+    result.lock().is_awaited = true;
+    while result.lock().is_catching_up() && Instant::now() < deadline {
+        thread::sleep(Duration::from_millis(1));
     }
 }
 
-/// Scripts end at a violation. If no check confirms it, their remaining rounds are missing.
-pub fn require_seen_violation(plan: &Plan, course: &Course, checks: &mut Vec<Check>) {
-    let has_ended_rounds = course.violation_seen.is_some() && plan.faults.playlist.is_some();
-    if has_ended_rounds && checks.iter().all(|it| it.verdict == Conclusion::Valid) {
-        let why = "a check during the run saw a violation, and the whole history has none";
-        let reason = FailureKind::CheckerContradiction.because(why);
-        checks.push(Check::unknown("rounds", "the rounds ended early", reason));
+/// The one result of the two checkers of linearizability. If only the live one has found a violation, the
+/// other has given up, or one of them is wrong.
+pub fn combine(live: &LiveResult, check: Check) -> Check {
+    let Some(place) = live.violation.as_ref().map(LiveViolation::place) else {
+        return check;
+    };
+    match (check.verdict, &live.violation) {
+        (Conclusion::Valid, _) => {
+            let why = format!(
+                "the checker contradicts itself: during the run it found a violation {place}"
+            );
+            Check::unknown(
+                check.checker,
+                check.about,
+                FailureKind::CheckerContradiction.because(why),
+            )
+        }
+        (Conclusion::Unknown, Some(violation)) => time_limit::refute_undecided(&check, violation),
+        _ => check,
     }
+}
+
+/// Rounds end at a violation. If no check confirms it, the remaining ones are missing.
+pub fn check_early_end(course: &Course, others: &[Check]) -> Option<Check> {
+    if !course.has_failed_round || others.iter().any(|it| it.verdict == Conclusion::Invalid) {
+        return None;
+    }
+    let why = "a check during the run saw a violation, and that of the whole history did not";
+    let reason = FailureKind::CheckerContradiction.because(why);
+    Some(Check::unknown("rounds", "the rounds ended early", reason))
 }
 
 /// Checks events until the recorder closes. `violated` is set at the first violation.
@@ -301,11 +327,17 @@ fn check_events(
 ) {
     let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
     while !is_over {
+        let is_awaited = shared.lock().is_awaited;
         let received = match next_flush.checked_duration_since(Instant::now()) {
-            Some(pause) => events.recv_timeout(pause),
+            _ if is_awaited => events.recv_timeout(Duration::ZERO),
+            Some(pause) => events.recv_timeout(pause.min(FLUSH_INTERVAL)),
             None => Err(RecvTimeoutError::Timeout),
         };
+        let has_caught_up = is_awaited && received.is_err();
         let result = match received {
+            Err(RecvTimeoutError::Timeout) if !is_awaited && Instant::now() < next_flush => {
+                continue;
+            }
             Ok(event) => {
                 index = event.index;
                 online.event(&event)
@@ -334,11 +366,15 @@ fn check_events(
         seen.lag = Duration::from_nanos(online.judged().lag);
         seen.given_up = online.given_up();
         if let Some(violation) = violation {
+            seen.refuted_keys
+                .insert(violation.key.clone().unwrap_or(Value::Null));
             seen.add_violation(LiveViolation {
                 key: violation.key.map(|key| key.to_string()),
                 event: violation.event,
             });
             violated.send_replace(true);
+        } else if has_caught_up {
+            seen.is_awaited = false;
         }
     }
 }

@@ -1,41 +1,79 @@
-//! Checks that the cluster serves after the heal, with every node, and while a few stay broken.
-//!
-//! If n3 served before it was killed, and answers no final read after its restart, the run is
-//! invalid. An outage of the whole cluster is only unknown if a fault was not healed.
+//! Puts into words that the system did not serve: by [the rule for recovery](tribunal_record::recovery), or
+//! because a node never got ready again. [The rules](crate::rules) say what excuses that.
 
 use serde_json::json;
-use tribunal_nemesis::{ExitEffect, FaultKind, FaultScope, Outcome, node_name};
+use tribunal_nemesis::node_name;
+use tribunal_plan::Plan;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
-use tribunal_record::course::{Breakdown, Course, MinorityLoss, MissedReads, NoRecovery, Symptom};
+use tribunal_record::course::{Course, MinorityLoss, MissedReads, NoRecovery};
+use tribunal_record::recovery::OperationKind;
 use tribunal_report::counts::OpCounts;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, LIVENESS};
 use tribunal_terminal::output::joined;
-use tribunal_terminal::units::{HumanTime, plural};
+use tribunal_terminal::units::HumanTime;
 
+use super::control;
 use super::edges::NodeEdges;
 
-/// Checks that the healed cluster serves again, with every node. `None` if the run ended before.
-pub fn check(system: &SystemPlan, record: &RunRecord) -> Option<Check> {
-    let edges = NodeEdges::of(&system.info, record);
-    check_course(&record.course, system, &edges)
+/// The way in which a system has not served. A run reports only one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    WithoutMinority,
+    /// The heal has done its part, and only waited in vain for nodes that it had started.
+    HungNode,
+    UnreadyNode,
+    Total,
+    ReadsAtNode,
+    Operation,
+    /// A healthy system may fail it for reasons that the run does not know.
+    DoubtfulOperation,
 }
 
-fn check_course(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
-    let nodes = system.client_nodes();
-    let survivors = course.survivors.as_ref();
-    let is_well = course.is_well();
-    let reads = course.unanswered.as_ref().filter(|_| is_well);
-    let found = [
-        check_recovery(course, system, edges),
-        survivors.and_then(|it| check_minority(it, course)),
-        reads.and_then(|missed| check_final_reads(missed, nodes.into(), edges)),
-        check_breakdown(course),
-    ];
-    let found = found.into_iter().flatten();
-    found.max_by_key(|check| check.verdict)
+impl Outage {
+    pub fn of(plan: &Plan, course: &Course) -> Option<Outage> {
+        if course
+            .survivors
+            .as_ref()
+            .is_some_and(|it| !it.missing.is_empty())
+        {
+            return Some(Outage::WithoutMinority);
+        }
+        if course.stuck.is_some() {
+            return Some(if hangs_in_recovery(course) {
+                Outage::HungNode
+            } else if course.has_unready_node {
+                Outage::UnreadyNode
+            } else {
+                Outage::Total
+            });
+        }
+
+        let (lapse, workload) = (course.lapse()?, plan.load.workload);
+        let is_known = lapse.was_reliable && !workload.has_own_operations() && !workload.is_own();
+        Some(match lapse.kind {
+            _ if lapse.is_total => Outage::Total,
+            OperationKind::Read if lapse.node.is_some() => Outage::ReadsAtNode,
+            OperationKind::Named(_) if !is_known => Outage::DoubtfulOperation,
+            _ => Outage::Operation,
+        })
+    }
+}
+
+/// `None` if the run ended before it could tell.
+pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
+    let (course, edges) = (&record.course, NodeEdges::of(&plan.system.info, record));
+    let mut check = match Outage::of(plan, course) {
+        Some(Outage::WithoutMinority) => describe_minority(course.survivors.as_ref()?),
+        Some(_) if course.stuck.is_none() => describe_lapse(course, &edges)?,
+        _ => check_recovery(course, &plan.system, &edges)?,
+    };
+    if let Some(says) = &mut check.says {
+        says.extend(control::describe_for_outage(course));
+    }
+    Some(check)
 }
 
 fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
@@ -78,8 +116,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
         about = format!("did not get ready in {} {since}", HumanTime(*time));
     }
 
-    let is_hung = hangs_in_recovery(course);
-    if is_hung {
+    if hangs_in_recovery(course) {
         who = joined(
             course.hung_nodes.iter().map(|node| node_name(*node)),
             " and ",
@@ -94,43 +131,15 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     }
     let says = FailureKind::NoRecovery.because(says);
     let waited = Waited::During(Phase::Recovery);
-    let outage = Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says);
-    if is_hung {
-        return Some(outage);
-    }
-    Some(excuse_outage(outage, course))
+    Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says))
 }
 
-/// Whether the heal has done its part, and only waited in vain for nodes that it had started.
 fn hangs_in_recovery(course: &Course) -> bool {
     let hung = course.hung_nodes.len();
-    let is_rest_healed = course.exits.is_empty() && course.healing.unhealed.len() == hung;
-    hung > 0 && is_rest_healed && has_only_transient_faults(course)
+    hung > 0 && course.exits.is_empty() && course.healing.unhealed.len() == hung
 }
 
-fn has_only_transient_faults(course: &Course) -> bool {
-    let mut injected = course
-        .faults
-        .iter()
-        .filter(|it| it.outcome != Outcome::Skipped);
-    !injected.any(|it| may_need_operator(it.fault))
-}
-
-/// A node may be right to wait for its operator after failed calls, or after a change to its files, its
-/// program or its cluster.
-fn may_need_operator(kind: FaultKind) -> bool {
-    let info = kind.info();
-    info.ends == ExitEffect::Maybe
-        || matches!(info.strikes, FaultScope::Cluster | FaultScope::Anything)
-        || matches!(kind, FaultKind::Damage | FaultKind::Upgrade)
-}
-
-/// Checks that the other nodes serve while a few stay broken. `None` if they did.
-fn check_minority(survivors: &MinorityLoss, course: &Course) -> Option<Check> {
-    if survivors.missing.is_empty() {
-        return None;
-    }
-
+fn describe_minority(survivors: &MinorityLoss) -> Check {
     let about = survivors.describe("");
     let missing = survivors.missing.join(", ");
     let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
@@ -140,109 +149,39 @@ fn check_minority(survivors: &MinorityLoss, course: &Course) -> Option<Check> {
     ));
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let waited = Waited::Between(survivors.waited());
-    let outage = Check::invalid(LIVENESS, about, witness, shown, waited).saying(says);
-    Some(excuse_outage(outage, course))
+    Check::invalid(LIVENESS, about, witness, shown, waited).saying(says)
 }
 
-/// Checks that every node that ever served clients does so after the heal. Others may be standbys.
-fn check_final_reads(unanswered: &[MissedReads], nodes: usize, edges: &NodeEdges) -> Option<Check> {
-    let others_did = does_any_serve(unanswered, nodes);
-    let is_silent = |node: &&MissedReads| {
-        let may_refuse = others_did && !edges.is_cut_off(node.node);
-        let is_answer = node.why.is_none() || node.refused && may_refuse;
-        node.served && !is_answer
-    };
-    let silent = unanswered.iter().find(is_silent)?;
-
-    let (node, time) = (node_name(silent.node), HumanTime(silent.time));
-    let others = if others_did { ", while others did" } else { "" };
-    let about = if silent.answers == 0 {
-        format!("{node} answered no read for {time} after the heal{others}")
-    } else {
-        let answered = plural(silent.answers, "final read");
-        let open = &silent.first;
-        format!(
-            "{node} stopped answering after the heal: it answered {answered}, and then not {open} for {time}"
-        )
-    };
-
-    let why = silent.why.clone().unwrap_or_default();
+fn describe_lapse(course: &Course, edges: &NodeEdges) -> Option<Check> {
+    let (about, lapse) = (course.breakdown.as_ref()?.describe(), course.lapse()?);
+    let (why, nodes) = (&lapse.last_error, Vec::from_iter(lapse.node));
     let error = why.lines().next().unwrap_or_default();
-    let cause = edges.explain(&[silent.node]);
-    let says = format!("{about}. The last error was `{error}`.{cause}");
-    let says = FailureKind::SilentNode.because(says);
+    let says = format!(
+        "{about}, though no fault was in place. The last error was `{error}`.{}",
+        edges.explain(&nodes)
+    );
 
-    let mut witness = json!({ "node": node, "why": why });
-    let suspects = edges.suspects(&[silent.node]);
+    let mut witness = json!({ "why": why });
+    if let Some(node) = lapse.node {
+        witness["node"] = json!(node_name(node));
+    }
+    let suspects = edges.suspects(&nodes);
     if !suspects.is_empty() {
         witness["edges"] = json!(suspects);
     }
-    let waited = Waited::During(Phase::FinalReads);
-    let outage = Check::invalid(LIVENESS, about, witness, why, waited);
-    Some(outage.saying(says))
-}
 
-/// The phases after the heal judge the other symptoms.
-fn check_breakdown(course: &Course) -> Option<Check> {
-    let breakdown = course.breakdown.as_ref()?;
-    let outage = match &breakdown.symptom {
-        Symptom::SilentNode(node) => accuse_silent_node(node, breakdown, course),
-        Symptom::NoWrites(why) if has_only_transient_faults(course) => {
-            accuse_of_no_writes(why, breakdown)
-        }
-        _ => return None,
+    let kind = match (&lapse.kind, lapse.node) {
+        (OperationKind::Read, Some(_)) => FailureKind::SilentNode,
+        (OperationKind::Named(f), _) => FailureKind::OperationStopped(f.clone()),
+        _ => FailureKind::NoRecovery,
     };
-    Some(excuse_outage(outage, course))
-}
-
-fn accuse_of_no_writes(why: &str, breakdown: &Breakdown) -> Check {
-    let about = breakdown.describe();
-    let error = why.lines().next().unwrap_or_default();
-    let says = FailureKind::NoRecovery.because(format!(
-        "{about}, though every fault was healed. The last error was `{error}`."
-    ));
-    let waited = Waited::Between(breakdown.time.clone());
-    Check::invalid(
-        LIVENESS,
-        about,
-        json!({ "why": why }),
-        why.to_owned(),
-        waited,
-    )
-    .saying(says)
-}
-
-/// A node that serves no read after a scenario is no standby: every node served before the faults.
-fn accuse_silent_node(node: &str, breakdown: &Breakdown, course: &Course) -> Check {
-    let mut missed = course.unanswered.iter().flatten();
-    let reads = missed.find(|it| node_name(it.node) == *node);
-    let why = reads.and_then(|it| it.why.clone()).unwrap_or_default();
-
-    let about = breakdown.describe();
-    let says = FailureKind::SilentNode.because(format!(
-        "{about}, while others did and every fault was healed."
-    ));
-    let witness = json!({ "node": node, "why": why });
-    let waited = Waited::Between(breakdown.time.clone());
-    Check::invalid(LIVENESS, about, witness, why, waited).saying(says)
+    let waited = Waited::Between(lapse.time.clone());
+    Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(kind.because(says)))
 }
 
 pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
     let in_vain = unanswered.iter().filter(|node| node.why.is_some());
     in_vain.count() < nodes
-}
-
-/// Excuses an outage if something is still broken.
-fn excuse_outage(outage: Check, course: &Course) -> Check {
-    if course.is_healed() {
-        return outage;
-    }
-    let why = if course.exits.is_empty() {
-        "a fault was not healed"
-    } else {
-        "a node crashed"
-    };
-    Check::unknown(LIVENESS, outage.about, FailureKind::NotHealed.because(why))
 }
 
 /// Checks that at least this share of the operations succeeded.
@@ -261,91 +200,4 @@ pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
     };
     let says = FailureKind::LowAvailability.because(format!("Only {about}."));
     Check::invalid("availability", about, json!(counts), String::new(), waited).saying(says)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use tribunal_terminal::exit::Conclusion;
-
-    use super::*;
-
-    #[test]
-    fn whoever_is_left_must_serve_unless_a_fault_remains() {
-        let seconds = Duration::from_secs;
-        let last = r#"{"fault":"pause","targets":["n1","n4"]}"#;
-        let judged = |serve: bool, is_healed: bool| {
-            let missing = if serve {
-                vec![]
-            } else {
-                vec!["no write took effect".to_owned()]
-            };
-            let survivors = MinorityLoss {
-                last: serde_json::from_str(last).unwrap(),
-                nodes: 5,
-                began: seconds(0),
-                time: seconds(30),
-                missing,
-            };
-            let mut course = Course::default();
-            if !is_healed {
-                course.healing.unhealed.push("n2".to_owned());
-            }
-            let check = check_minority(&survivors, &course)?;
-            Some((check.verdict, check.about))
-        };
-        let about = "3 of 5 nodes after n1 and n4 were paused".to_owned();
-        let unknown = Some((Conclusion::Unknown, about.clone()));
-        assert_eq!(judged(true, true), None);
-        assert_eq!(judged(false, true), Some((Conclusion::Invalid, about)));
-        assert_eq!(judged(false, false), unknown);
-    }
-
-    #[test]
-    fn a_node_is_silent_unless_it_is_never_at_rest_or_leaves_it_to_others() {
-        let reads = |why: Option<&str>| MissedReads {
-            node: 3,
-            reads: 7,
-            first: "`poll 20` of key 4".to_owned(),
-            answers: 0,
-            time: Duration::from_secs(30),
-            why: why.map(str::to_owned),
-            refused: false,
-            slow: false,
-            served: true,
-        };
-        let silent = [reads(None), reads(Some("no leader"))];
-        let check = check_final_reads(&silent, 5, &NodeEdges::default()).unwrap();
-        let about = "n3 answered no read for 30.0 s after the heal, while others did";
-        assert_eq!(
-            (check.about.as_str(), check.verdict),
-            (about, Conclusion::Invalid)
-        );
-        assert!(check_final_reads(&silent[..1], 5, &NodeEdges::default()).is_none());
-        let spare = [MissedReads {
-            served: false,
-            ..reads(Some("no leader"))
-        }];
-        assert!(check_final_reads(&spare, 5, &NodeEdges::default()).is_none());
-        let standby = [MissedReads {
-            refused: true,
-            ..reads(Some("a standby"))
-        }];
-        assert!(check_final_reads(&standby, 2, &NodeEdges::default()).is_none());
-        let about = check_final_reads(&standby, 1, &NodeEdges::default())
-            .unwrap()
-            .about;
-        assert_eq!(about, "n3 answered no read for 30.0 s after the heal");
-
-        let stuck = [MissedReads {
-            answers: 223,
-            ..reads(Some("no leader"))
-        }];
-        let about = check_final_reads(&stuck, 3, &NodeEdges::default())
-            .unwrap()
-            .about;
-        let expected = "it answered 223 final reads, and then not `poll 20` of key 4 for 30.0 s";
-        assert!(about.ends_with(expected), "{about}");
-    }
 }

@@ -15,10 +15,6 @@ use tribunal_terminal::units::HumanTime;
 /// A load that was down for most of its time is unknown from this much unexplained time on.
 const UNEXPLAINED_TOTAL_MAX: Duration = Duration::from_secs(2);
 
-/// Any load is unknown after a single unexplained time of this length, which is the limit for a
-/// recovery after the heal.
-const UNEXPLAINED_SINGLE_MAX: Duration = Duration::from_secs(30);
-
 /// The reason for an unknown verdict if the cluster served for too short a time, and the faults
 /// explain that.
 pub fn downtime_failure(uptime: &LoadUptime) -> Option<Failure> {
@@ -45,9 +41,7 @@ pub fn note(uptime: &LoadUptime) -> Option<ThinNote> {
 }
 
 fn lacks_explanation(uptime: &LoadUptime) -> bool {
-    let mut lengths = uptime.unexplained.iter().map(length);
-    lengths.any(|time| time >= UNEXPLAINED_SINGLE_MAX)
-        || is_mostly_down(uptime) && unexplained_total(uptime) >= UNEXPLAINED_TOTAL_MAX
+    is_mostly_down(uptime) && unexplained_total(uptime) >= UNEXPLAINED_TOTAL_MAX
 }
 
 fn is_mostly_down(uptime: &LoadUptime) -> bool {
@@ -150,6 +144,5 @@ mod tests {
     fn a_short_unexplained_outage_of_a_long_load_is_only_a_note() {
         let short = uptime(600, &[(100, 110)], &[]);
         assert!(unexplained_failure(&short).is_none() && note(&short).is_some());
-        assert!(unexplained_failure(&uptime(600, &[(100, 130)], &[])).is_some());
     }
 }

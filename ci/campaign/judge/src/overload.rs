@@ -11,28 +11,29 @@ use tribunal_record::course::{Breakdown, Course, Settlement, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_record::machine::Shortage;
 use tribunal_report::anomaly::Anomaly;
-use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::failure::{Failure, FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::Check;
 use tribunal_terminal::exit::Conclusion;
 
 const REMEDY: &str = "repeat the run when the host is less busy";
 
-/// Turns missed deadlines into unknown verdicts if the machine withheld time.
-pub fn excuse_missed(checks: &mut [Check], record: &RunRecord) {
-    for check in checks {
-        if check.verdict != Conclusion::Invalid {
-            continue;
-        }
-        let waits = [
-            time_waited(check, record),
-            time_waited_in_load(check, record),
-        ];
-        let mut waits = waits.iter().flatten();
-        if let Some(shortage) = waits.find_map(|time| record.machine.shortage(time)) {
-            excuse(check, shortage);
-        }
-    }
+/// `None` unless the check has missed a deadline while the machine withheld time.
+pub fn excuse(check: &Check, record: &RunRecord) -> Option<Failure> {
+    let waits = [
+        time_waited(check, record),
+        time_waited_in_load(check, record),
+    ];
+    let shortage = waits
+        .iter()
+        .flatten()
+        .find_map(|time| record.machine.shortage(time))?;
+
+    let kind = match shortage {
+        Shortage::Stalled(_) => FailureKind::HarnessStalled,
+        _ => FailureKind::MachineOverloaded,
+    };
+    Some(kind.because(format!("{}, but {shortage}; {REMEDY}", check.finding())))
 }
 
 /// Names a shortage in the whole run, which may explain a verdict that no deadline has caused.
@@ -54,17 +55,6 @@ pub fn shortage_note(checks: &[Check], record: &RunRecord) -> Option<String> {
     Some(format!("during this run, {shortage}"))
 }
 
-fn excuse(check: &mut Check, shortage: Shortage) {
-    let what = check.says.take().unwrap_or_else(|| check.about.clone());
-    let what = what.trim_end_matches('.');
-    check.reason = Some(format!("{what}, but {shortage}; {REMEDY}"));
-    check.verdict = Conclusion::Unknown;
-    check.kind = Some(match shortage {
-        Shortage::Stalled(_) => FailureKind::HarnessStalled,
-        _ => FailureKind::MachineOverloaded,
-    });
-}
-
 /// The time in which the run waited in vain. `None` if the violation does not rest on a deadline.
 fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
     let timeline = &record.timeline;
@@ -79,8 +69,13 @@ fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
 /// If the check after a scenario has waited in vain for the cluster, the recovery gets only the rest of its
 /// limit. Most of that deadline has then passed during the load.
 fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
-    let Breakdown { symptom, time, .. } = record.course.breakdown.as_ref()?;
-    if check.kind != Some(FailureKind::NoRecovery) || *symptom != Symptom::NoService {
+    let Breakdown { time, .. } = record.course.breakdown.as_ref()?;
+    if check.kind != Some(FailureKind::NoRecovery)
+        || record
+            .course
+            .time_waited_with(&Symptom::NoService)
+            .is_zero()
+    {
         return None;
     }
 

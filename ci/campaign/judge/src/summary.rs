@@ -99,6 +99,8 @@ pub fn summarize(
         seconds: record.timeline.began.elapsed().as_secs_f64(),
         seconds_to_first_operation: seconds_to_first_operation(&record.timeline, meter),
         seconds_without_ok_max: meter.longest_without_ok().as_secs_f64(),
+        seconds_without_read_max: meter.read_outages.longest().as_secs_f64(),
+        seconds_without_write_max: meter.write_outages.longest().as_secs_f64(),
         seconds_to_recover: course.recovered.map(|time| time.as_secs_f64()),
         phases,
         cpu: record.cpu,

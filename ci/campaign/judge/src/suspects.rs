@@ -1,14 +1,69 @@
-//! The rounds that may have caused a violation. They are leads for `replay` and `shrink`, and no proof.
+//! The rounds that may have caused a violation: those since its keys were last read back right.
+//!
+//! If that leaves several, the ranking of their faults chooses, which is a lead and no proof.
 
+use std::time::Duration;
+
+use tribunal_histories::Value;
 use tribunal_record::course::Course;
 use tribunal_report::circumstances::Circumstances;
 use tribunal_report::rounds::FailedRound;
+use tribunal_report::trail::{TimedFault, Trail};
 
 /// Further faults have usually only been close in time.
 const LIKELY_FAULTS: usize = 3;
 
-/// `None` if the violation has no time, or came before the first round.
-pub fn find_failed_round(course: &Course, leads: Option<&Circumstances>) -> Option<FailedRound> {
+/// Narrows a trail to the time since its `keys` were right, or since the system last worked. One without any
+/// fault gets those of its round.
+pub fn fit_to_rounds(
+    trail: &mut Trail,
+    keys: Option<&[Value]>,
+    course: &Course,
+    faults: &[TimedFault],
+) {
+    let wrong = Duration::from_nanos(trail.wrong_from());
+    let right = match keys {
+        Some(keys) => keys
+            .iter()
+            .map(|it| last_read_back(it, wrong, course))
+            .min()
+            .flatten(),
+        None if course.lapse().is_some() && course.last_recovery <= wrong => {
+            Some(course.last_recovery)
+        }
+        None => None,
+    };
+    if let Some(at) = right {
+        trail.clear_until(at.as_nanos() as u64);
+    }
+
+    let mut starts = course
+        .rounds
+        .iter()
+        .map(|it| Duration::from_millis(it.from_ms));
+    if let Some(start) = starts.rfind(|it| *it <= wrong)
+        && trail.rank(faults.to_vec()).is_empty()
+    {
+        trail.clear_until(0);
+        trail.window.start = trail.window.start.min(start.as_nanos() as u64);
+    }
+}
+
+fn last_read_back(key: &Value, before: Duration, course: &Course) -> Option<Duration> {
+    let last = course
+        .read_backs
+        .iter()
+        .rfind(|it| it.time.end <= before && it.keys.contains(key));
+    Some(last?.time.start)
+}
+
+/// `None` if the violation has no time, or came before the first round. If it `is_in_history`, its leads
+/// begin with its evidence.
+pub fn find_failed_round(
+    course: &Course,
+    leads: Option<&Circumstances>,
+    is_in_history: bool,
+) -> Option<FailedRound> {
     let rounds = &course.rounds;
     let round_at = |ms: u64| rounds.iter().rposition(|it| it.from_ms <= ms);
     let round_of = |id: u64| rounds.iter().position(|it| it.faults.contains(&id));
@@ -19,31 +74,39 @@ pub fn find_failed_round(course: &Course, leads: Option<&Circumstances>) -> Opti
     let broken_ms = broken_ms.map(|it| it.time.start.as_millis() as u64);
     // Later phases only confirm a breakdown.
     let at_ms = [proven_ms, broken_ms].into_iter().flatten().min();
-    let mut at_ms = at_ms.or(first_seen_ms)?;
+    let at_ms = at_ms.or(first_seen_ms)?;
+
+    let last = round_at(at_ms)?;
+    let from_ms = leads.map_or(at_ms, |it| it.from_ms.max(0) as u64);
+    let first = rounds
+        .partition_point(|it| it.until_ms <= from_ms)
+        .min(last);
 
     let faults = leads.iter().flat_map(|it| &it.faults).take(LIKELY_FAULTS);
-    let mut by_fault = faults.filter_map(|fault| round_of(fault.id?));
-    let likeliest = by_fault.find(|round| rounds[*round].from_ms <= at_ms);
-    let likeliest = likeliest.or(round_at(at_ms))?;
+    let by_fault = faults.filter_map(|fault| round_of(fault.id?));
+    let likeliest = by_fault
+        .clone()
+        .find(|it| (first..=last).contains(it))
+        .unwrap_or(last);
 
-    // The report shows the worst violation, but an earlier one may have caused it.
-    let mut first = likeliest;
-    if let Some(seen_ms) = first_seen_ms.filter(|ms| *ms < rounds[likeliest].from_ms)
-        && let Some(round) = round_at(seen_ms)
-    {
-        first = round;
-        at_ms = seen_ms;
-    }
-
-    // A round may also reveal the damage of the one before it.
-    let others = [round_at(at_ms), first.checked_sub(1), Some(likeliest)];
-    let mut suspects = vec![first];
+    // A milder violation may have led to this one, and a round may reveal the damage of the one before it.
+    let others = [
+        first_seen_ms.and_then(round_at),
+        Some(last),
+        likeliest.checked_sub(1),
+    ];
+    let mut suspects = vec![likeliest];
     for round in others.into_iter().flatten().chain(by_fault) {
         if !suspects.contains(&round) {
             suspects.push(round);
         }
     }
-    FailedRound::at(at_ms, suspects, rounds)
+
+    let mut failed = FailedRound::at(at_ms, suspects, rounds)?;
+    if is_in_history {
+        failed.add_span(&rounds[first..=last]);
+    }
+    Some(failed)
 }
 
 #[cfg(test)]
@@ -53,7 +116,11 @@ mod tests {
     use super::*;
 
     /// Three rounds begin at 1 s, 2 s and 3 s. Each has one fault.
-    fn find(until_ms: u64, faults: &[u64], seen_ms: Option<u64>) -> Option<FailedRound> {
+    fn find(
+        time_ms: std::ops::Range<u64>,
+        faults: &[u64],
+        seen_ms: Option<u64>,
+    ) -> Option<FailedRound> {
         let mut course = Course {
             violation_seen: seen_ms.map(std::time::Duration::from_millis),
             ..Course::default()
@@ -68,23 +135,32 @@ mod tests {
             course.rounds.push(from_value(played).unwrap());
         }
         let faults = Vec::from_iter(faults.iter().map(|id| json!({ "id": id })));
-        let leads = from_value(json!({ "until_ms": until_ms, "faults": faults })).unwrap();
-        find_failed_round(&course, Some(&leads))
+        let leads = from_value(
+            json!({ "from_ms": time_ms.start, "until_ms": time_ms.end, "faults": faults }),
+        )
+        .unwrap();
+        find_failed_round(&course, Some(&leads), true)
     }
 
     #[test]
-    fn the_first_violation_comes_before_the_worst_one() {
-        assert_eq!(find(3100, &[2], Some(1600)).unwrap().suspects, [0, 2]);
+    fn the_round_of_the_evidence_comes_before_any_weight_and_any_milder_violation() {
+        assert_eq!(
+            find(2950..3100, &[1, 2], Some(1600)).unwrap().suspects,
+            [2, 0, 1]
+        );
     }
 
     #[test]
     fn the_round_of_the_likeliest_fault_comes_before_that_of_the_wrong_response() {
-        let late = find(3100, &[1, 2], None).unwrap();
-        assert_eq!(late.says, "scenario mine, round 2, after step 2 (`heal`)");
+        let late = find(2100..3100, &[1, 2], None).unwrap();
+        assert_eq!(
+            late.says,
+            "scenario mine, round 2, after step 2 (`heal`); the evidence spans 2 rounds, from mine #2 to mine #3"
+        );
         assert_eq!(late.suspects, [1, 2, 0]);
 
-        let prompt = find(3100, &[], None).unwrap();
+        let prompt = find(3000..3100, &[], None).unwrap();
         assert_eq!(prompt.says, "scenario mine, round 3, step 1 (`kill n1`)");
-        assert_eq!(find(900, &[], None), None);
+        assert_eq!(find(0..900, &[], None), None);
     }
 }

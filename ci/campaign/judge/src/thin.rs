@@ -9,7 +9,7 @@ use tribunal_record::course::MissedReads;
 use tribunal_record::meter::LoadMeter;
 use tribunal_record::{RunRecord, untested};
 use tribunal_report::failure::{Failure, FailureKind};
-use tribunal_terminal::units::{HumanTime, plural};
+use tribunal_terminal::units::plural;
 use tribunal_workload::WorkloadInfo;
 
 use super::outages;
@@ -35,15 +35,6 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     }
 
     reasons.extend(course.uptime.as_ref().and_then(outages::downtime_failure));
-
-    for stopped in meter.stopped_operations() {
-        let (f, since, error) = (stopped.f, HumanTime(stopped.last_ok), stopped.last_error);
-        let why = format!(
-            "no {f} took effect after {since}, although other operations did and no fault was in \
-             place (last: {error})"
-        );
-        reasons.push(FailureKind::OperationStopped(f).because(why));
-    }
 
     let (info, workload) = (&plan.system.info, plan.load.workload);
     if let Some(missed) = &course.unanswered

@@ -8,11 +8,10 @@ use serde_json::json;
 use tribunal_checker::interrupt as checkers;
 use tribunal_report::anomaly::Anomaly;
 use tribunal_report::failure::{FailureKind, Waited};
-use tribunal_report::run::{Check, LINEARIZABILITY};
-use tribunal_terminal::exit::Conclusion;
+use tribunal_report::run::Check;
 use tribunal_terminal::interrupt::Interrupt;
 
-use super::live::{LiveResult, LiveViolation};
+use super::live::LiveViolation;
 
 /// Checkers get this time even after the deadline, because the history may already hold a
 /// violation. Most histories take less than a second.
@@ -49,13 +48,7 @@ pub fn are_checkers_stopped() -> bool {
 }
 
 /// Reports the violation that the live checker saw, if a limit kept the final check from finding it again.
-pub fn keep_live_violation(live: &LiveResult, checks: &mut [Check]) {
-    if let Some(LiveViolation { key, event }) = &live.violation {
-        refute_undecided(checks, key.as_deref(), *event);
-    }
-}
-
-fn refute_undecided(checks: &mut [Check], key: Option<&str>, event: u64) {
+pub fn refute_undecided(check: &Check, LiveViolation { key, event }: &LiveViolation) -> Check {
     let place = match key {
         None => format!("event {event}"),
         Some(key) => format!("event {event} on key {key}"),
@@ -65,37 +58,38 @@ fn refute_undecided(checks: &mut [Check], key: Option<&str>, event: u64) {
          `verify` finds in the run's folder."
     );
 
-    for check in checks {
-        if check.checker == LINEARIZABILITY && check.verdict == Conclusion::Unknown {
-            let witness = json!({ "explanation": says, "prefix": { "last": event } });
-            let refuted = Check::invalid(
-                LINEARIZABILITY,
-                &check.about,
-                witness,
-                String::new(),
-                Waited::Never,
-            );
-            *check = refuted.saying(FailureKind::Anomaly(Anomaly::NoOrder(None)).because(&says));
-        }
-    }
+    let witness = json!({ "explanation": says, "prefix": { "last": event } });
+    let refuted = Check::invalid(
+        check.checker,
+        &check.about,
+        witness,
+        String::new(),
+        Waited::Never,
+    );
+    refuted.saying(FailureKind::Anomaly(Anomaly::NoOrder(None)).because(&says))
 }
 
 #[cfg(test)]
 mod tests {
+    use tribunal_terminal::exit::Conclusion;
+
     use super::*;
+    use crate::live::{LiveResult, combine};
 
     #[test]
     fn a_violation_that_was_seen_live_outlasts_a_stopped_checker() {
         let stopped = FailureKind::CheckerGaveUp.because("it was interrupted");
-        let mut checks = [
-            Check::unknown(LINEARIZABILITY, "", stopped.clone()),
-            Check::unknown("activity", "", stopped),
-        ];
-        refute_undecided(&mut checks, Some("7"), 40);
+        let live = LiveResult {
+            violation: Some(LiveViolation {
+                key: Some("7".to_owned()),
+                event: 40,
+            }),
+            ..LiveResult::default()
+        };
+        let check = combine(&live, Check::unknown("linearizability", "", stopped));
 
-        let verdicts = checks.each_ref().map(|check| check.verdict);
-        assert_eq!(verdicts, [Conclusion::Invalid, Conclusion::Unknown]);
-        let says = checks[0].says.as_deref().unwrap_or_default();
+        assert_eq!(check.verdict, Conclusion::Invalid);
+        let says = check.says.unwrap_or_default();
         assert!(says.contains("event 40 on key 7"), "{says}");
     }
 }

@@ -9,7 +9,7 @@ use tribunal_record::RunRecord;
 use tribunal_report::failure::FailureKind;
 use tribunal_report::roles::Roles;
 use tribunal_report::run::{Check, DURABILITY, RunReport};
-use tribunal_terminal::exit::{Conclusion, is_usage, usage};
+use tribunal_terminal::exit::{is_usage, usage};
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 use tribunal_workload::Judge;
@@ -18,10 +18,10 @@ use super::circumstances::describe_version;
 use super::edges::{NodeEdges, service_reports};
 use super::history::{self, HistoryChecks, Refutation};
 use super::live::{self, LiveResult};
+use super::rules::Case;
 use super::{
-    activity, assertions, containers, contract, control, detection, invariants, leads, limits,
-    liveness, node_ends, overload, own_check, own_tests, replicas, summary, suspects, termination,
-    time_limit, traces, user_orders,
+    activity, assertions, containers, detection, invariants, leads, limits, liveness, node_ends,
+    overload, own_check, own_tests, replicas, summary, termination, traces, user_orders,
 };
 
 /// A run's report, which is not in its folder yet.
@@ -49,51 +49,24 @@ pub async fn judge_run(
         anyhow::bail!("{}", fault.reason.as_deref().unwrap_or_default());
     }
 
-    let checked = check_history(plan, record, folder).await;
+    let checked = check_history(plan, record, live, folder).await;
     let Checked {
         mut checks,
         refutation,
     } = checked.map_err(|error| with_kept_history(error, plan, folder))?;
-    if let Some(live) = live {
-        live.require_no_panic(&history::kept_history(folder))?;
-        time_limit::keep_live_violation(live, &mut checks);
-        live::cross_check(live, &mut checks);
-    }
-    for check in &mut checks {
-        // Under a weaker model, only durability waits for reads.
-        if check.checker == DURABILITY || !plan.checks.has_weaker_model() {
-            overload::note_wait_for_reads(check, &record.course);
-        }
-    }
     checks.extend(check_record(plan, record, folder).await?);
-    live::require_seen_violation(plan, &record.course, &mut checks);
-
+    checks.extend(live::check_early_end(&record.course, &checks));
     invariants::rank(&mut checks);
 
-    // Some violations prove nothing against the system.
-    overload::excuse_missed(&mut checks, record);
-    control::excuse_own_failures(&mut checks, &record.course);
-    let mut schedule = record.schedule.clone();
-    if plan.is_recorded_as_scripts() {
-        // A round waits for its trigger points, so their faults cannot overlap those of later rounds.
-        schedule.faults.iter_mut().for_each(|it| it.after = None);
-    }
-    let unpromised = contract::unpromised_kinds(&plan.system, &schedule, &record.course.faults);
-    contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
-
+    // This is the only step that can change a verdict. The later ones add words.
+    let case = Case::new(plan, record);
+    let mut checks = Vec::from_iter(checks.into_iter().map(|it| case.decide(it)));
     limits::name_limits(&mut checks, plan, &record.course);
 
-    let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
+    let mut report = summary::summarize(plan, record, live, folder, checks, case.unpromised);
     report.notes.extend(node_ends::trace_notes(&report, folder));
     let edges = NodeEdges::of(&plan.system.info, record);
     leads::add_to(&mut report, record, &edges, refutation.as_ref(), folder);
-    if report.verdict == Conclusion::Invalid {
-        let leads = report
-            .checks
-            .iter()
-            .find_map(|it| it.circumstances.as_ref());
-        report.failed_in = suspects::find_failed_round(&record.course, leads);
-    }
     Ok(Judgement { report, refutation })
 }
 
@@ -101,11 +74,12 @@ pub async fn judge_run(
 async fn check_history(
     plan: &Plan,
     record: &RunRecord,
+    live: Option<&LiveResult>,
     folder: &RunFolder,
 ) -> anyhow::Result<Checked> {
     plan.load.check_own_programs()?;
     let (mut checks, refutation) = match plan.checks.judge {
-        Judge::History(checker) => check_consistency(checker, plan, record, folder).await?,
+        Judge::History(checker) => check_consistency(checker, plan, record, live, folder).await?,
         Judge::Detection => (
             vec![check_detection(plan.system.nodes, record, folder)?],
             None,
@@ -125,6 +99,7 @@ async fn check_consistency(
     checker: Checker,
     plan: &Plan,
     record: &RunRecord,
+    live: Option<&LiveResult>,
     folder: &RunFolder,
 ) -> anyhow::Result<(Vec<Check>, Option<Refutation>)> {
     let services = plan
@@ -152,8 +127,17 @@ async fn check_consistency(
         ));
     }
 
+    if let Some(live) = live {
+        live.require_no_panic(&history::kept_history(folder))?;
+        consistency = live::combine(live, consistency);
+    }
+
     // Lost data is the worse finding, so it comes first.
-    let checks = Vec::from_iter(durability.into_iter().chain([consistency]));
+    let mut checks = Vec::from_iter(durability.into_iter().chain([consistency]));
+    // Under a weaker model, only durability waits for reads.
+    if checks[0].checker == DURABILITY || !plan.checks.has_weaker_model() {
+        overload::note_wait_for_reads(&mut checks[0], &record.course);
+    }
     Ok((checks, refutation))
 }
 
@@ -178,7 +162,7 @@ async fn check_record(
     checks.extend(replicas::check(course));
     checks.extend(termination::check(course));
     checks.extend(traces::check(system, folder, &course.faults).await?);
-    checks.extend(liveness::check(system, record));
+    checks.extend(liveness::check(plan, record));
     if let Some(wanted) = system.info.conventions.availability {
         checks.push(liveness::check_availability(wanted, clients.meter.all));
     }

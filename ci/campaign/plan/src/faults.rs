@@ -88,7 +88,7 @@ impl FaultPlan {
     ) -> anyhow::Result<FaultPlan> {
         let info = &setting.system.info;
         let asks_for_all = options.faults == Some(FaultsArg::All);
-        let playlist = tables::read_playlist(options)?;
+        let playlist = tables::read_playlist(options, workload)?;
         let kinds = match (&playlist, &options.faults) {
             (Some(playlist), None) => List(playlist.kinds()),
             _ => requested_kinds(options, info),
@@ -353,11 +353,16 @@ impl FaultPlan {
 
     /// The last fault within one service.
     fn draw_last_fault_within(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
-        // A restart may take longer than the rest of the run.
-        let mut kinds = self.kinds.0.clone();
-        kinds.retain(|kind| !kind.ends_processes() || system.info.is_built_in());
-
         let budget = system.fault_budget();
+        let mut kinds = self.kinds.0.clone();
+        kinds.retain(|kind| budget.of(*kind) > 0);
+
+        // A restart may take longer than the rest of the run, so it is the last choice.
+        let has_choice = budget.of(FaultKind::Pause) > 0 || budget.of(FaultKind::Partition) > 0;
+        if has_choice && !system.info.is_built_in() {
+            kinds.retain(|kind| !kind.ends_processes());
+        }
+
         let limits = kinds.iter().map(|kind| budget.of(*kind));
         let limits = limits.chain(self.draw.max_faulty.map(usize::from));
         let most = limits.fold(Extent::Minority.of(system.nodes.into()), usize::min);

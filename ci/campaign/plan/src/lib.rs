@@ -205,6 +205,11 @@ impl Plan {
             .max(2 * self.system.blocked_after())
     }
 
+    /// Half of the clients may only read, so with too few of them no write reaches the leader.
+    pub fn has_writers_everywhere(&self) -> bool {
+        self.load.concurrency >= 2 * u16::from(self.system.client_nodes())
+    }
+
     /// Whether the run itself uses the system, with a workload or with the user's tests.
     pub fn has_clients(&self) -> bool {
         self.load.has_tests || !self.load.workload.has_only_tests()

@@ -15,3 +15,4 @@ pub(crate) mod tests;
 mod validation;
 
 pub use self::scope::OnlyRandom;
+pub(crate) use self::scope::expects_steady_pace;

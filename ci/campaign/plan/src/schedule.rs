@@ -18,6 +18,7 @@ use super::Plan;
 use super::edges::ObservedStart;
 use super::faults::DrawSetting;
 use super::roles::KnownRoles;
+use super::scenarios::expects_steady_pace;
 use super::time::LoadTime;
 
 /// A start that takes longer than the usual gap between two random faults.
@@ -109,7 +110,10 @@ impl Plan {
 
     /// Whether the next fault waits until the system works again.
     pub fn is_paced(&self) -> bool {
-        self.faults.has_steps() || self.faults.asks_for_pace || self.has_slow_pace()
+        self.faults.has_steps()
+            || self.faults.asks_for_pace
+            || self.has_open_pace()
+            || self.has_slow_pace()
     }
 
     /// Whether its campaign file lists scripts. Otherwise times say all, and the file names a schedule.
@@ -117,11 +121,22 @@ impl Plan {
         self.faults.schedule_file.is_none() && self.is_paced()
     }
 
+    /// Whether random faults follow the system, because nothing else says how far apart they should be.
+    fn has_open_pace(&self) -> bool {
+        let is_steady = expects_steady_pace(&self.system.info, self.load.workload, &self.load.test);
+        let has_faults = self.faults.is_drawn() && !self.faults.kinds.0.is_empty();
+        has_faults && !self.has_known_pace() && !is_steady
+    }
+
     /// Whether the system has started slowly, and the user has set no pace.
     pub(crate) fn has_slow_pace(&self) -> bool {
+        !self.has_known_pace() && self.faults.slowest_start() >= SLOW_START
+    }
+
+    /// The timers of a built-in system are known.
+    fn has_known_pace(&self) -> bool {
         let draw = &self.faults.draw;
-        let has_pace = draw.recovery.is_some() || draw.has_intervals();
-        !has_pace && !self.system.info.is_built_in() && self.faults.slowest_start() >= SLOW_START
+        draw.recovery.is_some() || draw.has_intervals() || self.system.info.is_built_in()
     }
 
     /// A slow system would not notice short faults.
@@ -243,7 +258,9 @@ impl Plan {
         // The guessed edges may have needed more time.
         let mut time = self.time;
         if time.can_grow {
-            time = LoadTime::usual(self.load.workload).at_least(time.least);
+            time.length = LoadTime::usual(self.load.workload)
+                .at_least(time.least)
+                .length;
         }
         Plan {
             time: time.with_room_for(&faults, &self.system, self.seed),

@@ -17,6 +17,8 @@ pub struct LoadTime {
     pub can_grow: bool,
     /// The length below which a later change of the plan does not go.
     pub least: Duration,
+    /// The length beyond which only a crash and a failover are tried, because a soak has other plans.
+    pub most: Duration,
 }
 
 impl LoadTime {
@@ -25,6 +27,7 @@ impl LoadTime {
         length: Time(Duration::from_secs(1)),
         can_grow: true,
         least: Duration::ZERO,
+        most: Duration::MAX,
     };
 
     /// The time that the user or the workload asks for.
@@ -41,6 +44,7 @@ impl LoadTime {
             length,
             can_grow: false,
             least: Duration::ZERO,
+            most: Duration::MAX,
         }
     }
 
@@ -49,6 +53,7 @@ impl LoadTime {
             length: Time(workload.defaults.time),
             can_grow: true,
             least: Duration::ZERO,
+            most: Duration::MAX,
         }
     }
 

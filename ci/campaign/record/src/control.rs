@@ -7,7 +7,7 @@ use tribunal_plan::Plan;
 use tribunal_report::phase::Phase;
 
 use super::RunRecord;
-use super::course::{Course, Symptom};
+use super::course::Course;
 use super::executions::{TestEnd, TestOutcome};
 use super::fault_times::{began, faults_during};
 use super::test_record::TestRecord;
@@ -28,6 +28,7 @@ pub enum Experiment {
 pub struct LoadCourse {
     /// Without the first burst, whose size varies with the host.
     pub successes: u64,
+    pub writes: u64,
     /// Whether the last requests got no response, rather than an error.
     pub has_hung: bool,
 }
@@ -68,12 +69,10 @@ impl Experiment {
         let is_open = record.course.violation_seen.is_none() && record.course.is_healed();
         let may_have_limit =
             !plan.system.info.is_built_in() && !plan.load.workload.has_only_tests();
-        if is_open
-            && may_have_limit
-            && ends_in_outage(&record.course, plan.system.client_nodes().into())
-        {
+        if is_open && may_have_limit && ends_in_outage(&record.course) {
             return Some(Experiment::Load(LoadCourse {
                 successes: record.clients.meter.phase(Phase::Load).counts.ok,
+                writes: record.clients.meter.load_writes,
                 has_hung: record.course.unanswered.iter().flatten().any(|it| it.slow),
             }));
         }
@@ -105,7 +104,7 @@ fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse
 }
 
 /// Whether clients were not served, although every node was ready.
-fn ends_in_outage(course: &Course, nodes: usize) -> bool {
+fn ends_in_outage(course: &Course) -> bool {
     let Some(missed) = &course.unanswered else {
         return false;
     };
@@ -113,14 +112,14 @@ fn ends_in_outage(course: &Course, nodes: usize) -> bool {
         return false;
     }
 
-    let symptom = course.breakdown.as_ref().map(|it| &it.symptom);
+    if let Some(lapse) = course.lapse() {
+        // No limit on the load explains one node that hangs for good while others serve the same load.
+        let has_hung_alone = lapse.has_hung && missed.iter().any(|it| Some(it.node) == lapse.node);
+        return !(has_hung_alone && course.faults.is_empty());
+    }
     course.stuck.is_some()
-        || matches!(symptom, Some(Symptom::SilentNode(_) | Symptom::NoWrites(_)))
         || course
             .survivors
             .as_ref()
             .is_some_and(|it| !it.missing.is_empty())
-        || missed
-            .iter()
-            .any(|it| it.why.is_some() && missed.len() == nodes)
 }

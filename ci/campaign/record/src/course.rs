@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+use tribunal_histories::Value;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::LastFault;
 use tribunal_nemesis::{FaultReport, Healing, node_name};
@@ -16,6 +17,7 @@ use tribunal_terminal::units::HumanTime;
 use super::control::{ControlOutcome, Experiment};
 use super::digests::Digests;
 use super::in_doubt::{BlockedTxns, Termination};
+use super::recovery::Lapse;
 use super::uptime::{LoadUptime, length};
 
 /// A field keeps its default if the run ended before its phase.
@@ -36,9 +38,14 @@ pub struct Course {
     pub missed_essentials: Option<String>,
     /// The time of the history at which a check during the load first saw a violation.
     pub violation_seen: Option<Duration>,
-    /// Set if the system did not work again after a scenario, which ended the load.
+    /// Whether a violation has ended the rounds.
+    pub has_failed_round: bool,
+    pub read_backs: Vec<ReadBack>,
+    /// The last time of the history at which the system had recovered from a round.
+    pub last_recovery: Duration,
+    /// Set if the system did not work although no fault was in place. That ends the load.
     pub breakdown: Option<Breakdown>,
-    /// How long the cluster served, unless a violation or a flood ended the load.
+    /// How long the cluster served, unless a violation, a breakdown or a flood ended the load.
     pub uptime: Option<LoadUptime>,
     pub blocked: Option<BlockedTxns>,
     /// Set if the user has asked for each fault.
@@ -97,19 +104,30 @@ impl Course {
         self.exits.is_empty() && self.healing.complete()
     }
 
-    /// Whether another fault after the heal could show anything, and would hide nothing.
-    pub fn can_take_more_faults(&self) -> bool {
-        let could_cure = self
-            .breakdown
-            .as_ref()
-            .is_some_and(|it| it.symptom != Symptom::NoFailover);
-        !self.has_ended_early() && self.is_healed() && !could_cure
+    /// Whether nothing has kept the load from its later rounds.
+    pub fn has_had_all_rounds(&self) -> bool {
+        !self.has_ended_early()
+            && self.is_healed()
+            && self.breakdown.is_none()
+            && !self.has_failed_round
     }
 
     /// How long the check after a scenario has waited in vain for this symptom to end.
     pub fn time_waited_with(&self, symptom: &Symptom) -> Duration {
-        let same = self.breakdown.as_ref().filter(|it| it.symptom == *symptom);
+        let is_down = *symptom == Symptom::NoService && self.lapse().is_some_and(|it| it.is_total);
+        let same = self
+            .breakdown
+            .as_ref()
+            .filter(|it| is_down || it.symptom == *symptom);
         same.map_or(Duration::ZERO, |it| length(&it.time))
+    }
+
+    /// The violation of the rule for recovery, if there was one.
+    pub fn lapse(&self) -> Option<&Lapse> {
+        match &self.breakdown.as_ref()?.symptom {
+            Symptom::Lapse(lapse) => Some(lapse),
+            _ => None,
+        }
     }
 
     /// Whether all faults are healed, and the cluster serves again.
@@ -118,10 +136,16 @@ impl Course {
     }
 }
 
+/// Reads between two rounds that every serving node has answered.
+pub struct ReadBack {
+    pub time: Range<Duration>,
+    pub keys: BTreeSet<Value>,
+}
+
 /// A system that did not work again after a scenario.
 #[derive(Clone, Debug)]
 pub struct Breakdown {
-    /// The name of the scenario that had ended, if any.
+    /// What had come before, in words: `the scenario stall`, `a fault`. `None` in a run without faults.
     pub after: Option<String>,
     pub symptom: Symptom,
     /// The time of the history in which the check waited for it to end.
@@ -130,40 +154,53 @@ pub struct Breakdown {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Symptom {
-    /// A node is not ready, or none responds.
+    /// A node is not ready.
     NoService,
-    SilentNode(String),
+    Lapse(Lapse),
     /// It refuses clients, and logs no more entries while the others do.
     IdleFollower(String),
-    /// With the last error of a write. Earlier ones were acknowledged.
-    NoWrites(String),
     FailingTest,
     StalledWork,
     StalledJobs,
+    UnreadKeys,
+    /// Mostly the rule for recovery sees that first.
+    RefusedJobs,
+    /// Reads kept lacking acknowledged writes, although they may lag only for a while.
+    MissingWrites,
     DivergedReplicas,
     /// Seen during a fault that `serves-without` covers. `minority-down` repeats that fault.
     NoFailover,
 }
 
 impl Breakdown {
+    pub fn of_lapse(lapse: Lapse, after: Option<String>) -> Breakdown {
+        Breakdown {
+            after,
+            time: lapse.time.clone(),
+            symptom: Symptom::Lapse(lapse),
+        }
+    }
+
     pub fn describe(&self) -> String {
         let what = match &self.symptom {
             Symptom::NoService => "the system did not serve",
-            Symptom::SilentNode(node) => &format!("{node} served no read"),
+            Symptom::Lapse(lapse) => &lapse.to_string(),
             Symptom::IdleFollower(node) => {
                 &format!("{node} refused clients and, unlike the others, logged no `applied` line")
             }
-            Symptom::NoWrites(_) => "no write was acknowledged",
+            Symptom::MissingWrites => "reads lacked acknowledged writes",
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",
+            Symptom::RefusedJobs => "no job was accepted",
+            Symptom::UnreadKeys => "some keys could not be read back",
             Symptom::StalledJobs => "no job ran",
             Symptom::DivergedReplicas => "replicas stayed different",
             Symptom::NoFailover => "writes stalled at the remaining nodes",
         };
         let time = HumanTime(length(&self.time));
         match &self.after {
-            Some(scenario) => format!("{what} for {time} after the scenario {scenario}"),
-            None => format!("{what} for {time} after a fault"),
+            Some(cause) => format!("{what} for {time} after {cause}"),
+            None => format!("{what} for {time}"),
         }
     }
 }
@@ -233,10 +270,6 @@ pub struct MissedReads {
     pub reads: usize,
     /// The first of them, in words.
     pub first: String,
-    /// The number of answers that the node gave to final reads before.
-    pub answers: u64,
-    /// How long it has given no answer since.
-    pub time: Duration,
     /// The last error; `None` if the node answers, but the read does not come to an end.
     pub why: Option<String>,
     /// Whether that was a refusal, which is fine if other nodes serve.

@@ -1,10 +1,7 @@
-//! The errors of one kind of operation, in bounded memory: the most frequent one, and those since the
-//! last success.
+//! The most frequent error of one kind of operation, in bounded memory.
 
 use std::fmt;
-use std::time::Duration;
 
-use tribunal_adapter::Completion;
 use tribunal_terminal::units::with_commas;
 
 /// The number of different errors that are counted at a time. An error is certainly kept if more
@@ -13,10 +10,6 @@ const KINDS_MAX: usize = 16;
 
 /// A verdict has room for about two lines of an error.
 const SHOWN_CHARACTERS_MAX: usize = 160;
-
-/// After this many errors in a row, a kind of operation has stopped working. A few may still be on
-/// their way from a fault; and the load goes on until the next success anyway.
-pub const STREAK_MAX: u64 = 10;
 
 /// Errors that differ only in their numbers count as one.
 #[derive(Default)]
@@ -74,63 +67,6 @@ impl fmt::Display for CommonError {
             1 => write!(f, "one ended with `{}`", self.text),
             count => write!(f, "{} ended with `{}`", with_commas(count), self.text),
         }
-    }
-}
-
-/// The errors since the last success, as far as nothing excuses them: no fault was in place, and
-/// another operation had taken effect since the error before.
-#[derive(Default)]
-pub struct ErrorStreak {
-    last_ok: Option<Duration>,
-    length: u64,
-    /// The number of all successes at the last completion.
-    successes_then: u64,
-    last_error: String,
-}
-
-/// A kind of operation that used to take effect, and now fails while others work.
-pub struct StoppedOperation {
-    pub f: String,
-    pub last_ok: Duration,
-    pub last_error: String,
-}
-
-impl ErrorStreak {
-    /// Counts a completion at this time. `is_excused` holds if a fault was in place or a healthy
-    /// system may refuse the operation, and `successes` counts those of all kinds.
-    pub fn record(
-        &mut self,
-        completion: &Completion,
-        at: Duration,
-        is_excused: bool,
-        successes: u64,
-    ) {
-        let have_others_worked = successes > self.successes_then;
-        self.successes_then = successes;
-
-        match completion {
-            Completion::Ok(_) => {
-                self.last_ok = Some(at);
-                self.length = 0;
-            }
-            Completion::Fail(why) | Completion::Info(why) if !is_excused && have_others_worked => {
-                self.length += 1;
-                self.last_error.clone_from(why);
-            }
-            _ => {}
-        }
-    }
-
-    /// Describes the operations called `f`, if they have stopped working.
-    pub fn to_stopped(&self, f: &str) -> Option<StoppedOperation> {
-        if self.length < STREAK_MAX {
-            return None;
-        }
-        Some(StoppedOperation {
-            f: f.to_owned(),
-            last_ok: self.last_ok?,
-            last_error: self.last_error.clone(),
-        })
     }
 }
 

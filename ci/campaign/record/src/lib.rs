@@ -10,6 +10,7 @@
 //! | [`course`], [`digests`], [`in_doubt`] | the outcome of each phase |
 //! | [`timeline`], [`fault_times`] | the times of the phases, and those of the faults |
 //! | [`meter`], [`errors`], [`fault_exposure`] | counts of operations, and the faults that they met |
+//! | [`recovery`] | the rule by which the system must work while no fault is in place |
 //! | [`uptime`], [`untested`] | how much a load has tested so far |
 //! | [`followers`], [`applied`] | the nodes that refuse clients only because they do not lead, and whether they keep up |
 //! | [`executions`], [`contact`], [`test_record`] | the user's tests |
@@ -39,6 +40,7 @@ pub mod in_doubt;
 pub mod live_check;
 pub mod machine;
 pub mod meter;
+pub mod recovery;
 pub mod test_record;
 pub mod testing;
 pub mod timeline;

@@ -13,8 +13,8 @@ pub trait LiveCheck: Send + Sync {
     /// words.
     fn await_violation(&self) -> BoxFuture<'_, String>;
 
-    /// Checks the whole history so far, if its checker cannot follow events and needs no final reads.
-    fn is_refuted_so_far(&self) -> BoxFuture<'_, bool>;
+    /// Checks the keys that have had an operation since the last call.
+    fn check_round(&self) -> BoxFuture<'_, RoundFinding>;
 
     /// Finds the stale and eventual reads that are not right yet. If there are `suspects`, the other
     /// keys are not checked.
@@ -22,6 +22,28 @@ pub trait LiveCheck: Send + Sync {
         &self,
         suspects: Option<BTreeSet<Value>>,
     ) -> BoxFuture<'_, anyhow::Result<Backlog>>;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RoundFinding {
+    Nothing,
+    /// The last reads of these keys lack acknowledged writes, which may still arrive.
+    Behind(BTreeSet<Value>),
+    /// No order explains these registers.
+    WrongRegisters {
+        keys: BTreeSet<Value>,
+        severity: Severity,
+    },
+    Violation,
+}
+
+/// A replica that is still behind makes stale reads look worse than they are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Severity {
+    StaleReads,
+    /// The last reads of two nodes differ, but one may be from a node that has stopped serving.
+    Unclear,
+    Worse,
 }
 
 /// The work that a system still owes while its clients only read.

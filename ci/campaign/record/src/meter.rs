@@ -1,6 +1,6 @@
 //! Counts completed operations during a run, for progress lines and the final table.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tribunal_report::outages::{OUTAGE_MIN, OutageLog};
 use tribunal_report::phase::Phase;
 use tribunal_runtime::adapter::{Completion, NodeNumber};
 
-use super::errors::{CommonError, ErrorStreak, ErrorTally, StoppedOperation};
+use super::errors::{CommonError, ErrorTally};
 use super::fault_times::fault_window;
 use super::followers::LastResponses;
 
@@ -57,7 +57,6 @@ struct OpStats {
     counts: OpCounts,
     ok_latency_us: Histogram<u32>,
     errors: ErrorTally,
-    streak: ErrorStreak,
 }
 
 /// The answers to the operations that were sent to a node.
@@ -74,9 +73,6 @@ pub struct LoadMeter {
     pub last_responses: LastResponses,
     by_f: BTreeMap<String, OpStats>,
     by_phase: BTreeMap<Phase, PhaseCounts>,
-    /// By worker, the operations that took effect since the last reset. Empty if all were refused.
-    answered: BTreeMap<usize, BTreeSet<String>>,
-    ever_answered: BTreeSet<usize>,
     by_condition: BTreeMap<String, PhaseCounts>,
     pub all: OpCounts,
     /// The operations that were given up: by their client, or after a while by the system.
@@ -85,10 +81,15 @@ pub struct LoadMeter {
     before_faults: OpCounts,
     pub first_ok: Option<Duration>,
     outages: OutageLog,
+    /// These three cover only the load.
+    pub read_outages: OutageLog,
+    pub write_outages: OutageLog,
+    pub load_writes: u64,
 }
 
 pub struct OpSample<'a> {
     pub f: &'a str,
+    pub is_write: bool,
     /// Whether a healthy system may refuse it.
     pub refusable: bool,
     pub phase: Phase,
@@ -128,7 +129,6 @@ impl LoadMeter {
             ok_latency_us: Histogram::new_with_bounds(1, SLOWEST_US, 3)
                 .expect("the bounds are in order"),
             errors: ErrorTally::default(),
-            streak: ErrorStreak::default(),
         });
 
         operations.counts.add(sample.completion);
@@ -141,11 +141,11 @@ impl LoadMeter {
                 operations.errors.add(why);
             }
         }
-        let is_excused = sample.refusable || sample.conditions != [NO_FAULT];
-        let streak = &mut operations.streak;
-        streak.record(sample.completion, sample.at, is_excused, self.all.ok);
 
         self.record_service(sample);
+        if sample.phase == Phase::Load {
+            self.record_service_of_kind(sample);
+        }
     }
 
     fn record_service(&mut self, sample: &OpSample<'_>) {
@@ -167,10 +167,31 @@ impl LoadMeter {
         }
     }
 
-    pub fn stopped_operations(&self) -> Vec<StoppedOperation> {
-        let all = self.by_f.iter();
-        all.filter_map(|(f, stats)| stats.streak.to_stopped(f))
-            .collect()
+    /// One kind may be down for long while the other one works.
+    fn record_service_of_kind(&mut self, sample: &OpSample<'_>) {
+        let outages = if sample.is_write {
+            &mut self.write_outages
+        } else {
+            &mut self.read_outages
+        };
+        let asked = sample.at.saturating_sub(sample.latency);
+        if let Completion::Ok(_) = sample.completion {
+            outages.record_ok(asked, sample.at);
+            self.load_writes += u64::from(sample.is_write);
+        } else if !sample.refusable {
+            outages.record_failure(asked, sample.at);
+        }
+    }
+
+    /// Learns that the clients have not been sending requests.
+    pub fn note_pause(&mut self) {
+        for outages in [
+            &mut self.outages,
+            &mut self.read_outages,
+            &mut self.write_outages,
+        ] {
+            outages.end_at_last_failure();
+        }
     }
 
     /// The most frequent error of the operations with this name.
@@ -261,32 +282,6 @@ impl LoadMeter {
         some.map(|(_, f)| f.clone()).collect()
     }
 
-    /// Records that a worker had an answer: a successful operation `f`, or a refusal.
-    pub fn record_answer(&mut self, worker: usize, f: Option<&str>) {
-        self.ever_answered.insert(worker);
-        let known = self.answered.entry(worker).or_default();
-        known.extend(f.map(str::to_owned));
-    }
-
-    /// Whether a node ever answered a worker. Workers are assigned to the nodes in turn.
-    pub fn ever_answered(&self, index: usize, nodes: usize) -> bool {
-        let mut workers = self.ever_answered.iter();
-        workers.any(|worker| worker % nodes == index)
-    }
-
-    pub fn forget_answers(&mut self) {
-        self.answered.clear();
-    }
-
-    /// The workers without an answer, and the operations that never took effect.
-    pub fn missing(&self, workers: &[usize], operations: &[String]) -> (Vec<usize>, Vec<String>) {
-        let took_effect = |f: &String| self.answered.values().any(|known| known.contains(f));
-        let waits = |worker: &usize| !self.answered.contains_key(worker);
-        let workers = workers.iter().copied().filter(waits).collect();
-        let operations = operations.iter().filter(|f| !took_effect(f));
-        (workers, operations.cloned().collect())
-    }
-
     pub fn by_fault(&self) -> Vec<Availability> {
         let one = |(condition, tally): (&String, &PhaseCounts)| Availability {
             during: condition.clone(),
@@ -301,10 +296,9 @@ impl LoadMeter {
 mod tests {
     use super::*;
 
-    use crate::errors::STREAK_MAX;
-
     fn count(meter: &mut LoadMeter, at_ms: u64, completion: Completion) {
         meter.record(&OpSample {
+            is_write: false,
             f: "read",
             refusable: false,
             phase: Phase::Load,
@@ -351,62 +345,6 @@ mod tests {
         }
         let latency = meter.by_operation()[0].latency_ms.unwrap();
         assert!((3.9..4.1).contains(&latency.p50));
-    }
-
-    #[test]
-    fn everybody_is_answered_once_each_worker_and_each_operation_was() {
-        let mut meter = LoadMeter::default();
-        let operations = ["read".to_owned(), "write".to_owned()];
-        let write = &operations[1..];
-        meter.record_answer(0, Some("read"));
-        assert_eq!(
-            meter.missing(&[0, 2], &operations),
-            (vec![2], write.to_vec())
-        );
-        // A refusal is an answer, and takes no effect.
-        meter.record_answer(2, None);
-        assert_eq!(
-            meter.missing(&[0, 2], &operations),
-            (vec![], write.to_vec())
-        );
-        meter.record_answer(0, Some("write"));
-        assert_eq!(meter.missing(&[0, 2], &operations), (vec![], vec![]));
-        meter.forget_answers();
-        assert_eq!(meter.missing(&[0], write), (vec![0], write.to_vec()));
-        assert!(meter.most_frequent(2).is_empty());
-        count(&mut meter, 10, Completion::Ok(Value::Null));
-        assert_eq!(meter.most_frequent(2), ["read"]);
-    }
-
-    #[test]
-    fn an_operation_has_stopped_if_it_fails_while_others_work_and_no_fault_is_in_place() {
-        let (ok, error) = (Completion::Ok(Value::Null), Completion::Fail("full".into()));
-        let stopped = |condition: &str, read: &Completion, last_write: &Completion| {
-            let mut meter = LoadMeter::default();
-            let mut add = |f, completion| {
-                meter.record(&OpSample {
-                    f,
-                    refusable: false,
-                    phase: Phase::Load,
-                    conditions: &[condition.to_owned()],
-                    at: Duration::ZERO,
-                    latency: Duration::ZERO,
-                    completion,
-                });
-            };
-            add("write", &ok);
-            for _ in 0..STREAK_MAX {
-                add("read", read);
-                add("write", &error);
-            }
-            add("write", last_write);
-            meter.stopped_operations().len()
-        };
-
-        assert_eq!(stopped(NO_FAULT, &ok, &error), 1);
-        assert_eq!(stopped("kill", &ok, &error), 0);
-        assert_eq!(stopped(NO_FAULT, &error, &error), 0);
-        assert_eq!(stopped(NO_FAULT, &ok, &ok), 0);
     }
 
     #[test]

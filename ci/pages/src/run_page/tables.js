@@ -62,6 +62,7 @@ for (const [name, value] of [
   ['lasted', lengthOf((verdict.seconds ?? 0) * 1000)],
   ['operations', `${verdict.operations?.ok} ok, ${verdict.operations?.fail} fail, ${verdict.operations?.info} info`],
   ['longest outage', verdict.seconds_without_ok_max === undefined || hasOnlyTests ? undefined : lengthOf(verdict.seconds_without_ok_max * 1000)],
+  ['without writes', !verdict.seconds_without_write_max || hasOnlyTests ? undefined : lengthOf(verdict.seconds_without_write_max * 1000)],
   ['run', verdict.run],
 ]) {
   if (value !== undefined) byId('facts').append(element('div', [element('dt', name), element('dd', theirs(value))]));

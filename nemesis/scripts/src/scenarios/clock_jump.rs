@@ -9,10 +9,7 @@ use tribunal_nemesis::FaultKind::{Clock, Partition};
 use super::writer::MORE_WRITES;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
-pub const SCENARIO: Scenario = Scenario {
-    name: "clock-jump",
-    attempts,
-};
+pub const SCENARIO: Scenario = Scenario::new("clock-jump", attempts);
 
 /// Longer than the usual leases and timeouts.
 const JUMP: Duration = Duration::from_secs(600);

@@ -9,10 +9,7 @@ use tribunal_nemesis::FaultKind::{LateAnswers, LostAnswers, Partition};
 
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
-pub const SCENARIO: Scenario = Scenario {
-    name: "connections",
-    attempts,
-};
+pub const SCENARIO: Scenario = Scenario::new("connections", attempts);
 
 /// Few responses matter, such as that to COMMIT, and a program rests after each error. Most must pass, or
 /// no retry would get through.

@@ -7,11 +7,13 @@ use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
 use tribunal_nemesis::{DiskError, FaultKind, FileAction};
 
 use super::writer::CALLS_UNTIL_BUSY;
-use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
+use super::{
+    Attempt, Essential, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout,
+};
 
 pub const SCENARIO: Scenario = Scenario {
-    name: "crash",
-    attempts,
+    essential: Some(Essential::Crash),
+    ..Scenario::new("crash", attempts)
 };
 
 /// A small server crashes about five times in this time.

@@ -12,10 +12,7 @@ use super::writer::POWER_OFF;
 use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 use crate::step::quote;
 
-pub const SCENARIO: Scenario = Scenario {
-    name: "crash-at-call",
-    attempts,
-};
+pub const SCENARIO: Scenario = Scenario::new("crash-at-call", attempts);
 
 /// The times for all nodes together. Only some power losses keep a part of their write, and a rare call
 /// comes every second or two under full load.

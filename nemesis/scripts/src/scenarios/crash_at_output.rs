@@ -9,8 +9,8 @@ use tribunal_nemesis::FaultKind::{CrashAt, Kill};
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
-    name: "crash-at-output",
-    attempts,
+    is_listed: |layout| attempts(layout).is_ok(),
+    ..Scenario::new("crash-at-output", attempts)
 };
 
 /// The node returns before its peers give up on it, or only after they have.

@@ -6,10 +6,7 @@ use tribunal_nemesis::FaultKind::{Kill, Partition, Pause};
 use super::writer::MORE_WRITES;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
-pub const SCENARIO: Scenario = Scenario {
-    name: "deposed-leader",
-    attempts,
-};
+pub const SCENARIO: Scenario = Scenario::new("deposed-leader", attempts);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let clusters = layout.replicated_clusters(3)?;

@@ -10,12 +10,12 @@ use tribunal_nemesis::FaultKind::{Delay, Kill, Partition, Pause};
 
 use super::attempt::SMALL_CLUSTER;
 use super::writer::MORE_WRITES;
-use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
+use super::{Attempt, Essential, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario {
-    name: "failover",
-    attempts,
+    essential: Some(Essential::Failover),
+    ..Scenario::new("failover", attempts)
 };
 
 /// Not every read is for a key that has changed. Clients that get no response send few requests.

@@ -7,8 +7,8 @@ use tribunal_nemesis::schedule::Targets;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
-    name: "last-jobs",
-    attempts,
+    is_listed: |layout| layout.has_jobs,
+    ..Scenario::new("last-jobs", attempts)
 };
 
 /// A new connection takes several responses, and some must get as far as a job.

@@ -5,12 +5,12 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use tribunal_nemesis::schedule::stream;
 
-use super::{Attempt, ESSENTIAL, Layout, Rank, SCRIPTED};
+use super::{Attempt, Layout, Rank, SCRIPTED, Scenario};
 
 /// Turns of an attempt that follow each other.
 #[derive(Clone, Debug)]
 pub struct PlannedAttempt {
-    pub scenario: &'static str,
+    pub scenario: Scenario,
     pub attempt: Attempt,
     /// Seeds all its random choices, whatever the others have done.
     pub label: String,
@@ -27,7 +27,7 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
 
         for attempt in attempts {
             let mut planned = PlannedAttempt {
-                scenario: scenario.name,
+                scenario: *scenario,
                 attempt,
                 label: format!("scenarios/{pass}/{}", all.len()),
                 first_turn: 0,
@@ -48,8 +48,10 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
 impl PlannedAttempt {
     /// `None` if that turn stays with the others.
     fn rank_of_first_turn(&self, earlier: &[PlannedAttempt]) -> Option<Rank> {
-        let mut same = earlier.iter().filter(|it| it.scenario == self.scenario);
-        let (is_first, rank) = if ESSENTIAL.contains(&self.scenario) {
+        let mut same = earlier
+            .iter()
+            .filter(|it| it.scenario.name == self.scenario.name);
+        let (is_first, rank) = if self.scenario.essential.is_some() {
             (
                 same.all(|it| it.attempt.service != self.attempt.service),
                 Rank::Essential,

@@ -12,8 +12,8 @@ use tribunal_nemesis::FaultKind::{CrashAt, Kill, Partition, SlowDisk};
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
-    name: "quorum-swap",
-    attempts,
+    is_listed: |layout| attempts(layout).is_ok(),
+    ..Scenario::new("quorum-swap", attempts)
 };
 
 /// About three more turns of each script.

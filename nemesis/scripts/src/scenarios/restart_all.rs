@@ -6,8 +6,8 @@ use tribunal_nemesis::FaultKind::{self, Kill, PowerLoss};
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
-    name: "restart-all",
-    attempts,
+    is_of_all_services: true,
+    ..Scenario::new("restart-all", attempts)
 };
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {

@@ -10,10 +10,7 @@ use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause};
 use super::writer::MORE_WRITES;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
-pub const SCENARIO: Scenario = Scenario {
-    name: "stale-node",
-    attempts,
-};
+pub const SCENARIO: Scenario = Scenario::new("stale-node", attempts);
 
 /// A node that is cut off for so long is usually a candidate already, and so asks for votes first.
 const ABSENCE: Duration = Duration::from_secs(1);

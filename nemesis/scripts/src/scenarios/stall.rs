@@ -12,10 +12,7 @@ use super::connections::TRAFFIC_WITHIN;
 use super::writer::CALLS_UNTIL_BUSY;
 use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
-pub const SCENARIO: Scenario = Scenario {
-    name: "stall",
-    attempts,
-};
+pub const SCENARIO: Scenario = Scenario::new("stall", attempts);
 
 /// No client sees the timeouts and leases between services. The usual ones are one or two seconds.
 const STALL_MIN: &str = "2.5s";

@@ -17,15 +17,15 @@ use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{NodeOrder, Stage, await_leader};
 use tribunal_scripts::scenarios::{Attempt, FileCall, ScriptWriter, ServiceLayout};
 
-use super::ScenarioRun;
+use super::LiveStage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The shortest sleep of tokio. A fault must follow the data before its node is done with them.
 const FORWARDING_TIME: Duration = Duration::from_millis(1);
 
-/// Clients rest after a failure. By then they are all back.
-const CALM_MS: Range<u64> = 60..160;
+/// Clients wait while a round is checked. They all come back at once, to catch up with their rate.
+const CALM_MS: Range<u64> = 15..40;
 
 /// The system has just served, but its probe may also wait until the leader has a possible successor.
 /// One that has never passed gets less time.
@@ -75,7 +75,7 @@ async fn await_steady<F: Future<Output = Option<Node>>>(
     }
 }
 
-impl ScenarioRun<'_> {
+impl LiveStage<'_> {
     pub(super) async fn write_steps(
         &self,
         attempt: &Attempt,
@@ -236,7 +236,7 @@ impl ScenarioRun<'_> {
         }
 
         // The node needs a moment to begin with the request.
-        sleep(calm.min(suite_time) / 4).await;
+        sleep(calm.min(suite_time / 4)).await;
         true
     }
 

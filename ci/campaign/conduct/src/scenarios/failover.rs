@@ -5,17 +5,18 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use tribunal_cluster::run_state::RunState;
 use tribunal_nemesis::schedule::{LastFault, ScheduledFault};
 use tribunal_nemesis::{Node, node_name};
-use tribunal_record::course::{Breakdown, Symptom};
+use tribunal_record::recovery::OperationKind;
+use tribunal_record::uptime::Span;
 use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{Miss, Stage};
 use tribunal_scripts::wait::Wait;
 use tribunal_terminal::output::joined;
 
-use super::ScenarioRun;
+use super::LiveStage;
 use super::failover_limits::Failover;
-use super::health::{has_writers_everywhere, have_writes_stopped};
 use crate::shard_writes::ShardWrites;
 
 /// A probe may start a program for each node.
@@ -28,6 +29,16 @@ const STALL_OPERATIONS: f64 = 20.0;
 
 /// Below the shortest usual election timeout (Raft paper, §9.3).
 const ELECTION_MIN: Duration = Duration::from_millis(100);
+
+/// Fewer writes say nothing by their failures: a `cas` often fails for good reason.
+const WRITES_MIN: u64 = 10;
+
+/// A failover that the system has promised. `minority-down` takes the same nodes away once more, and
+/// judges that.
+pub struct MissedFailover {
+    pub fault: LastFault,
+    pub time: Span,
+}
 
 /// The way in which the remaining nodes have come to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +55,7 @@ enum Pending {
     Successor,
 }
 
-impl ScenarioRun<'_> {
+impl LiveStage<'_> {
     pub(super) async fn await_takeover(
         &mut self,
         wait: &Wait,
@@ -88,7 +99,9 @@ impl ScenarioRun<'_> {
         if let Some(last) = promise
             && self.is_outage(&pending, away)
         {
-            self.refer_to_minority_down(last, began.elapsed());
+            let now = self.load.run().now();
+            let time = now.saturating_sub(began.elapsed())..now;
+            self.missed_failover = Some(MissedFailover { fault: last, time });
         } else if self.expects_successor(away) && self.has_successor(away).await {
             return Ok(Takeover::Seen);
         }
@@ -104,7 +117,7 @@ impl ScenarioRun<'_> {
     async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
         let began = Instant::now();
         // With few clients, none may write to the new leader, so the sample must not wait for them forever.
-        let limit = if has_writers_everywhere(self.load) || !self.layout.has_workload {
+        let limit = if self.load.plan.has_writers_everywhere() || !self.layout.has_workload {
             Duration::MAX
         } else {
             STALL_MIN
@@ -202,17 +215,6 @@ impl ScenarioRun<'_> {
         nodes.retain(|node| !away.contains(node));
         nodes
     }
-
-    /// Ends the load. `minority-down` takes the same nodes away once more, and judges that.
-    fn refer_to_minority_down(&mut self, last: LastFault, waited: Duration) {
-        self.journal.schedule.last = Some(last);
-        let now = self.load.run().recorder.started().elapsed();
-        self.breakdown = Some(Breakdown {
-            after: None,
-            symptom: Symptom::NoFailover,
-            time: now.saturating_sub(waited)..now,
-        });
-    }
 }
 
 impl Pending {
@@ -226,4 +228,10 @@ impl Pending {
             Pending::Successor => format!("no node took the role of {names}"),
         }
     }
+}
+
+/// Whether the last wait has seen many writes fail, although earlier ones worked.
+fn have_writes_stopped(run: &RunState, away: &[Node]) -> bool {
+    run.recovery().has_served(&OperationKind::Write)
+        && run.observations().sent_writes(away) >= WRITES_MIN
 }

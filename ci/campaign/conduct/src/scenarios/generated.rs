@@ -1,146 +1,314 @@
-//! Lets the usual scenarios write their scripts, and plays each at once.
+//! Lets the usual scenarios write their scripts, each just before its round.
 //!
 //! ```text
 //!   ┌─> crash, failover ── a turn of each other ── random faults ── the rest ─┬── everything restarts
 //!   └──────────────────────────── while time is left ─────────────────────────┘
 //! ```
 
+use std::collections::VecDeque;
+use std::time::Duration;
+
 use tokio::time::Instant;
 use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::schedule::ScheduledFault;
 use tribunal_scripts::Script;
 use tribunal_scripts::player::{Miss, Stage};
 use tribunal_scripts::scenarios::{
-    Attempt, ESSENTIAL, Evidence, FAILOVER, PlannedAttempt, RANDOM, Rank, plan_pass,
+    Attempt, Essential, Evidence, PlannedAttempt, RANDOM, Rank, plan_pass,
 };
 
-use super::ScenarioRun;
+use super::LiveStage;
 use super::failover::Takeover;
-use super::health::Depth;
+use super::tally::require_effect;
+use super::timed::TimedScripts;
+use crate::rounds::{Round, RoundResult, Supply, Timing};
 
-impl ScenarioRun<'_> {
-    pub(super) async fn run_generated(&mut self) -> anyhow::Result<()> {
-        self.warm_up().await;
+/// Slow checks must not leave an attempt only one try, so with them it may take so many times its time.
+const STRETCH_MAX: u32 = 3;
+
+#[derive(Default)]
+pub struct GeneratedScripts {
+    agenda: VecDeque<AgendaItem>,
+    /// The attempts whose clock nobody reads, or whose edge nobody uses.
+    unused: Vec<Attempt>,
+}
+
+enum AgendaItem {
+    Attempt(AttemptTurns),
+    /// The random faults of this pass are drawn when their time is known.
+    Draw(u64),
+    Random {
+        scripts: TimedScripts,
+        first_fault: usize,
+    },
+    EndOfPass {
+        pass: u64,
+        first_fault: usize,
+    },
+}
+
+struct AttemptTurns {
+    planned: PlannedAttempt,
+    /// After the first pass, every attempt is a spare one.
+    rank: Rank,
+    turn: usize,
+    is_over: bool,
+    /// The time of its turns so far, without and with the checks after them.
+    time_played: Duration,
+    time_taken: Duration,
+    turn_began: Option<Instant>,
+    timeouts_before: u64,
+}
+
+impl GeneratedScripts {
+    pub fn of_load(stage: &LiveStage<'_>) -> GeneratedScripts {
+        let mut scripts = GeneratedScripts::default();
+        scripts.add_pass(stage, 0);
 
         // Kinds that no script has must not depend on the time that is left.
-        let is_random_first = self.load.plan.faults.has_unscripted_kinds();
-        if is_random_first {
-            self.run_random(&self.journal.planned.clone()).await?;
+        if stage.load.plan.faults.has_unscripted_kinds() {
+            scripts
+                .agenda
+                .retain(|it| !matches!(it, AgendaItem::Draw(_)));
+            scripts.begin_random(stage, &stage.journal.planned);
         }
-
-        for pass in 0.. {
-            let faults_before = self.journal.len();
-            self.run_ranks(pass, &[Rank::Essential, Rank::First])
-                .await?;
-            if pass > 0 || !is_random_first {
-                self.run_random_pass(pass).await?;
-            }
-            self.run_ranks(pass, &[Rank::Basic, Rank::Further, Rank::Spare])
-                .await?;
-
-            if self.journal.len() == faults_before {
-                break;
-            }
-        }
-        self.run_ranks(0, &[Rank::Closing]).await
+        scripts
     }
 
-    async fn run_random_pass(&mut self, pass: u64) -> anyhow::Result<()> {
-        if self.is_broken() {
-            return Ok(());
+    pub fn after_load(stage: &LiveStage<'_>) -> GeneratedScripts {
+        let mut scripts = GeneratedScripts::default();
+        scripts.add_attempts(stage, 0, &[Rank::Last]);
+        scripts
+    }
+
+    fn add_pass(&mut self, stage: &LiveStage<'_>, pass: u64) {
+        self.add_attempts(stage, pass, &[Rank::Essential, Rank::First]);
+        self.agenda.push_back(AgendaItem::Draw(pass));
+        self.add_attempts(stage, pass, &[Rank::Basic, Rank::Further, Rank::Spare]);
+
+        let first_fault = stage.journal.len();
+        self.agenda
+            .push_back(AgendaItem::EndOfPass { pass, first_fault });
+    }
+
+    fn add_attempts(&mut self, stage: &LiveStage<'_>, pass: u64, ranks: &[Rank]) {
+        let all = plan_pass(&stage.layout, stage.load.plan.seed, pass).into_iter();
+        for planned in all.filter(|it| ranks.contains(&it.attempt.rank)) {
+            self.agenda.push_back(AgendaItem::Attempt(AttemptTurns {
+                rank: if pass == 0 {
+                    planned.attempt.rank
+                } else {
+                    Rank::Spare
+                },
+                turn: planned.first_turn,
+                is_over: false,
+                time_played: Duration::ZERO,
+                time_taken: Duration::ZERO,
+                turn_began: None,
+                timeouts_before: 0,
+                planned,
+            }));
         }
-        match self.budget.time_for_random(pass) {
-            Some(time) => {
-                let mut faults = self.load.plan.draw_round(pass, time);
-                faults.retain(|it| it.fault != FaultKind::Clock || self.is_any_clock_read());
-                return self.run_random(&faults).await;
+    }
+
+    fn begin_random(&mut self, stage: &LiveStage<'_>, faults: &[ScheduledFault]) {
+        self.agenda.push_front(AgendaItem::Random {
+            scripts: stage.pace(faults),
+            first_fault: stage.journal.len(),
+        });
+    }
+
+    /// Takes the first item off the agenda, once it has no more rounds.
+    fn advance(&mut self, stage: &mut LiveStage<'_>) {
+        match self.agenda.pop_front() {
+            Some(AgendaItem::Draw(pass)) => self.draw_random(stage, pass),
+            Some(AgendaItem::Random { first_fault, .. }) => {
+                let mut reports =
+                    (first_fault..stage.journal.len()).filter_map(|id| stage.report(id as u64));
+                let has_effect = reports.any(|it| it.effective);
+                stage.tally.add(RANDOM, require_effect(has_effect));
             }
-            None if pass == 0 => self.tally.add(RANDOM, Err(Miss::NoTime)),
+            Some(AgendaItem::EndOfPass { pass, first_fault })
+                if first_fault < stage.journal.len() =>
+            {
+                self.add_pass(stage, pass + 1)
+            }
+            Some(AgendaItem::EndOfPass { .. }) => self.add_attempts(stage, 0, &[Rank::Closing]),
+            Some(AgendaItem::Attempt(_)) | None => {}
+        }
+
+        let ahead = self.agenda.iter().filter_map(|item| match item {
+            AgendaItem::Attempt(turns) if turns.rank != Rank::Spare => Some(&turns.planned),
+            _ => None,
+        });
+        stage
+            .load
+            .run()
+            .progress
+            .set_time_left(stage.budget.estimate_rest(ahead));
+    }
+
+    fn draw_random(&mut self, stage: &mut LiveStage<'_>, pass: u64) {
+        match stage.budget.time_for_random(pass) {
+            Some(time) => {
+                let mut faults = stage.load.plan.draw_round(pass, time);
+                faults.retain(|it| it.fault != FaultKind::Clock || self.is_any_clock_read(stage));
+                self.begin_random(stage, &faults);
+            }
+            None if pass == 0 => stage.tally.add(RANDOM, Err(Miss::NoTime)),
             None => {}
         }
-        Ok(())
     }
 
-    pub(super) async fn run_ranks(&mut self, pass: u64, ranks: &[Rank]) -> anyhow::Result<()> {
-        let all = plan_pass(&self.layout, self.load.plan.seed, pass);
-        for (position, planned) in all.iter().enumerate() {
-            let attempt = &planned.attempt;
-            if self.is_broken() || !ranks.contains(&attempt.rank) || self.is_unused(attempt) {
+    fn is_any_clock_read(&self, stage: &LiveStage<'_>) -> bool {
+        let unread = self.unused.iter().filter(|it| it.kind == FaultKind::Clock);
+        let all = stage
+            .layout
+            .services
+            .iter()
+            .filter(|it| it.allows(FaultKind::Clock, 1));
+        unread.count() < all.count()
+    }
+}
+
+impl Supply<LiveStage<'_>> for GeneratedScripts {
+    async fn next_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
+        loop {
+            let round = match self.agenda.front_mut()? {
+                AgendaItem::Attempt(turns) if !turns.is_among(&self.unused) => {
+                    turns.write_round(stage).await
+                }
+                AgendaItem::Random { scripts, .. } => scripts.next_in_time(stage).await,
+                _ => None,
+            };
+            if round.is_some() {
+                return round;
+            }
+            self.advance(stage);
+        }
+    }
+
+    fn note_result(&mut self, stage: &mut LiveStage<'_>, result: RoundResult) {
+        let Some(AgendaItem::Attempt(turns)) = self.agenda.front_mut() else {
+            return;
+        };
+        let result = result.map_err(|it| it.miss);
+
+        let attempt = &turns.planned.attempt;
+        let may_be_unused = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
+        if may_be_unused && matches!(result, Err(Miss::NotApplicable(_))) {
+            self.unused.push(attempt.clone());
+        }
+        turns.end_turn(stage, result);
+    }
+
+    fn has_more_faults(&self, _: &LiveStage<'_>) -> bool {
+        !self.agenda.is_empty()
+    }
+}
+
+impl AttemptTurns {
+    async fn write_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
+        if let Some(began) = self.turn_began.take() {
+            stage.budget.add_turn(began.elapsed());
+            self.time_taken += began.elapsed();
+        }
+
+        while self.needs_turn(stage) {
+            let began = Instant::now();
+            if !stage
+                .budget
+                .begin_turn(stage.urgency(&self.planned, self.rank, self.turn))
+            {
+                self.end_turn(stage, Err(Miss::NoTime));
+                break;
+            }
+
+            let PlannedAttempt {
+                scenario,
+                attempt,
+                label,
+                ..
+            } = &self.planned;
+            let steps = stage.write_steps(attempt, label, self.turn).await;
+            if steps.is_empty() {
+                self.end_turn(stage, Err(Miss::NotApplicable("needs writes to {data}")));
                 continue;
             }
 
-            let (rank, ahead) = if pass == 0 {
-                (attempt.rank, &all[position..])
-            } else {
-                (Rank::Spare, &[][..])
-            };
-            self.load
-                .run()
-                .progress
-                .set_time_left(self.budget.estimate_rest(ahead));
-            self.run_attempt(planned, rank).await?;
+            self.turn_began = Some(began);
+            self.timeouts_before = stage.load.run().meter().timeouts;
+            return Some(Round {
+                script: Script {
+                    is_quiet: attempt.rank == Rank::Last,
+                    ..Script::generated(scenario.name, steps)
+                },
+                index: None,
+                label: label.clone(),
+                turn: self.turn,
+                timing: Timing::AfterCalm,
+            });
         }
-        Ok(())
+        None
     }
 
-    async fn run_attempt(&mut self, planned: &PlannedAttempt, rank: Rank) -> anyhow::Result<()> {
-        let PlannedAttempt {
-            scenario, attempt, ..
-        } = planned;
-        let (began, faults_before) = (Instant::now(), self.journal.len());
-
-        for turn in planned.first_turn.. {
-            let is_repetition = turn >= attempt.turns;
-            if self.is_broken() || is_repetition && began.elapsed() >= attempt.repeats_for {
-                break;
-            }
-
-            let mut result = Err(Miss::NoTime);
-            let timeouts_before = self.load.run().meter().timeouts;
-            if self.budget.begin_turn(self.urgency(planned, rank, turn)) {
-                result = self.run_turn(planned, turn).await?;
-            }
-            let is_last = match result {
-                Err(Miss::NoTime) => true,
-                // The next turn waits for another output.
-                Err(Miss::NotApplicable(_)) => attempt.kind != FaultKind::CrashAt,
-                _ => false,
-            };
-
-            // Nobody was promised a spare attempt, or one more repetition.
-            if result.is_ok() || rank != Rank::Spare && !is_repetition {
-                let has_timeout = self.load.run().meter().timeouts > timeouts_before;
-                self.count_turn(planned, result, has_timeout);
-            }
-            if is_last {
-                break;
-            }
-
-            // Each of these turns has another target, which it could cure.
-            if turn + 1 < attempt.turns {
-                self.check(scenario, Depth::BackgroundWork).await?;
-            }
-        }
-
-        if self.journal.len() > faults_before && rank != Rank::Last {
-            self.check(scenario, Depth::BackgroundWork).await?;
-        }
-        Ok(())
+    fn needs_turn(&self, stage: &LiveStage<'_>) -> bool {
+        let attempt = &self.planned.attempt;
+        // The times of the built-in systems include their checks, which are known to be quick.
+        let stretch = if stage.load.plan.system.info.is_built_in() {
+            1
+        } else {
+            STRETCH_MAX
+        };
+        let has_time = self.time_played < attempt.repeats_for
+            && self.time_taken < stretch * attempt.repeats_for;
+        !self.is_over && (self.turn < attempt.turns || has_time)
     }
 
+    fn end_turn(&mut self, stage: &mut LiveStage<'_>, result: Result<(), Miss>) {
+        let is_repetition = self.turn >= self.planned.attempt.turns;
+        self.turn += 1;
+        self.time_played += self.turn_began.map_or(Duration::ZERO, |it| it.elapsed());
+        self.is_over = match result {
+            Err(Miss::NoTime) => true,
+            // The next turn waits for another output.
+            Err(Miss::NotApplicable(_)) => {
+                self.planned.attempt.kind != FaultKind::CrashAt || self.turn_began.is_none()
+            }
+            _ => false,
+        };
+
+        // Nobody was promised a spare attempt, or one more repetition.
+        if result.is_ok() || self.rank != Rank::Spare && !is_repetition {
+            let has_timeout = stage.load.run().meter().timeouts > self.timeouts_before;
+            stage.count_turn(&self.planned, result, has_timeout);
+        }
+    }
+
+    fn is_among(&self, unused: &[Attempt]) -> bool {
+        let attempt = &self.planned.attempt;
+        unused.iter().any(|other| match &other.edge {
+            Some(_) => other.edge == attempt.edge,
+            None => (other.service, other.kind) == (attempt.service, attempt.kind),
+        })
+    }
+}
+
+impl LiveStage<'_> {
     /// The rank by which a turn gets its time. No run should end without an essential scenario, or
     /// without the first restart.
     fn urgency(&self, planned: &PlannedAttempt, rank: Rank, turn: usize) -> Rank {
         let is_needed = match rank {
             Rank::Basic => {
-                ESSENTIAL.contains(&planned.scenario)
+                planned.scenario.essential.is_some()
                     && self
                         .tally
-                        .is_open(planned.scenario, planned.attempt.service)
+                        .is_open(planned.scenario.name, planned.attempt.service)
             }
             Rank::Closing => turn == 0 && self.load.plan.time.can_grow,
             _ => false,
         };
-        if is_needed { Rank::First } else { rank }
+        if is_needed { Rank::Essential } else { rank }
     }
 
     fn count_turn(
@@ -153,10 +321,10 @@ impl ScenarioRun<'_> {
         let service = &self.layout.services[attempt.service];
         let last_fault = self.handles.keys().last().and_then(|id| self.report(*id));
         let has_effect = last_fault.is_some_and(|it| it.effective);
-        let turns = self.tally.at(planned.scenario, attempt.service);
+        let turns = self.tally.at(&planned.scenario, attempt.service);
         let seen = std::mem::take(&mut self.seen);
 
-        if planned.scenario == FAILOVER
+        if planned.scenario.essential == Some(Essential::Failover)
             && let Some(takeover) = seen.takeover
             && result != Err(Miss::NoTime)
             && has_effect
@@ -188,58 +356,5 @@ impl ScenarioRun<'_> {
             (Some(_), Err(_)) => {}
         }
         turns.add(result);
-    }
-
-    async fn run_turn(
-        &mut self,
-        planned: &PlannedAttempt,
-        turn: usize,
-    ) -> anyhow::Result<Result<(), Miss>> {
-        let PlannedAttempt {
-            scenario,
-            attempt,
-            label,
-            ..
-        } = planned;
-        let began = Instant::now();
-
-        let script = Script::generated(scenario, self.write_steps(attempt, label, turn).await);
-        if script.steps.is_empty() {
-            return Ok(Err(Miss::NotApplicable("needs writes to {data}")));
-        }
-        let has_traffic = self.await_traffic(self.draw_calm(label, turn)).await;
-        let index = self.journal.save_script(&script, self.load.folder)?;
-        let played = self
-            .play_round(&script, index, &self.node_order(label, turn), has_traffic)
-            .await?;
-        let result = played.map_err(|it| it.miss);
-
-        let may_be_unused = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
-        if may_be_unused && matches!(result, Err(Miss::NotApplicable(_))) {
-            self.unused.push(attempt.clone());
-        }
-
-        if attempt.rank != Rank::Last {
-            self.check(scenario, Depth::Service).await?;
-        }
-        self.budget.add_turn(began.elapsed());
-        Ok(result)
-    }
-
-    fn is_unused(&self, attempt: &Attempt) -> bool {
-        self.unused.iter().any(|other| match &other.edge {
-            Some(_) => other.edge == attempt.edge,
-            None => (other.service, other.kind) == (attempt.service, attempt.kind),
-        })
-    }
-
-    fn is_any_clock_read(&self) -> bool {
-        let unread = self.unused.iter().filter(|it| it.kind == FaultKind::Clock);
-        let all = self
-            .layout
-            .services
-            .iter()
-            .filter(|it| it.allows(FaultKind::Clock, 1));
-        unread.count() < all.count()
     }
 }

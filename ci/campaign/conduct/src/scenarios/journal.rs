@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tribunal_nemesis::Nemesis;
-use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
+use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_report::rounds::{RoundReport, StepReport};
@@ -31,6 +31,8 @@ pub struct FaultJournal {
     rounds_by_scenario: BTreeMap<String, u32>,
     /// The faults whose length is not known yet.
     held: BTreeSet<u64>,
+    /// The id of the fault of `minority-down`.
+    last_id: Option<usize>,
     began: Instant,
     history_began: Instant,
     saved: Option<Instant>,
@@ -48,6 +50,7 @@ impl FaultJournal {
             step_times: Vec::new(),
             rounds_by_scenario: BTreeMap::new(),
             held: BTreeSet::new(),
+            last_id: None,
             began: load.began,
             history_began: load.run().recorder.started().into(),
             saved: None,
@@ -152,6 +155,12 @@ impl FaultJournal {
         id
     }
 
+    /// Learns that the next fault is the one that a schedule has as its `last`.
+    pub fn note_last(&mut self, last: LastFault) {
+        self.schedule.last = Some(last);
+        self.last_id = Some(self.len());
+    }
+
     pub fn note_release(&mut self, id: u64) {
         let now = self.now();
         if self.held.remove(&id) {
@@ -175,6 +184,13 @@ impl FaultJournal {
         nemesis: &Nemesis,
         folder: &RunFolder,
     ) -> anyhow::Result<(Schedule, Vec<RoundReport>)> {
+        // A schedule has that fault only once, and the ids of its faults are their positions.
+        match self.last_id {
+            Some(id) if id + 1 < self.len() => self.schedule.last = None,
+            Some(id) => self.schedule.faults.truncate(id),
+            None => {}
+        }
+
         // A load that has ended at once leaves the faults that it would have had.
         let has_scripts = self.plan.faults.playlist.is_some() || !self.generated.is_empty();
         if self.schedule.faults.is_empty() && !has_scripts {

@@ -1,17 +1,15 @@
-//! Plays the scripts that a plan lists: those of a user, a replay, or a drill.
+//! The scripts that a plan lists: those of a user, a replay, or a drill.
 
 use tokio::time::Instant;
-use tribunal_scripts::player::{Miss, MissedStep, Stage};
+use tribunal_cluster::run_state::RunState;
+use tribunal_nemesis::{FaultKind, FaultReport, Outcome};
+use tribunal_plan::Plan;
+use tribunal_scripts::player::{Miss, MissedStep};
 use tribunal_scripts::playlist::RoundCount;
-use tribunal_scripts::scenarios::LAST_JOBS;
 use tribunal_scripts::{Playlist, Script};
 use tribunal_terminal::units::plural;
 
-use super::ScenarioRun;
-use super::health::Depth;
-
-/// The history grows with each round. Its next check waits so many times as long as the last one took.
-const CHECK_BACKOFF: u32 = 4;
+use crate::rounds::{Round, RoundResult, Supply, Timing};
 
 /// The rounds of one script in all passes.
 #[derive(Clone, Default)]
@@ -22,117 +20,56 @@ struct ScriptProgress {
     is_given_up: bool,
 }
 
-struct ListProgress<'a> {
-    scripts: Vec<ScriptProgress>,
-    /// The scenario after which the system has yet to be checked.
-    unchecked: Option<&'a str>,
-    history_check_due: Instant,
+pub struct ListedScripts<'a> {
+    playlist: &'a Playlist,
+    plan: &'a Plan,
+    run: &'a RunState,
+    began: Instant,
+    progress: Vec<ScriptProgress>,
+    /// The current script, and its rounds in this pass.
+    index: usize,
+    count: RoundCount,
+    finished_passes: u32,
 }
 
-impl ScenarioRun<'_> {
-    pub(super) async fn run_listed(&mut self, playlist: &Playlist) -> anyhow::Result<()> {
-        self.warm_up().await;
-        let mut progress = ListProgress {
-            scripts: vec![ScriptProgress::default(); playlist.scripts.len()],
-            unchecked: None,
-            history_check_due: Instant::now(),
-        };
-
-        for pass in 1.. {
-            for (index, script) in playlist.scripts.iter().enumerate() {
-                self.run_script(script, index, &mut progress).await?;
-            }
-            let is_complete = pass >= playlist.repeat && self.load.plan.time.can_grow;
-            let is_stuck = progress.scripts.iter().any(|it| it.is_given_up);
-            if is_complete || is_stuck || self.has_failed() || self.is_time_up() {
-                break;
-            }
+impl<'a> ListedScripts<'a> {
+    pub fn new(playlist: &'a Playlist, plan: &'a Plan, run: &'a RunState) -> ListedScripts<'a> {
+        ListedScripts {
+            playlist,
+            plan,
+            run,
+            began: Instant::now(),
+            progress: vec![ScriptProgress::default(); playlist.scripts.len()],
+            index: 0,
+            count: RoundCount::default(),
+            finished_passes: 0,
         }
-
-        // Nothing may follow the last fault that could wake up a queue.
-        if !self.layout.has_jobs {
-            self.check_after_round(&mut progress).await?;
-        }
-        if !self.has_failed() && !self.load.plan.series.is_steered() {
-            self.unreached = describe_unreached(&playlist.scripts, &progress.scripts)
-                .or_else(|| self.describe_too_little(playlist, &progress.scripts));
-        }
-        Ok(())
     }
 
-    async fn run_script<'p>(
-        &mut self,
-        script: &'p Script,
-        index: usize,
-        progress: &mut ListProgress<'p>,
-    ) -> anyhow::Result<()> {
-        let label = format!("scripts/{index}");
-        let mut count = RoundCount::default();
-
-        // However short the time is, it has room for one round.
-        while count.needs_more(script) && (!self.is_time_up() || progress.scripts[0].played == 0) {
-            self.check_after_round(progress).await?;
-            if self.has_failed() {
-                break;
-            }
-
-            let own = &mut progress.scripts[index];
-            let order = self.node_order(&label, own.played);
-            let has_traffic = self.await_traffic(self.draw_calm(&label, own.played)).await;
-            let result = self
-                .play_round(script, Some(index), &order, has_traffic)
-                .await?;
-
-            count.add(script, result.is_ok());
-            own.played += 1;
-            own.is_given_up = count.has_given_up();
-            match &result {
-                Ok(()) => own.met += 1,
-                Err(missed) => {
-                    let (step, why) =
-                        (describe_step(script, missed.position), missed.miss.reason());
-                    self.load
-                        .run()
-                        .progress
-                        .print_line(&format!("the round does not count: {step}: {why}"));
-                    own.last_miss = Some(missed.clone());
-                }
-            }
-            self.tally.add(&script.name, result.map_err(|it| it.miss));
-            if script.name != LAST_JOBS {
-                progress.unchecked = Some(&script.name);
-            }
-        }
-        Ok(())
+    pub fn current(&self) -> &'a Script {
+        &self.playlist.scripts[self.index]
     }
 
-    async fn check_after_round(&mut self, progress: &mut ListProgress<'_>) -> anyhow::Result<()> {
-        let Some(scenario) = progress.unchecked.take() else {
-            return Ok(());
-        };
-        self.check(scenario, Depth::Service).await?;
-        self.check(scenario, Depth::BackgroundWork).await?;
-
-        let began = Instant::now();
-        if began >= progress.history_check_due {
-            self.is_refuted = self.load.live_check.is_refuted_so_far().await;
-            progress.history_check_due = Instant::now() + CHECK_BACKOFF * began.elapsed();
+    /// The reason why rounds that have all passed are no test of the scripts.
+    pub fn describe_untested(&self, faults: &[FaultReport]) -> Option<String> {
+        if self.plan.series.is_steered() {
+            return None;
         }
-        Ok(())
+        describe_unreached(&self.playlist.scripts, &self.progress)
+            .or_else(|| self.describe_too_little(faults))
     }
 
     /// Optional faults may all have been skipped, and `--time` may have left out rounds that a script needs.
-    fn describe_too_little(
-        &self,
-        playlist: &Playlist,
-        progress: &[ScriptProgress],
-    ) -> Option<String> {
-        let faults = self.load.nemesis.reports();
-        if !faults.is_empty() && faults.iter().all(|it| !it.effective) {
+    fn describe_too_little(&self, faults: &[FaultReport]) -> Option<String> {
+        // A clock that has jumped and is not read shows that the system does not depend on it.
+        let has_counted = faults.iter().any(|it| {
+            it.effective || (it.fault, it.outcome) == (FaultKind::Clock, Outcome::Installed)
+        });
+        if !faults.is_empty() && !has_counted {
             return Some("no fault of the scenarios took effect".to_owned());
         }
 
-        let mut all = playlist.scripts.iter().zip(progress);
+        let mut all = self.playlist.scripts.iter().zip(&self.progress);
         let (script, own) = all.find(|(it, own)| !it.is_optional && own.met < it.rounds.into())?;
         let (name, met, rounds) = (&script.name, own.met, script.rounds);
         Some(format!(
@@ -140,13 +77,63 @@ impl ScenarioRun<'_> {
         ))
     }
 
-    fn has_failed(&self) -> bool {
-        self.is_broken() || self.is_refuted
+    fn is_over(&self) -> bool {
+        let time = self.plan.time;
+        let is_stuck = self.index == 0 && self.progress.iter().any(|it| it.is_given_up);
+        if time.can_grow {
+            return is_stuck || self.finished_passes >= self.playlist.repeat.max(1);
+        }
+
+        // However short the time is, it has room for one round.
+        is_stuck || self.progress[0].played > 0 && self.began.elapsed() >= time.length.0
     }
 
-    fn is_time_up(&self) -> bool {
-        let time = self.load.plan.time;
-        !time.can_grow && self.load.began.elapsed() >= time.length.0
+    fn advance(&mut self) {
+        self.count = RoundCount::default();
+        self.index = (self.index + 1) % self.progress.len();
+        self.finished_passes += u32::from(self.index == 0);
+    }
+}
+
+impl<S> Supply<S> for ListedScripts<'_> {
+    async fn next_round(&mut self, _: &mut S) -> Option<Round> {
+        if self.is_over() {
+            return None;
+        }
+        Some(Round {
+            script: self.current().clone(),
+            index: Some(self.index),
+            label: format!("scripts/{}", self.index),
+            turn: self.progress[self.index].played,
+            timing: Timing::AfterCalm,
+        })
+    }
+
+    fn note_result(&mut self, _: &mut S, result: RoundResult) {
+        let script = self.current();
+        self.count.add(script, result.is_ok());
+
+        let own = &mut self.progress[self.index];
+        own.played += 1;
+        own.is_given_up = self.count.has_given_up();
+        match result {
+            Ok(()) => own.met += 1,
+            Err(missed) => {
+                let (step, why) = (describe_step(script, missed.position), missed.miss.reason());
+                self.run
+                    .progress
+                    .print_line(&format!("the round does not count: {step}: {why}"));
+                own.last_miss = Some(missed);
+            }
+        }
+
+        if !self.count.needs_more(script) {
+            self.advance();
+        }
+    }
+
+    fn has_more_faults(&self, _: &S) -> bool {
+        !self.is_over()
     }
 }
 

@@ -1,16 +1,17 @@
 //! Scripts that make up for random faults that have tested too little. Every kind must take effect, and
 //! an operation must succeed under a fault.
 
+use std::collections::BTreeMap;
+
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, FaultReport};
 use tribunal_record::untested;
 use tribunal_scripts::Script;
 use tribunal_scripts::fault_step::FaultStep;
-use tribunal_scripts::player::Stage;
 use tribunal_scripts::scenarios::{RANDOM, generated_step};
 
-use super::ScenarioRun;
-use super::health::Depth;
+use super::LiveStage;
+use crate::rounds::{Round, Supply, Timing};
 
 /// Outlasts an election on a busy machine, and the timeout of an operation.
 const GOAL_WITHIN: &str = "8s";
@@ -18,35 +19,67 @@ const GOAL_WITHIN: &str = "8s";
 /// Under one fault, the system may have no way to serve.
 const TRIES: usize = 2;
 
-impl ScenarioRun<'_> {
-    /// Repeats faults that were too short for the goal or had no turn, and holds each until it is reached.
-    pub(super) async fn run_make_up_rounds(&mut self) -> anyhow::Result<()> {
-        let plan = self.load.plan;
-        if !self.load.can_gain_from_time() {
-            return Ok(());
+/// Repeats faults that were too short for the goal or had no turn, and holds each until it is reached.
+#[derive(Default)]
+pub struct MakeUpScripts {
+    tries: BTreeMap<Lack, usize>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Lack {
+    Effect(FaultKind),
+    Success,
+}
+
+impl MakeUpScripts {
+    fn find_lack(&self, stage: &LiveStage<'_>) -> Option<(Lack, ScheduledFault)> {
+        if !stage.load.can_gain_from_time() {
+            return None;
         }
 
-        for kind in plan
+        let plan = stage.load.plan;
+        let kinds = plan
             .faults
-            .needed_kinds(&plan.system.info, &self.journal.schedule)
-        {
-            for turn in 0..TRIES {
-                if let Some(fault) = self.fault_without_effect(kind, turn) {
-                    self.repeat(fault, "effect", &format!("no {kind} took effect"))
-                        .await?;
-                }
-            }
-        }
+            .needed_kinds(&plan.system.info, &stage.journal.schedule);
+        let mut lacks = kinds.into_iter().map(Lack::Effect).chain([Lack::Success]);
+        lacks.find_map(|lack| {
+            let fault = match (lack, self.tries.get(&lack).copied().unwrap_or(0)) {
+                (_, TRIES..) => None,
+                (Lack::Effect(kind), turn) => stage.fault_without_effect(kind, turn),
+                (Lack::Success, turn) => stage.fault_without_success(turn),
+            };
+            Some((lack, fault?))
+        })
+    }
+}
 
-        for turn in 0..TRIES {
-            if let Some(fault) = self.fault_without_success(turn) {
-                self.repeat(fault, "success", "no operation took effect under any fault")
-                    .await?;
-            }
-        }
-        Ok(())
+impl Supply<LiveStage<'_>> for MakeUpScripts {
+    async fn next_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
+        let (lack, mut fault) = self.find_lack(stage)?;
+        *self.tries.entry(lack).or_default() += 1;
+
+        let (condition, why) = match lack {
+            Lack::Effect(kind) => ("effect", format!("no {kind} took effect")),
+            Lack::Success => (
+                "success",
+                "no operation took effect under any fault".to_owned(),
+            ),
+        };
+        let line = format!("{why}, so the load goes on with a {}", fault.fault);
+        stage.load.run().progress.print_line(&line);
+
+        (fault.after, fault.since, fault.file) = (None, None, None);
+        let wait = generated_step(&format!("await {condition} --within {GOAL_WITHIN}"));
+        let steps = vec![FaultStep::held(&fault).into(), wait];
+        Some(Round::new(Script::drawn(RANDOM, steps), Timing::Now))
     }
 
+    fn has_more_faults(&self, stage: &LiveStage<'_>) -> bool {
+        self.find_lack(stage).is_some()
+    }
+}
+
+impl LiveStage<'_> {
     /// A fault of a kind that has had no turn, or has been on an edge while its caller was resting.
     fn fault_without_effect(&self, kind: FaultKind, turn: usize) -> Option<ScheduledFault> {
         let plan = self.load.plan;
@@ -79,25 +112,5 @@ impl ScenarioRun<'_> {
             .faults
             .get(report.id as usize)
             .cloned()
-    }
-
-    async fn repeat(
-        &mut self,
-        mut fault: ScheduledFault,
-        condition: &str,
-        why: &str,
-    ) -> anyhow::Result<()> {
-        self.load.nemesis.await_idle().await;
-        self.check(RANDOM, Depth::Service).await?;
-        if self.is_broken() {
-            return Ok(());
-        }
-
-        let line = format!("{why}, so the load goes on with a {}", fault.fault);
-        self.load.run().progress.print_line(&line);
-        (fault.after, fault.since, fault.file) = (None, None, None);
-        let wait = generated_step(&format!("await {condition} --within {GOAL_WITHIN}"));
-        let steps = vec![FaultStep::held(&fault).into(), wait];
-        self.play_once(&Script::generated(RANDOM, steps)).await
     }
 }

@@ -13,7 +13,9 @@ use tribunal_scripts::player::{Miss, Stage};
 use tribunal_scripts::scenarios::Evidence;
 use tribunal_scripts::wait::Wait;
 
-use super::ScenarioRun;
+use super::LiveStage;
+use crate::minority_loss;
+use crate::rounds::RoundStage;
 
 /// How long a fault with a length waits for its call, or for its nodes.
 const MOMENT_WITHIN: Duration = Duration::from_secs(4);
@@ -21,13 +23,13 @@ const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 /// A client that has timed out sends its next request within this time.
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
-impl Stage for ScenarioRun<'_> {
+impl Stage for LiveStage<'_> {
     fn note_step(&mut self, position: usize) {
         self.journal.note_step(position);
     }
 
     fn is_broken(&self) -> bool {
-        self.breakdown.is_some() || self.has_lost_node() || self.survivors.have_failed()
+        self.has_failed()
     }
 
     fn recovery_limit(&self) -> Duration {
@@ -173,9 +175,21 @@ impl Stage for ScenarioRun<'_> {
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
         // The judge knows if a schedule has gone beyond the contract.
         let last = self.journal.schedule.last.clone();
-        match last.or_else(|| self.load.plan.promised_survival(fault)) {
-            Some(last) => self.survivors.await_service(self.load, last).await,
-            None => Err(Miss::NotApplicable("needs nodes that it can spare")),
+        let (plan, run) = (self.load.plan, self.load.run());
+        let Some(last) = last.or_else(|| plan.promised_survival(fault)) else {
+            return Err(Miss::NotApplicable("needs nodes that it can spare"));
+        };
+
+        // With fewer clients than nodes, some nodes have none.
+        let mut asked = run.client_plans().iter().take(plan.load.concurrency.into());
+        if asked.all(|it| last.nodes().contains(&it.node)) {
+            return Err(Miss::NotApplicable("needs a higher --concurrency"));
+        }
+
+        let loss = minority_loss::await_survivors(plan, run, last).await;
+        match self.survivors.insert(loss).missing.first() {
+            Some(why) => Err(Miss::Goal(why.clone())),
+            None => Ok(()),
         }
     }
 }

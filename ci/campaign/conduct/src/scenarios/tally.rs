@@ -8,8 +8,7 @@ use tribunal_record::course::Course;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult, describe_unreached};
 use tribunal_scripts::player::Miss;
 use tribunal_scripts::scenarios::{
-    CRASH, ESSENTIAL, Evidence, FAILOVER, Layout, MINORITY_DOWN, RANDOM, RESTART_ALL, SCRIPTED,
-    is_listed,
+    Essential, Evidence, Layout, MINORITY_DOWN, RANDOM, SCRIPTED, Scenario,
 };
 
 const ENDED_EARLY: &str = "the run ended early";
@@ -20,6 +19,7 @@ pub struct ScenarioTally(BTreeMap<String, BTreeMap<Option<usize>, Turns>>);
 
 #[derive(Default)]
 pub struct Turns {
+    essential: Option<Essential>,
     reached: u64,
     /// The nodes that were away without anybody noticing, as long as others have yet to go.
     unnoticed: usize,
@@ -76,6 +76,21 @@ impl Turns {
         self.times() == 0 && self.miss().is_some()
     }
 
+    fn lacks_essential(&self, plan: &Plan, layout: &Layout, position: usize) -> bool {
+        let service = &layout.services[position];
+        match self.essential {
+            Some(Essential::Crash) => {
+                // A service in the background may have ended for good, as a job does.
+                let is_asked = service.has_clients || !service.callers.is_empty();
+                // Only the service with the clients of a workload is sure to have a part in writes.
+                let lacks_writes = service.has_clients && layout.has_workload && self.times() == 0;
+                self.is_missed() && is_asked || lacks_writes
+            }
+            Some(Essential::Failover) => self.is_missed() && plan.promises_failover_of(service),
+            None => false,
+        }
+    }
+
     fn report(&self, name: &str) -> ScenarioReport {
         let mut lack = None;
         if !self.has_evidence {
@@ -103,12 +118,15 @@ impl ScenarioTally {
         self.turns(scenario, None).add(result);
     }
 
-    pub fn at(&mut self, scenario: &str, service: usize) -> &mut Turns {
-        // The restarts are those of all services.
-        if scenario == RESTART_ALL {
-            return self.turns(scenario, None);
-        }
-        self.turns(scenario, Some(service))
+    pub fn at(&mut self, scenario: &Scenario, service: usize) -> &mut Turns {
+        let service = if scenario.is_of_all_services {
+            None
+        } else {
+            Some(service)
+        };
+        let turns = self.turns(scenario.name, service);
+        turns.essential = scenario.essential;
+        turns
     }
 
     /// Whether a service has yet to reach a scenario, and may do so in another turn.
@@ -126,19 +144,11 @@ impl ScenarioTally {
 
         let layout = plan.layout();
         let mut missed = BTreeSet::new();
-        for (position, service) in layout.services.iter().enumerate() {
-            let is_missed = |scenario| self.find(scenario, position).is_some_and(Turns::is_missed);
-            // A service in the background may have ended for good, as a job does.
-            let is_asked = service.has_clients || !service.callers.is_empty();
-            // Only the service with the clients of a workload is sure to have a part in writes.
-            let lacks_writes = service.has_clients
-                && layout.has_workload
-                && self.find(CRASH, position).is_some_and(|it| it.times() == 0);
-            if is_missed(CRASH) && is_asked || lacks_writes {
-                missed.insert(CRASH);
-            }
-            if is_missed(FAILOVER) && plan.promises_failover_of(service) {
-                missed.insert(FAILOVER);
+        for (name, by_service) in &self.0 {
+            for (position, turns) in by_service {
+                if position.is_some_and(|it| turns.lacks_essential(plan, &layout, it)) {
+                    missed.insert(name);
+                }
             }
         }
         let reports = missed.iter().map(|name| ScenarioReport {
@@ -183,7 +193,7 @@ impl ScenarioTally {
             (Ok(_), Some(survivors)) => {
                 self.add(MINORITY_DOWN, Err(Miss::Goal(survivors.missing.join(", "))))
             }
-            (Ok(_), None) if course.can_take_more_faults() => {
+            (Ok(_), None) if course.has_had_all_rounds() => {
                 self.add(MINORITY_DOWN, require_effect(false))
             }
             (Ok(_), None) => {}
@@ -191,7 +201,7 @@ impl ScenarioTally {
 
         let names = SCRIPTED
             .iter()
-            .filter(|it| is_listed(it, &layout))
+            .filter(|it| (it.is_listed)(&layout))
             .map(|it| it.name)
             .chain([RANDOM, MINORITY_DOWN]);
         names.map(|name| self.report(name, &layout)).collect()
@@ -229,7 +239,10 @@ impl ScenarioTally {
         }
 
         let mut report = ScenarioReport::of_services(name, services);
-        if ESSENTIAL.contains(&name) && all.values().any(Turns::is_missed) {
+        if all
+            .values()
+            .any(|it| it.essential.is_some() && it.is_missed())
+        {
             report.result = ScenarioResult::NotReached;
         }
         report
@@ -250,6 +263,8 @@ mod tests {
     use tribunal_report::scenarios::summarize;
 
     use super::*;
+
+    const FAILOVER: &Scenario = &SCRIPTED[3];
 
     #[test]
     fn a_miss_is_named_even_if_another_turn_has_reached_the_goal() {
@@ -294,7 +309,7 @@ mod tests {
             .add(Err(Miss::Goal("nobody took over".to_owned())));
         tally.at(FAILOVER, 0).add(Ok(()));
 
-        let report = tally.report(FAILOVER, &layout);
+        let report = tally.report(FAILOVER.name, &layout);
         assert_eq!(report.services[0].result, ScenarioResult::Reached);
         assert_eq!(
             describe_unreached(&[report]).unwrap(),
@@ -327,10 +342,10 @@ mod tests {
     fn nodes_that_nobody_has_missed_make_a_failover_only_all_together() {
         let mut tally = ScenarioTally::default();
         for _ in 0..3 {
-            assert!(tally.is_open(FAILOVER, 0));
+            assert!(tally.is_open(FAILOVER.name, 0));
             tally.at(FAILOVER, 0).add_unnoticed_failover(3);
         }
-        assert!(!tally.is_open(FAILOVER, 0));
+        assert!(!tally.is_open(FAILOVER.name, 0));
     }
 
     #[test]

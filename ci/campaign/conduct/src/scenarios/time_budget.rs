@@ -25,6 +25,8 @@ pub struct TimeBudget {
     length: Duration,
     limit: Duration,
     can_grow: bool,
+    /// From then on, only the essential turns are guaranteed.
+    most: Duration,
     /// The rank of the current turn.
     rank: Rank,
     turns: u32,
@@ -35,7 +37,9 @@ impl TimeBudget {
     pub fn new(plan: &Plan, began: Instant) -> TimeBudget {
         let length = plan.time.length.0;
         let limit = if plan.time.can_grow {
-            FIRST_PASS_MAX.max(2 * length)
+            FIRST_PASS_MAX
+                .max(2 * length)
+                .min(plan.time.most.max(length))
         } else {
             length
         };
@@ -44,6 +48,7 @@ impl TimeBudget {
             length,
             limit,
             can_grow: plan.time.can_grow,
+            most: plan.time.most,
             rank: Rank::Basic,
             turns: 0,
             time_of_turns: Duration::ZERO,
@@ -68,11 +73,15 @@ impl TimeBudget {
     }
 
     fn is_guaranteed(&self, rank: Rank) -> bool {
-        self.can_grow && rank <= Rank::First
+        let is_in_time = rank == Rank::First && self.began.elapsed() < self.most;
+        self.can_grow && (rank == Rank::Essential || is_in_time)
     }
 
     /// The time until the load ends, if these attempts of the first pass are as slow as the earlier ones.
-    pub fn estimate_rest(&self, attempts: &[PlannedAttempt]) -> Duration {
+    pub fn estimate_rest<'a>(
+        &self,
+        attempts: impl Iterator<Item = &'a PlannedAttempt>,
+    ) -> Duration {
         let mut end = self.began.elapsed();
         for planned in attempts {
             let turns = (planned.attempt.turns - planned.first_turn) as u32;

@@ -1,99 +1,109 @@
-//! Plays timed faults: as one script, or in parts at the pace of the system.
+//! Timed faults as scripts: at their written times, or at the pace of the system.
 //!
-//! ```text
-//!   faults ── heal ── the system works ── faults ── heal ── the system works ── …
-//! ```
-//!
-//! The later faults wait until it does. Otherwise a slow cluster would never serve, and a kill could cure
-//! a service that never recovers by itself.
+//! At that pace, the later faults wait until the system works again. Otherwise a slow cluster would never
+//! serve, and a kill could cure a service that never recovers by itself.
 
+use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::Instant;
 use tribunal_nemesis::schedule::ScheduledFault;
-use tribunal_scripts::player::{self, Miss, Stage};
+use tribunal_scripts::Script;
+use tribunal_scripts::player::Miss;
 use tribunal_scripts::scenarios::RANDOM;
-use tribunal_scripts::timed::{script_of, split_at_heals, split_evenly};
+use tribunal_scripts::timed::{script_of, split_at_gaps, split_at_heals, split_evenly};
 
-use super::ScenarioRun;
-use super::health::Depth;
-use super::tally::require_effect;
+use super::LiveStage;
+use crate::rounds::{Round, Supply, Timing};
 
-/// The time that a node gets to begin with a request of a test suite is a quarter of this.
-const SUITE_CALM: Duration = Duration::from_millis(100);
+/// Clients wait between two rounds. After this time, they are back at work.
+const CALM_MIN: Duration = Duration::from_millis(60);
 
-impl ScenarioRun<'_> {
-    /// Plays the schedule of a load that has no scenarios. Returns whether the load has come to its end.
-    pub(super) async fn run_whole_schedule(&mut self) -> anyhow::Result<bool> {
-        let (load, faults) = (self.load, self.journal.planned.clone());
-        if load.plan.is_paced() && !self.layout.has_jobs {
-            self.health.take_baseline().await;
-            self.run_in_parts(&faults).await?;
-            self.check(RANDOM, Depth::Service).await?;
-            return Ok(false);
+/// Enough to read back and check a usual round.
+const CHECK_TIME: Duration = Duration::from_secs(5);
+
+pub struct TimedScripts {
+    /// Each with its time in the schedule, unless its steps have kept theirs.
+    parts: VecDeque<(Option<Duration>, Script)>,
+    /// The time of the last part in the schedule, and its real beginning.
+    last_part: Option<(Duration, Instant)>,
+}
+
+impl TimedScripts {
+    /// A round ends only where the schedule leaves the system its whole `limit`, so that no fault is late.
+    pub fn as_written(faults: &[ScheduledFault], limit: Duration) -> TimedScripts {
+        let mut parts = split_at_gaps(faults, limit + CHECK_TIME);
+        if parts.is_empty() {
+            parts.push(0..0);
         }
-        if self.layout.has_jobs || load.tests.is_some_and(|it| it.shows_recovery_only()) {
-            self.run_in_parts(&faults).await?;
-            return Ok(false);
+        let parts = parts
+            .into_iter()
+            .map(|part| (None, script_of(&faults[part], Duration::ZERO)));
+        TimedScripts {
+            parts: parts.collect(),
+            last_part: None,
         }
-
-        // The heal at the end of the load ends whatever is late, and the judge reports what had no effect.
-        let script = script_of(&faults, Duration::ZERO);
-        let order = self.node_order(RANDOM, 0);
-        Ok(tokio::select! {
-            biased;
-            _ = player::play(&script.steps, &order, self) => false,
-            () = load.await_end() => true,
-        })
     }
 
-    /// Plays these faults between other scenarios.
-    pub(super) async fn run_random(&mut self, faults: &[ScheduledFault]) -> anyhow::Result<()> {
-        let first = self.journal.len() as u64;
-        self.run_in_parts(faults).await?;
-
-        let mut reports = (first..self.journal.len() as u64).filter_map(|id| self.report(id));
-        let has_effect = reports.any(|it| it.effective);
-        self.tally.add(RANDOM, require_effect(has_effect));
-        self.check(RANDOM, Depth::Service).await?;
-        self.check(RANDOM, Depth::BackgroundWork).await
+    pub fn in_parts(faults: &[ScheduledFault], parts: Vec<Range<usize>>) -> TimedScripts {
+        let parts = parts.into_iter().map(|part| {
+            let at = faults[part.start].at;
+            (Some(at), script_of(&faults[part], at))
+        });
+        TimedScripts {
+            parts: parts.collect(),
+            last_part: None,
+        }
     }
 
-    /// The times of the faults count from now.
-    async fn run_in_parts(&mut self, faults: &[ScheduledFault]) -> anyhow::Result<()> {
+    /// Leaves out the rest of the random faults if the waits have used up their time.
+    pub(super) async fn next_in_time(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
+        let plan = stage.load.plan;
+        let is_overdue =
+            plan.faults.is_drawn() && stage.budget.is_overdue_by(plan.deadlines.overtime());
+        if is_overdue && self.last_part.is_some() && !self.parts.is_empty() {
+            stage.tally.add(RANDOM, Err(Miss::NoTime));
+            self.parts.clear();
+        }
+        self.next_round(stage).await
+    }
+}
+
+impl<S> Supply<S> for TimedScripts {
+    async fn next_round(&mut self, _: &mut S) -> Option<Round> {
+        let (at, script) = self.parts.pop_front()?;
+        let Some(at) = at else {
+            let timing = if self.parts.is_empty() {
+                Timing::RestOfLoad
+            } else {
+                Timing::AsWritten
+            };
+            return Some(Round::new(script, timing));
+        };
+
+        let now = Instant::now();
+        let (last_at, last_began) = self.last_part.unwrap_or((Duration::ZERO, now));
+        let due = (last_began + at.saturating_sub(last_at)).max(now + CALM_MIN);
+        self.last_part = Some((at, due));
+        Some(Round::new(script, Timing::At(due)))
+    }
+
+    fn has_more_faults(&self, _: &S) -> bool {
+        !self.parts.is_empty()
+    }
+}
+
+impl LiveStage<'_> {
+    /// Divides faults into the rounds that suit this load.
+    pub(super) fn pace(&self, faults: &[ScheduledFault]) -> TimedScripts {
         let plan = self.load.plan;
-        let is_drawn = plan.faults.is_drawn();
-        let parts = if !is_drawn && plan.is_paced() {
+        let parts = if !plan.faults.is_drawn() && plan.is_paced() {
             split_at_heals(faults)
         } else {
             let suite_time = self.load.tests.map(|it| it.suite_time());
             split_evenly(faults, suite_time.unwrap_or_default())
         };
-
-        let mut delay = self.journal.now();
-        for part in parts {
-            if part.start > 0 {
-                self.check(RANDOM, Depth::Service).await?;
-                if plan.faults.has_scripts() || self.layout.has_jobs {
-                    self.check(RANDOM, Depth::BackgroundWork).await?;
-                }
-            }
-            if is_drawn && part.start > 0 && self.budget.is_overdue_by(plan.deadlines.overtime()) {
-                self.tally.add(RANDOM, Err(Miss::NoTime));
-                break;
-            }
-            if self.is_broken() {
-                break;
-            }
-
-            if is_drawn && !self.layout.has_workload {
-                self.await_traffic(SUITE_CALM).await;
-            }
-            let at = faults[part.start].at;
-            sleep((at + delay).saturating_sub(self.journal.now())).await;
-            delay = self.journal.now().saturating_sub(at);
-            self.play_once(&script_of(&faults[part], at)).await?;
-        }
-        Ok(())
+        TimedScripts::in_parts(faults, parts)
     }
 }

@@ -14,11 +14,12 @@ use tribunal_nemesis::{Edge, Node, Notice};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::testing::resolved;
-use tribunal_record::course::{Course, MissedReads};
+use tribunal_record::course::{Breakdown, Course, MissedReads};
 use tribunal_record::executions::{Execution, TestEnd, TestStage};
 use tribunal_record::fault_times::faults_during;
 use tribunal_record::machine::{MachineLog, MachineSample};
 use tribunal_record::meter::{NO_FAULT, OpSample};
+use tribunal_record::recovery::{Lapse, OperationKind};
 use tribunal_record::test_record::TestRecord;
 use tribunal_record::timeline::Timeline;
 use tribunal_record::uptime::LoadUptime;
@@ -42,8 +43,8 @@ const MANIFEST: &str = r#"
 /// The phases after the start. Each lasts for `PHASE_TIME`.
 pub const PHASES: [Phase; 8] = [
     Phase::Load,
-    Phase::Heal,
     Phase::MinorityDown,
+    Phase::Heal,
     Phase::Recovery,
     Phase::Agreement,
     Phase::FinalReads,
@@ -162,8 +163,6 @@ pub fn silence_of(node: Node) -> MissedReads {
         node,
         reads: 4,
         first: "`read` of key 1".to_owned(),
-        answers: 0,
-        time: Duration::from_secs(30),
         why: Some("out of order".to_owned()),
         refused: false,
         slow: false,
@@ -188,6 +187,22 @@ impl RecordBuilder {
 
     pub fn missing(self, reads: MissedReads) -> Self {
         self.course(|course| course.unanswered.get_or_insert_default().push(reads))
+    }
+
+    /// Lets a kind of operation break the rule for recovery throughout the load.
+    pub fn lapsed(self, kind: OperationKind, node: Option<Node>) -> Self {
+        let lapse = Lapse {
+            is_total: kind == OperationKind::Read && node.is_none(),
+            was_reliable: kind != OperationKind::Named("cas".to_owned()),
+            kind,
+            node,
+            time: Duration::ZERO..PHASE_TIME,
+            last_error: self.error.clone(),
+            has_hung: false,
+            is_under_fault: false,
+        };
+        let after = Some("the scenario stall".to_owned());
+        self.course(|it| it.breakdown = Some(Breakdown::of_lapse(lapse, after)))
     }
 
     /// Adds a fault on n2 that was asked for, took effect and was healed.
@@ -284,6 +299,7 @@ impl RecordBuilder {
         clients.meter.record_at_node(node, &completion, is_ok);
         clients.meter.record(&OpSample {
             f,
+            is_write: f != "read",
             refusable: false,
             phase: Phase::Load,
             conditions: &[fault.map_or(NO_FAULT, |it| it.fault.name()).to_owned()],

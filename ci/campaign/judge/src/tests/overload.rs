@@ -4,6 +4,7 @@ use serde_json::Value;
 use tribunal_record::course::{Breakdown, Settlement, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_record::executions::{TestEnd, TestStage};
+use tribunal_record::recovery::OperationKind;
 use tribunal_report::anomaly::Anomaly;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
@@ -11,12 +12,13 @@ use tribunal_report::run::Check;
 use tribunal_terminal::exit::Conclusion::{Invalid, Unknown};
 
 use super::assert_all;
-use super::builder::{PHASE_TIME, PHASES, RecordBuilder, run, run_with_tests, silence_of};
+use super::builder::{PHASE_TIME, PHASES, RecordBuilder, run, run_with_tests};
 use super::verdict::{
     compared, diverged, down_without_minority, lagging, stuck, unavailable, undecided,
     with_different_states,
 };
-use crate::overload::{excuse_missed, note_wait_for_reads};
+use crate::overload::note_wait_for_reads;
+use crate::rules::Case;
 
 /// The phases in which a stall turns this violation of a run into an unknown verdict.
 fn phases_excusing(violation: &Check, mut run: RecordBuilder) -> Vec<Phase> {
@@ -25,10 +27,9 @@ fn phases_excusing(violation: &Check, mut run: RecordBuilder) -> Vec<Phase> {
         run.record.machine.samples.clear();
         run = run.stalled_in(phase);
 
-        let mut checks = [violation.clone()];
-        excuse_missed(&mut checks, &run.record);
-        assert_eq!(checks[0].witness, violation.witness);
-        if checks[0].verdict == Unknown {
+        let check = Case::new(&run.plan, &run.record).decide(violation.clone());
+        assert_eq!(check.witness, violation.witness);
+        if check.verdict == Unknown {
             phases.push(phase);
         }
     }
@@ -55,8 +56,8 @@ fn each_deadline_has_its_phase() {
         [Phase::MinorityDown]
     );
     assert_eq!(
-        excusing_phases(|| run().missing(silence_of(3))),
-        [Phase::FinalReads]
+        excusing_phases(|| run().lapsed(OperationKind::Read, Some(3))),
+        [Phase::Load]
     );
     assert_eq!(excusing_phases(disagreeing), [Phase::Agreement]);
     assert_eq!(excusing_phases(lagging), [Phase::Digests]);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tribunal_nemesis::Node;
 use tribunal_plan::series::{DrawnParts, SeriesState};
 use tribunal_record::course::{Breakdown, MissedReads, Settlement, Symptom};
-use tribunal_terminal::exit::Conclusion::{Invalid, Unknown};
+use tribunal_terminal::exit::Conclusion::Unknown;
 
 use super::builder::{RecordBuilder, run, run_of, silence_of};
 use super::{assert_all, assert_valid};
@@ -89,18 +89,11 @@ fn every_kind_of_fault_must_take_effect() {
 }
 
 #[test]
-fn every_kind_of_operation_must_take_effect_until_the_end() {
-    let table = vec![
-        (
-            run().failing(|it| it.f == "read"),
-            "no read took effect (400 ended with `out of order`)",
-        ),
-        (
-            run().failing(|it| it.f == "write" && it.second >= 1),
-            "no write took effect after 950 ms, although other operations did and no fault was in \
-             place (last: out of order)",
-        ),
-    ];
+fn every_kind_of_operation_must_take_effect() {
+    let table = vec![(
+        run().failing(|it| it.f == "read"),
+        "no read took effect (400 ended with `out of order`)",
+    )];
     assert_all("activity", Unknown, table);
 
     assert_valid(vec![
@@ -118,6 +111,16 @@ fn every_kind_of_operation_must_take_effect_until_the_end() {
 }
 
 #[test]
+fn the_longest_outage_counts_writes_apart_from_reads() {
+    let locked = run().failing(|it| it.f == "write" && (2..14).contains(&it.second));
+    let text = locked.judge().describe_longest_outage();
+    assert!(
+        text.ends_with(", of writes 12.0 s") && !text.contains("reads"),
+        "{text}"
+    );
+}
+
+#[test]
 fn the_cluster_must_serve_for_half_of_the_load() {
     let mostly_down = || run().failing(|it| (2..14).contains(&it.second));
     let table = vec![
@@ -127,7 +130,9 @@ fn the_cluster_must_serve_for_half_of_the_load() {
             "no fault explains 12.",
         ),
         (
-            mostly_down().fault("pause", 1..14),
+            mostly_down()
+                .fault("pause", 1..14)
+                .with(|it| it.plan.faults.schedule_file = Some("faults.json".into())),
             "leave more time between faults",
         ),
     ];
@@ -276,21 +281,6 @@ fn a_system_that_did_not_work_after_a_scenario_is_never_valid() {
         time: Duration::from_secs(120),
     };
 
-    let silent = broken(Symptom::SilentNode("n2".to_owned()));
-    assert_all(
-        "liveness",
-        Invalid,
-        vec![
-            (
-                silent,
-                "n2 served no read for 30.0 s after the scenario stall",
-            ),
-            (
-                broken(Symptom::NoWrites("locked".to_owned())),
-                "The last error was `locked`",
-            ),
-        ],
-    );
     assert_all(
         "activity",
         Unknown,

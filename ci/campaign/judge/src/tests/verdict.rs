@@ -12,6 +12,7 @@ use tribunal_record::course::{MinorityLoss, NoRecovery, UserOrders};
 use tribunal_record::digests::{Digests, Replica, ReplicaLag, StateDifference};
 use tribunal_record::executions::{TestEnd, TestStage};
 use tribunal_record::in_doubt::{BlockedTxns, OpenTxns, Termination};
+use tribunal_record::recovery::OperationKind::{Named, Read, Write};
 use tribunal_report::run_screen;
 use tribunal_terminal::exit::Conclusion::{Invalid, Unknown};
 
@@ -36,7 +37,7 @@ pub fn down_without_minority() -> RecordBuilder {
     let loss = MinorityLoss {
         last: serde_json::from_str(r#"{"fault":"kill","targets":["n1"]}"#).unwrap(),
         nodes: 3,
-        began: 2 * super::builder::PHASE_TIME,
+        began: super::builder::PHASE_TIME,
         time: super::builder::PHASE_TIME,
         missing: vec!["no write took effect".to_owned()],
     };
@@ -131,6 +132,7 @@ fn only_injected_faults_beyond_the_contract_excuse_a_violation() {
     };
     let table = vec![(wrong_under("pause"), "does not claim to survive (pause)")];
     assert_all("linearizability", Unknown, table);
+    assert!(wrong_under("pause").judge().checks[0].witness.is_some());
 
     let skipped = wrong_under("pause").course(|it| it.faults[0].outcome = Outcome::Skipped);
     let table = vec![(wrong_under("kill"), "returned 7"), (skipped, "returned 7")];
@@ -177,8 +179,16 @@ fn a_healed_cluster_must_serve() {
         ),
         (down_without_minority(), "2 of 3 nodes after n1 was killed"),
         (
-            run().missing(silence_of(3)),
-            "n3 answered no read for 30.0 s",
+            run().lapsed(Read, Some(3)),
+            "n3 served no read for 20.0 s after the scenario stall",
+        ),
+        (
+            run().lapsed(Write, None),
+            "The last error was `out of order`",
+        ),
+        (
+            run().lapsed(Named("write".into()), Some(2)),
+            "no write took effect at n2",
         ),
     ];
     assert_all("liveness", Invalid, table);
@@ -229,8 +239,36 @@ fn a_node_that_hangs_after_a_crash_is_blamed_unless_its_files_were_damaged() {
     assert_all(
         "liveness",
         Unknown,
-        vec![(hung("damage"), "a fault was not healed")],
+        vec![(hung("damage"), "may need its operator")],
     );
+}
+
+#[test]
+fn a_fault_that_may_need_an_operator_excuses_only_its_own_round() {
+    let silent = || run().fault("disk-error", 5..7).lapsed(Read, Some(2));
+    assert_all(
+        "liveness",
+        Unknown,
+        vec![(silent(), "may need its operator after")],
+    );
+
+    let recovered = silent().course(|it| it.last_recovery = Duration::from_secs(8));
+    assert_all("liveness", Invalid, vec![(recovered, "n2 served no read")]);
+}
+
+#[test]
+fn a_lapse_that_a_healthy_system_may_have_is_unknown() {
+    let table = vec![
+        (
+            run().lapsed(Read, None),
+            "served again once the load had ended",
+        ),
+        (
+            run().lapsed(Named("cas".into()), None),
+            "no cas took effect",
+        ),
+    ];
+    assert_all("liveness", Unknown, table);
 }
 
 #[test]

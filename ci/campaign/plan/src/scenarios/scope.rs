@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::FaultKind;
 use tribunal_scripts::scenarios::SCRIPTED_KINDS;
 use tribunal_workload::WorkloadInfo;
@@ -38,10 +39,7 @@ impl OnlyRandom {
         let info = &setting.system.info;
         if options.draw != FaultOptions::default() {
             Some(OnlyRandom::ShapedFaults)
-        } else if workload.defaults.faults.is_some()
-            || info.conventions.has_fixed_load
-            || has_template(info, &options.test)
-        {
+        } else if expects_steady_pace(info, workload, &options.test) {
             Some(OnlyRandom::SteadyPace)
         } else if !kinds.iter().any(|kind| SCRIPTED_KINDS.contains(kind)) {
             Some(OnlyRandom::OtherKinds)
@@ -51,6 +49,16 @@ impl OnlyRandom {
             None
         }
     }
+}
+
+pub(crate) fn expects_steady_pace(
+    info: &SystemInfo,
+    workload: &WorkloadInfo,
+    test: &[String],
+) -> bool {
+    workload.defaults.faults.is_some()
+        || info.conventions.has_fixed_load
+        || has_template(info, test)
 }
 
 impl fmt::Display for OnlyRandom {

@@ -6,8 +6,10 @@ use std::path::Path;
 use serde::Deserialize;
 use tribunal_adapter::toml_fields::{self, TomlError};
 use tribunal_scripts::outline::WrongStep;
+use tribunal_scripts::scenarios::{LAST_JOBS, MINORITY_DOWN, RANDOM};
 use tribunal_scripts::{Playlist, Script};
 use tribunal_terminal::exit::usage;
+use tribunal_workload::WorkloadInfo;
 
 use crate::UserOptions;
 use crate::fault_flags::FaultOptions;
@@ -20,6 +22,8 @@ pub struct ScenarioTable {
     rounds: Option<NonZero<u32>>,
     #[serde(default)]
     optional: bool,
+    quiet: Option<bool>,
+    drawn: Option<bool>,
     steps: Vec<String>,
 }
 
@@ -39,7 +43,10 @@ pub fn find_idle_key(options: &UserOptions) -> Option<(&'static str, &'static st
     has_other_faults.then_some(("scenario", why))
 }
 
-pub fn read_playlist(options: &UserOptions) -> anyhow::Result<Option<Playlist>> {
+pub fn read_playlist(
+    options: &UserOptions,
+    workload: &WorkloadInfo,
+) -> anyhow::Result<Option<Playlist>> {
     if options.scenario.is_empty() {
         return Ok(None);
     }
@@ -47,7 +54,14 @@ pub fn read_playlist(options: &UserOptions) -> anyhow::Result<Option<Playlist>> 
     let mut scripts = Vec::new();
     for (index, table) in options.scenario.iter().enumerate() {
         let file = options.scenario_file.as_deref();
-        let script = table.parse();
+        if table.quiet == Some(true) && !workload.has_jobs() {
+            let place = file.map_or_else(String::new, |it| format!("{}: ", it.display()));
+            refuse!(
+                "{place}scenario {}: `quiet` is for the workload jobs; remove it",
+                table.name
+            );
+        }
+        let script = table.parse(workload, is_saved(options));
         scripts.push(script.map_err(|wrong| refusal(file, index, &table.name, wrong))?);
     }
     Ok(Some(Playlist {
@@ -58,7 +72,7 @@ pub fn read_playlist(options: &UserOptions) -> anyhow::Result<Option<Playlist>> 
 }
 
 impl ScenarioTable {
-    fn parse(&self) -> Result<Script, WrongStep> {
+    fn parse(&self, workload: &WorkloadInfo, is_saved: bool) -> Result<Script, WrongStep> {
         let mut steps = Vec::new();
         // A scenario without steps gets the error of an empty step.
         for position in 0..self.steps.len().max(1) {
@@ -69,9 +83,24 @@ impl ScenarioTable {
             name: self.name.clone(),
             rounds: self.rounds.map_or(1, NonZero::get),
             is_optional: self.optional,
+            is_quiet: workload.has_jobs()
+                && self.quiet.unwrap_or(is_saved && self.name == LAST_JOBS),
+            has_drawn_nodes: self
+                .drawn
+                .unwrap_or(is_saved && was_drawn(&self.name, self.optional)),
             steps,
         })
     }
+}
+
+/// Whether `shrink` or a run has written the file. Until a37c0ec0, the names in those stood for `quiet` and
+/// `drawn`, so later ones spell both keys out under these names.
+fn is_saved(options: &UserOptions) -> bool {
+    options.failed.is_some() || options.bursts.is_some() && options.check_memory.is_some()
+}
+
+fn was_drawn(name: &str, is_optional: bool) -> bool {
+    is_optional && [RANDOM, MINORITY_DOWN].contains(&name)
 }
 
 pub fn write(script: &Script) -> String {
@@ -82,6 +111,12 @@ pub fn write(script: &Script) -> String {
     }
     if script.is_optional {
         text += "optional = true\n";
+    }
+    if script.is_quiet || script.name == LAST_JOBS {
+        text += &format!("quiet = {}\n", script.is_quiet);
+    }
+    if script.has_drawn_nodes || was_drawn(&script.name, script.is_optional) {
+        text += &format!("drawn = {}\n", script.has_drawn_nodes);
     }
 
     text += "steps = [\n";
@@ -108,4 +143,36 @@ fn find_step(text: &str, index: usize, position: usize) -> Option<usize> {
     let table = file.get("scenario")?.get_ref().get(index)?;
     let steps = table.get_ref().get("steps")?;
     Some(steps.get_ref().get(position).unwrap_or(steps).span().start)
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_workload::named;
+
+    use super::*;
+
+    const SAVED: &str = "bursts = true\ncheck-memory = '1GiB'\n";
+    const SCRIPTS: &str = "scenario = [
+        { name = 'random', optional = true, steps = ['kill n1'] },
+        { name = 'last-jobs', optional = true, steps = ['kill n1'] },
+    ]";
+
+    fn read(text: &str) -> Vec<Script> {
+        let playlist = read_playlist(&toml::from_str(text).unwrap(), named("jobs").unwrap());
+        playlist.unwrap().unwrap().scripts
+    }
+
+    #[test]
+    fn a_name_stands_for_a_key_only_in_the_file_of_an_older_run() {
+        for (head, expected) in [(SAVED, true), ("", false)] {
+            let scripts = read(&format!("{head}{SCRIPTS}"));
+            assert_eq!(
+                [scripts[0].has_drawn_nodes, scripts[1].is_quiet],
+                [expected; 2]
+            );
+
+            let written = String::from_iter(scripts.iter().map(write));
+            assert_eq!(read(&format!("{SAVED}{written}")), scripts);
+        }
+    }
 }

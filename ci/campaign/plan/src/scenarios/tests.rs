@@ -84,7 +84,7 @@ fn obstacles(plan: &Plan) -> Vec<String> {
     let describe = |it: &Scenario| Some(format!("{}: {}", it.name, (it.attempts)(&layout).err()?));
     SCRIPTED
         .iter()
-        .filter(|it| is_listed(it, &layout))
+        .filter(|it| (it.is_listed)(&layout))
         .filter_map(describe)
         .collect()
 }
@@ -137,7 +137,7 @@ fn the_seed_fixes_the_order_and_the_restart_comes_last() {
         Vec::from_iter(
             plan_pass(&layout, seed, 0)
                 .into_iter()
-                .map(|it| it.scenario),
+                .map(|it| it.scenario.name),
         )
     };
     assert_eq!(order(1), order(1));
@@ -346,7 +346,8 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
     for seed in 0..20 {
         let mut turns = Vec::new();
         for planned in plan_pass(&layout, seed, 0) {
-            turns.extend((planned.first_turn..planned.attempt.turns).map(|_| planned.scenario));
+            turns
+                .extend((planned.first_turn..planned.attempt.turns).map(|_| planned.scenario.name));
         }
 
         turns[..2].sort_unstable();
@@ -355,7 +356,7 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
             turns[..6].join(" "),
             "crash failover connections deposed-leader stale-node stall"
         );
-        assert_eq!(turns.iter().filter(|it| **it == FAILOVER).count(), 9);
+        assert_eq!(turns.iter().filter(|it| **it == "failover").count(), 9);
     }
 }
 
@@ -422,7 +423,7 @@ fn faults_of_queue(names: &[&str], has_edges: bool) -> Vec<String> {
                 for (position, name) in names.iter().enumerate() {
                     targets = targets.replace(name, &position.to_string());
                 }
-                faults.push(format!("{scenario}: {} {targets}", fault.fault));
+                faults.push(format!("{}: {} {targets}", scenario.name, fault.fault));
             }
         });
     }

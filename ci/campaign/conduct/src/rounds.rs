@@ -1,0 +1,380 @@
+//! The one loop of a load. Whoever has written a script, its round takes the same steps:
+//!
+//! ```text
+//!   ┌─> play ── heal ── wait for the recovery ── read back ── check ─┐
+//!   │                                            └─ clients wait ─┘  │
+//!   └────────────────── while the supply has a script ───────────────┘
+//! ```
+//!
+//! If the system does not work again, no later fault may cure it: the load ends, and the phases after the
+//! heal collect the evidence. The loop knows the processes only through [`RoundStage`].
+
+mod read_back;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_cluster::client_gate::PauseGuard;
+use tribunal_cluster::run_state::RunState;
+use tribunal_plan::Plan;
+use tribunal_record::course::{Breakdown, Course, ReadBack, Symptom};
+use tribunal_record::live_check::{LiveCheck, RoundFinding, Severity};
+use tribunal_report::diagnosis::CATCH_UP_TIME;
+use tribunal_scripts::Script;
+use tribunal_scripts::player::MissedStep;
+
+use self::read_back::KeyReader;
+use crate::settling::{Settling, poll_interval};
+use crate::{convergence, recovery};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Whether a round counts.
+pub type RoundResult = Result<(), MissedStep>;
+
+pub struct Round {
+    pub script: Script,
+    /// The position of the script in the campaign file, if it comes from there.
+    pub index: Option<usize>,
+    /// These two seed its choice of nodes, and its calm.
+    pub label: String,
+    pub turn: usize,
+    pub timing: Timing,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Timing {
+    Now,
+    /// When clients have worked for a moment.
+    AfterCalm,
+    At(Instant),
+    /// When every cluster has had the same leader for a while.
+    AfterElections,
+    /// Its faults have their times in the load.
+    AsWritten,
+    /// The same, and it ends with the planned time of the load.
+    RestOfLoad,
+}
+
+/// A source of scripts. It never looks at the health of the system.
+pub trait Supply<S> {
+    async fn next_round(&mut self, stage: &mut S) -> Option<Round>;
+
+    fn note_result(&mut self, stage: &mut S, result: RoundResult) {
+        let _ = (stage, result);
+    }
+
+    /// False only if no later round has a fault.
+    fn has_more_faults(&self, stage: &S) -> bool;
+}
+
+/// The parts of a round that need the nodes' processes.
+pub trait RoundStage {
+    /// Takes the steps. The player heals their faults, unless the end of the load comes first.
+    async fn play(&mut self, round: &Round) -> anyhow::Result<RoundResult>;
+
+    /// Heals what the player has left.
+    async fn heal(&mut self, round: &Round);
+
+    /// Whether the verdict is decided, as after the crash of a node.
+    fn has_failed(&self) -> bool;
+
+    async fn await_ready_nodes(&self) -> Option<Symptom>;
+
+    /// Waits until the user's test passes, if only that shows a recovery.
+    async fn await_test(&self) -> Option<Symptom>;
+
+    /// Waits for what no request shows: the entries of followers, and the workers of a queue.
+    async fn await_background_work(&self) -> anyhow::Result<Option<Symptom>>;
+
+    async fn compare_replicas(&self) -> Option<Symptom>;
+}
+
+/// It outlives the future that drives it, which Ctrl-C or a violation may drop at any point.
+pub struct RoundLoop<'a> {
+    plan: &'a Plan,
+    run: &'a Arc<RunState>,
+    live_check: &'a dyn LiveCheck,
+    course: &'a mut Course,
+    pub ends_at_violation: bool,
+    reader: KeyReader<'a>,
+    /// The last round with faults, in words.
+    cause: Option<String>,
+    /// The time of the history at which the current step began.
+    step_began: Duration,
+    /// After a failed round, the clients stay back, because their writes would cover the evidence.
+    pause: Option<PauseGuard>,
+}
+
+/// The reason why no round may follow.
+enum LoopEnd {
+    Breakdown(Symptom),
+    Violation,
+    /// The stage or the rule for recovery has the evidence.
+    Decided,
+    Error(anyhow::Error),
+}
+
+impl From<anyhow::Error> for LoopEnd {
+    fn from(error: anyhow::Error) -> LoopEnd {
+        LoopEnd::Error(error)
+    }
+}
+
+impl Round {
+    /// A round of a script that is in no file, and chooses no nodes.
+    pub fn new(script: Script, timing: Timing) -> Round {
+        Round {
+            script,
+            index: None,
+            label: String::new(),
+            turn: 0,
+            timing,
+        }
+    }
+}
+
+impl<'a> RoundLoop<'a> {
+    pub fn new(
+        plan: &'a Plan,
+        run: &'a Arc<RunState>,
+        live_check: &'a dyn LiveCheck,
+        course: &'a mut Course,
+    ) -> RoundLoop<'a> {
+        RoundLoop {
+            plan,
+            run,
+            live_check,
+            course,
+            ends_at_violation: plan.time.can_grow || plan.faults.playlist.is_some(),
+            reader: KeyReader::new(plan, run),
+            cause: None,
+            step_began: Duration::ZERO,
+            pause: None,
+        }
+    }
+
+    /// Returns when the load can end.
+    pub async fn run<S: RoundStage>(
+        &mut self,
+        stage: &mut S,
+        supply: &mut impl Supply<S>,
+    ) -> anyhow::Result<()> {
+        let run = self.run;
+        let ended = tokio::select! {
+            ended = self.take_rounds(stage, supply) => ended,
+            () = await_true(|| has_lapse(run)) => Err(LoopEnd::Decided),
+        };
+
+        let after = self.cause.clone();
+        match ended {
+            Ok(()) | Err(LoopEnd::Decided) => {
+                let lapse = run.recovery().take_lapse();
+                self.course.breakdown = lapse.map(|it| Breakdown::of_lapse(it, after));
+            }
+            Err(LoopEnd::Breakdown(symptom)) => {
+                let time = self.step_began..run.now();
+                self.course.breakdown = Some(Breakdown {
+                    after,
+                    symptom,
+                    time,
+                });
+            }
+            Err(LoopEnd::Violation) => self.course.has_failed_round = true,
+            Err(LoopEnd::Error(error)) => return Err(error),
+        }
+        Ok(())
+    }
+
+    async fn take_rounds<S: RoundStage>(
+        &mut self,
+        stage: &mut S,
+        supply: &mut impl Supply<S>,
+    ) -> Result<(), LoopEnd> {
+        while let Some(round) = supply.next_round(stage).await {
+            self.note_cause(&round.script);
+            let result = stage.play(&round).await?;
+            stage.heal(&round).await;
+            supply.note_result(stage, result);
+
+            let is_last = !supply.has_more_faults(stage);
+            tokio::select! {
+                biased;
+                () = await_true(|| stage.has_failed()) => return Err(LoopEnd::Decided),
+                inspected = self.inspect(stage, &round, is_last) => inspected?,
+            }
+        }
+        Ok(())
+    }
+
+    fn note_cause(&mut self, script: &Script) {
+        if script.has_faults() {
+            self.cause = Some(match self.plan.faults.schedule_file {
+                Some(_) => "a fault".to_owned(),
+                None => format!("the scenario {}", script.name),
+            });
+        }
+    }
+
+    /// The steps after the heal.
+    async fn inspect(
+        &mut self,
+        stage: &impl RoundStage,
+        round: &Round,
+        is_last: bool,
+    ) -> Result<(), LoopEnd> {
+        // A request could wake up a queue that has lost its last jobs.
+        let has_faults = round.script.has_faults();
+        if round.script.is_quiet || has_faults && is_last && self.run.entry.has_jobs() {
+            return Ok(());
+        }
+
+        self.await_recovery(stage).await?;
+        if has_faults && !is_last {
+            self.require(stage.await_test().await)?;
+        }
+        if has_faults {
+            self.require(stage.await_background_work().await?)?;
+        }
+
+        // The final reads and the judge come next, and cover everything.
+        if is_last && matches!(round.timing, Timing::RestOfLoad | Timing::AfterElections) {
+            return Ok(());
+        }
+
+        // The requests that are still open overlap the reads, which is harmless.
+        self.pause = Some(self.run.gate.close(Duration::ZERO).await.0);
+        self.run.meter().note_pause();
+        let read = self.read_back().await?;
+        if round.timing != Timing::RestOfLoad {
+            self.check_history().await?;
+        }
+        if has_faults {
+            self.require(stage.compare_replicas().await)?;
+            self.require(self.await_eventual_reads().await?)?;
+        }
+
+        // Only the counterexample of a register has the first wrong read of its key, so that all earlier
+        // ones are known to be right.
+        if self.course.violation_seen.is_none() || self.run.entry.is_register() {
+            self.course.read_backs.push(read);
+        }
+        self.course.last_recovery = self.run.now();
+        self.run.meter().note_pause();
+        self.pause = None;
+        Ok(())
+    }
+
+    async fn await_recovery(&mut self, stage: &impl RoundStage) -> Result<(), LoopEnd> {
+        self.step_began = self.run.now();
+        self.require(stage.await_ready_nodes().await)?;
+
+        self.run.recovery().note_all_healed();
+        recovery::await_service(self.run).await;
+        self.require(None)
+    }
+
+    async fn read_back(&mut self) -> Result<ReadBack, LoopEnd> {
+        let read = if self.run.entry.is_converging() {
+            convergence::read_back(self.run, self.plan.recovery_limit()).await
+        } else {
+            self.reader.read_round().await?.ok_or(Symptom::UnreadKeys)
+        };
+        self.require(read.as_ref().err().cloned())?;
+        read.map_err(LoopEnd::Breakdown)
+    }
+
+    async fn check_history(&mut self) -> Result<(), LoopEnd> {
+        if self.course.violation_seen.is_some() && !self.ends_at_violation {
+            return Ok(());
+        }
+
+        let finding = self.await_finding().await?;
+        if finding == RoundFinding::Nothing && !self.run.has_failed_test() {
+            return self.require(None);
+        }
+
+        self.course.violation_seen.get_or_insert(self.step_began);
+        if self.ends_at_violation && !self.may_hide_loss(finding).await? {
+            return Err(LoopEnd::Violation);
+        }
+        self.require(None)
+    }
+
+    /// Repeats the reads that may only be behind.
+    async fn await_finding(&mut self) -> Result<RoundFinding, LoopEnd> {
+        let limit = self.plan.load.settle;
+        let (began, mut last_read) = (Instant::now(), Duration::ZERO);
+        loop {
+            let keys = match self.live_check.check_round().await {
+                RoundFinding::Behind(keys) if last_read < limit => keys,
+                RoundFinding::Behind(_) => return Err(LoopEnd::Breakdown(Symptom::MissingWrites)),
+                finding => return Ok(finding),
+            };
+            sleep(poll_interval(last_read)).await;
+            last_read = began.elapsed();
+            self.reader.read_keys(&keys).await?;
+        }
+    }
+
+    /// Whether the run has seen only stale reads. A file of scripts is a test, which any violation fails.
+    async fn may_hide_loss(&mut self, finding: RoundFinding) -> anyhow::Result<bool> {
+        let RoundFinding::WrongRegisters { keys, severity } = finding else {
+            return Ok(false);
+        };
+        if self.plan.faults.playlist.is_some() || self.run.has_failed_test() {
+            return Ok(false);
+        }
+        if severity == Severity::StaleReads {
+            return Ok(true);
+        }
+
+        // Only a later read tells a register that has lost a write from one that is behind.
+        sleep(CATCH_UP_TIME).await;
+        self.reader.read_keys(&keys).await?;
+        Ok(match self.live_check.check_round().await {
+            RoundFinding::WrongRegisters { severity, .. } => severity != Severity::Worse,
+            finding => finding != RoundFinding::Violation,
+        })
+    }
+
+    async fn await_eventual_reads(&self) -> anyhow::Result<Option<Symptom>> {
+        let settling = Settling {
+            run: self.run,
+            live_check: self.live_check,
+            limit: self.plan.load.settle,
+            silence: recovery::request_limit(self.run),
+            is_well: true,
+        };
+        if settling.await_progress().await? {
+            return Ok(None);
+        }
+        Ok(Some(Symptom::StalledWork))
+    }
+
+    /// Ends a step that has had this symptom. It has also failed if the rule for recovery says so.
+    fn require(&mut self, symptom: Option<Symptom>) -> Result<(), LoopEnd> {
+        if has_lapse(self.run) {
+            return Err(LoopEnd::Decided);
+        }
+        if let Some(symptom) = symptom {
+            return Err(LoopEnd::Breakdown(symptom));
+        }
+        self.step_began = self.run.now();
+        Ok(())
+    }
+}
+
+/// One under a fault belongs to the step that waits for the survivors.
+fn has_lapse(run: &RunState) -> bool {
+    run.recovery().lapse().is_some_and(|it| !it.is_under_fault)
+}
+
+async fn await_true(condition: impl Fn() -> bool) {
+    while !condition() {
+        sleep(POLL_INTERVAL).await;
+    }
+}

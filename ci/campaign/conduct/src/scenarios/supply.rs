@@ -1,0 +1,177 @@
+//! The order in which a load gets its scripts.
+//!
+//! ```text
+//!   warm-up ── scenarios, a file or a schedule ── rest of the time ── make-up ── minority down ── last jobs
+//! ```
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tribunal_nemesis::schedule::LastFault;
+use tribunal_record::uptime::LoadUptime;
+use tribunal_report::phase::Phase;
+use tribunal_scripts::timed::minority_down;
+use tribunal_scripts::{Script, Step};
+
+use super::LiveStage;
+use super::generated::GeneratedScripts;
+use super::listed::ListedScripts;
+use super::make_up::MakeUpScripts;
+use super::timed::TimedScripts;
+use crate::rounds::{Round, RoundResult, Supply, Timing};
+
+/// Before the first fault, the nodes must have data to lose, and must have shown their usual calls.
+const WARM_UP: Duration = Duration::from_millis(700);
+
+pub struct LoadSupply<'a> {
+    sources: VecDeque<Source<'a>>,
+    has_repeated_failover: bool,
+    /// The reason why a script of the plan has not had its rounds.
+    pub unreached: Option<String>,
+    /// Set when the minority goes down, which is no part of the planned load.
+    pub uptime: Option<LoadUptime>,
+}
+
+enum Source<'a> {
+    /// One round without faults, until it is taken.
+    Calm(Option<Round>),
+    Generated(Box<GeneratedScripts>),
+    Listed(ListedScripts<'a>),
+    Timed(TimedScripts),
+    MakeUp(MakeUpScripts),
+    MinorityDown(Option<LastFault>),
+}
+
+pub fn calm_round(time: Duration, timing: Timing) -> Round {
+    Round::new(Script::generated("calm", vec![Step::Sleep(time)]), timing)
+}
+
+impl<'a> LoadSupply<'a> {
+    pub fn new(stage: &LiveStage<'a>) -> LoadSupply<'a> {
+        let (load, planned) = (stage.load, &stage.journal.planned);
+        let (faults, has_jobs) = (&load.plan.faults, stage.layout.has_jobs);
+        let has_suite = load.tests.is_some_and(|it| it.shows_recovery_only());
+        let is_paced = load.plan.is_paced() || has_jobs || has_suite;
+
+        let mut sources = VecDeque::new();
+        if is_paced {
+            sources.push_back(Source::Calm(Some(warm_up(stage))));
+        }
+        sources.push_back(match &faults.playlist {
+            Some(playlist) => Source::Listed(ListedScripts::new(playlist, load.plan, load.run())),
+            None if faults.has_scripts() => {
+                Source::Generated(Box::new(GeneratedScripts::of_load(stage)))
+            }
+            None if is_paced => Source::Timed(stage.pace(planned)),
+            None => Source::Timed(TimedScripts::as_written(
+                planned,
+                load.plan.recovery_limit(),
+            )),
+        });
+
+        // Nothing may follow the last fault that could wake up a queue.
+        let ends_with_fault = has_jobs && !faults.has_scripts() && !planned.is_empty();
+        if is_paced && !ends_with_fault {
+            sources.push_back(Source::Calm(Some(calm_round(
+                Duration::ZERO,
+                Timing::RestOfLoad,
+            ))));
+        }
+        if faults.is_drawn() && !ends_with_fault {
+            sources.push_back(Source::MakeUp(MakeUpScripts::default()));
+        }
+        sources.push_back(Source::MinorityDown(stage.journal.schedule.last.clone()));
+        if has_jobs && faults.has_scripts() {
+            sources.push_back(Source::Generated(Box::new(GeneratedScripts::after_load(
+                stage,
+            ))));
+        }
+
+        LoadSupply {
+            sources,
+            has_repeated_failover: false,
+            unreached: None,
+            uptime: None,
+        }
+    }
+
+    fn take_minority_down(&mut self, stage: &mut LiveStage<'_>, last: LastFault) -> Round {
+        if self.sources.len() == 1 {
+            self.uptime = Some(stage.load.uptime());
+            stage.load.run().enter_phase(Phase::MinorityDown);
+        }
+        let script = minority_down(&last);
+        stage.journal.note_last(last);
+        Round::new(script, Timing::AfterElections)
+    }
+}
+
+fn warm_up(stage: &LiveStage<'_>) -> Round {
+    // Services have had their clients already, to show their edges. A schedule begins with a calm.
+    let plan = stage.load.plan;
+    let has_had_clients =
+        !plan.load.pressure.0.is_zero() || stage.layout.is_composed() && plan.faults.is_drawn();
+    if has_had_clients || !plan.faults.has_steps() {
+        return calm_round(Duration::ZERO, Timing::Now);
+    }
+    calm_round(WARM_UP, Timing::Now)
+}
+
+impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
+    async fn next_round(&mut self, stage: &mut LiveStage<'a>) -> Option<Round> {
+        loop {
+            let round = match self.sources.front_mut()? {
+                Source::Calm(round) => round.take(),
+                Source::Generated(scripts) => scripts.next_round(stage).await,
+                Source::Listed(scripts) => scripts.next_round(stage).await,
+                Source::Timed(scripts) => scripts.next_in_time(stage).await,
+                Source::MakeUp(scripts) => scripts.next_round(stage).await,
+                Source::MinorityDown(last) => {
+                    last.take().map(|last| self.take_minority_down(stage, last))
+                }
+            };
+            if round.is_some() {
+                return round;
+            }
+
+            if let Some(Source::Listed(scripts)) = self.sources.pop_front() {
+                self.unreached = scripts.describe_untested(&stage.load.nemesis.reports());
+                if self.unreached.is_some() {
+                    return None;
+                }
+            }
+        }
+    }
+
+    fn note_result(&mut self, stage: &mut LiveStage<'a>, result: RoundResult) {
+        match self.sources.front_mut() {
+            Some(Source::Generated(scripts)) => scripts.note_result(stage, result),
+            Some(Source::Listed(scripts)) => {
+                stage.tally.add(
+                    &scripts.current().name,
+                    result.clone().map_err(|it| it.miss),
+                );
+                scripts.note_result(stage, result);
+            }
+            _ => {}
+        }
+
+        if let Some(missed) = &stage.missed_failover
+            && !self.has_repeated_failover
+        {
+            self.has_repeated_failover = true;
+            self.sources = [Source::MinorityDown(Some(missed.fault.clone()))].into();
+        }
+    }
+
+    fn has_more_faults(&self, stage: &LiveStage<'a>) -> bool {
+        self.sources.iter().any(|source| match source {
+            Source::Calm(_) => false,
+            Source::Generated(scripts) => scripts.has_more_faults(stage),
+            Source::Listed(scripts) => scripts.has_more_faults(stage),
+            Source::Timed(scripts) => scripts.has_more_faults(stage),
+            Source::MakeUp(scripts) => scripts.has_more_faults(stage),
+            Source::MinorityDown(last) => last.is_some(),
+        })
+    }
+}

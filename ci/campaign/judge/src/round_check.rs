@@ -1,0 +1,229 @@
+//! Checks the keys of one round. It only ends a run early: the verdict comes from the whole history.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use tribunal_checker::Limits;
+use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_histories::Value;
+use tribunal_record::live_check::{RoundFinding, Severity};
+use tribunal_report::anomaly::Anomaly;
+use tribunal_report::diagnosis::{self, Context, find_lacking_keys};
+use tribunal_report::failure::FailureKind;
+use tribunal_report::witness::WitnessFields;
+
+use crate::key_index::KeyIndex;
+
+/// The next round waits for the check. A harder one is left to the end of the run.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// A bank or a queue keeps its keys, so its check grows with the run. Once it is slow, rounds share one, so
+/// that checks take a fifth of the time.
+const SLOW_CHECK: Duration = Duration::from_millis(300);
+const SLOW_CHECK_BACKOFF: u32 = 4;
+
+/// The name that the witnesses of logs and queues have for it.
+const LOST: &str = "lost";
+
+pub struct RoundChecker {
+    checker: Checker,
+    limits: Limits,
+    index: KeyIndex,
+    /// `None` before the first check, which also has the contention.
+    next_check: Option<Instant>,
+}
+
+impl RoundChecker {
+    pub fn new(checker: Checker, mut limits: Limits, index: KeyIndex) -> RoundChecker {
+        limits.time = limits.time.min(Some(CHECK_TIME_MAX));
+        RoundChecker {
+            checker,
+            limits,
+            index,
+            next_check: None,
+        }
+    }
+
+    /// `refuted` are the keys for which the live check has found no order. The check after the run reports
+    /// any error.
+    pub fn check(&mut self, refuted: &BTreeSet<Value>) -> RoundFinding {
+        match self.checker {
+            Checker::Order(_) if refuted.is_empty() => RoundFinding::Nothing,
+            Checker::Order(spec) if spec.is_register() => {
+                self.classify(refuted).unwrap_or(RoundFinding::Violation)
+            }
+            Checker::Order(_) => RoundFinding::Violation,
+            // The run compares their replicas itself, with reads that are not in the history.
+            Checker::Converging(_) => RoundFinding::Nothing,
+            _ => self.check_if_due(),
+        }
+    }
+
+    fn check_if_due(&mut self) -> RoundFinding {
+        let began = Instant::now();
+        if Some(began) < self.next_check {
+            return RoundFinding::Nothing;
+        }
+        let finding = self.check_new_keys().unwrap_or(RoundFinding::Nothing);
+
+        let mut pause = Duration::ZERO;
+        if finding == RoundFinding::Nothing
+            && began.elapsed() >= SLOW_CHECK
+            && self.next_check.is_some()
+        {
+            pause = SLOW_CHECK_BACKOFF * began.elapsed();
+        }
+        self.next_check = Some(Instant::now() + pause);
+        finding
+    }
+
+    fn check_new_keys(&mut self) -> anyhow::Result<RoundFinding> {
+        let keys = self.index.update()?;
+        let history = self.index.history_of(&keys, false)?;
+        let judged = self
+            .checker
+            .judge(&history, None, None, self.limits.clone())?;
+
+        Ok(match self.checker {
+            // A queue may deliver the element again, and only draining it would tell.
+            Checker::Drained | Checker::Delivered(_) if is_loss(&judged) => RoundFinding::Nothing,
+            Checker::OffsetLog if is_loss(&judged) => RoundFinding::Behind(keys),
+            _ if judged.witness.is_some() => RoundFinding::Violation,
+            Checker::Weaker { .. } => match find_lacking_keys(&history) {
+                lacking if lacking.is_empty() => RoundFinding::Nothing,
+                lacking => RoundFinding::Behind(lacking),
+            },
+            // It needs the earlier polls to know that no message was skipped.
+            Checker::OffsetLog => RoundFinding::Nothing,
+            _ => {
+                self.index.forget_reads(&keys);
+                RoundFinding::Nothing
+            }
+        })
+    }
+
+    fn classify(&mut self, refuted: &BTreeSet<Value>) -> anyhow::Result<RoundFinding> {
+        let keys = &self.index.update()? & refuted;
+        let history = self.index.history_of(&keys, true)?;
+        let judged = self
+            .checker
+            .judge(&history, None, None, self.limits.clone())?;
+
+        let context = Context {
+            ends_at_rest: true,
+            ..Context::NONE
+        };
+        let Some(diagnosis) = diagnosis::diagnose(&history, &judged, context) else {
+            return Ok(RoundFinding::Nothing);
+        };
+
+        let is_divergence =
+            diagnosis.headline.kind == FailureKind::Anomaly(Anomaly::DivergedReplicas);
+        let severity = if diagnosis.anomalies.has_only_stale_reads() {
+            Severity::StaleReads
+        } else if is_divergence
+            && let Some(by_times) = diagnosis::diagnose(&history, &judged, Context::NONE)
+            && by_times.anomalies.has_only_stale_reads()
+        {
+            Severity::Unclear
+        } else {
+            Severity::Worse
+        };
+        Ok(RoundFinding::WrongRegisters { keys, severity })
+    }
+}
+
+fn is_loss(judged: &CheckerReport) -> bool {
+    judged.witness.as_ref().is_some_and(|(witness, _)| {
+        let fields = WitnessFields::of(witness);
+        fields.anomaly.or(fields.property).as_deref() == Some(LOST)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+    use tribunal_histories::{Kind, Recorder};
+    use tribunal_workload::{Judge, named};
+
+    use super::*;
+
+    /// Its name, key, argument and result.
+    type Operation = (String, Option<Value>, Value, Value);
+
+    fn check_rounds(workload: &str, rounds: serde_json::Value) -> Vec<RoundFinding> {
+        let workload = named(workload).unwrap();
+        let Judge::History(checker) = workload.judge_of_run() else {
+            panic!("it has no checker");
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let (path, header) = (folder.path().join("history"), workload.header(Value::Null));
+        let recorder = Recorder::create(&path, &header).unwrap();
+        let index = KeyIndex::open(&path, &header, workload).unwrap();
+        let mut rounds_checker = RoundChecker::new(checker, Limits::default(), index);
+
+        let mut findings = Vec::new();
+        let rounds: Vec<Vec<Operation>> = from_value(rounds).unwrap();
+        for round in rounds {
+            for (f, key, argument, result) in round {
+                let invoked = recorder
+                    .invoke(0, &f, key.as_ref(), &argument, None)
+                    .unwrap();
+                recorder
+                    .complete(invoked, Kind::Ok, &result, None, None)
+                    .unwrap();
+            }
+            findings.push(rounds_checker.check_new_keys().unwrap());
+        }
+        findings
+    }
+
+    #[test]
+    fn an_old_key_is_judged_by_its_old_writes_without_the_other_keys() {
+        let first = json!([["append", 1, 10]]);
+        let rounds = json!([
+            [
+                ["txn", null, first, first],
+                [
+                    "txn",
+                    null,
+                    [["r", 1, null], ["append", 2, 20]],
+                    [["r", 1, [10]], ["append", 2, 20]]
+                ]
+            ],
+            [["txn", null, [["r", 2, null]], [["r", 2, [20]]]]],
+            [["txn", null, [["r", 1, null]], [["r", 1, []]]]],
+        ]);
+        assert_eq!(
+            check_rounds("list-append", rounds),
+            [
+                RoundFinding::Nothing,
+                RoundFinding::Nothing,
+                RoundFinding::Violation
+            ]
+        );
+    }
+
+    #[test]
+    fn what_a_later_read_may_still_find_is_no_violation_yet() {
+        let log = json!([
+            [["send", 1, 10, 0], ["send", 1, 11, 1], ["poll", 1, 0, []]],
+            [["poll", 1, 0, [[0, 10], [1, 11]]]],
+            [["send", 1, 12, 0]],
+        ]);
+        let behind = RoundFinding::Behind([Value::Int(1)].into());
+        assert_eq!(
+            check_rounds("log", log),
+            [behind, RoundFinding::Nothing, RoundFinding::Violation]
+        );
+
+        let queue = json!([
+            [["enqueue", 1, 10, 10], ["dequeue", 1, null, null]],
+            [["dequeue", 1, null, 10], ["dequeue", 1, null, 10]],
+        ]);
+        assert_eq!(
+            check_rounds("total-queue", queue),
+            [RoundFinding::Nothing, RoundFinding::Violation]
+        );
+    }
+}

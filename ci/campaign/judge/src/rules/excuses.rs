@@ -1,0 +1,134 @@
+//! The circumstances in which a violation proves nothing against the system.
+
+use std::time::Duration;
+
+use tribunal_nemesis::{ExitEffect, FaultKind, FaultScope};
+use tribunal_record::course::Course;
+use tribunal_record::fault_times::faults_during;
+use tribunal_report::failure::{Failure, FailureKind};
+use tribunal_report::run::Check;
+
+use super::Case;
+use crate::liveness::{Outage, does_any_serve};
+use crate::{circumstances, contract, control, overload};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Excuse {
+    NotHealed,
+    CameBack,
+    Damage,
+    Reconfigured,
+    Overload,
+    Control,
+    Contract,
+}
+
+impl Excuse {
+    /// Its name and its meaning, in the words of the manual.
+    pub fn describe(self) -> [&'static str; 2] {
+        match self {
+            Excuse::NotHealed => [
+                "not healed",
+                "a node has crashed, or a fault could not be healed",
+            ],
+            Excuse::CameBack => [
+                "came back",
+                "the system served again once the load had ended",
+            ],
+            Excuse::Damage => [
+                "damage",
+                "a fault has failed a node's calls or corrupted its files, so it may need its operator. Failing reads are excused only in that round",
+            ],
+            Excuse::Reconfigured => [
+                "reconfigured",
+                "the same for an upgrade, a request to the cluster, or a fault of your own",
+            ],
+            Excuse::Overload => [
+                "overload",
+                "the violation is only a missed deadline, and the host was overloaded then",
+            ],
+            Excuse::Control => [
+                "control",
+                "the same clients also fail on a fresh system without faults",
+            ],
+            Excuse::Contract => [
+                "contract",
+                "a fault went beyond what the system claims to survive",
+            ],
+        }
+    }
+
+    /// The reason for an unknown verdict, if this excuse holds.
+    pub(super) fn apply(self, check: &Check, case: &Case<'_>) -> Option<Failure> {
+        let course = &case.record.course;
+        match self {
+            Excuse::NotHealed => find_unhealed(course),
+            Excuse::CameBack => find_late_recovery(check, case),
+            // A built-in node has no operator: it serves, or it exits.
+            Excuse::Damage | Excuse::Reconfigured
+                if case.plan.system.info.is_built_in() && course.is_healed() =>
+            {
+                None
+            }
+            Excuse::Damage => find_lasting_fault(check, case, can_damage),
+            Excuse::Reconfigured => find_lasting_fault(check, case, can_reconfigure),
+            Excuse::Overload => overload::excuse(check, case.record),
+            Excuse::Control => control::excuse(check, course),
+            Excuse::Contract => contract::excuse(check, case.plan.system.name(), &case.unpromised),
+        }
+    }
+}
+
+fn find_unhealed(course: &Course) -> Option<Failure> {
+    if course.is_healed() {
+        return None;
+    }
+    let why = if course.exits.is_empty() {
+        "a fault was not healed"
+    } else {
+        "a node crashed"
+    };
+    Some(FailureKind::NotHealed.because(why))
+}
+
+fn find_late_recovery(check: &Check, case: &Case<'_>) -> Option<Failure> {
+    let (course, nodes) = (&case.record.course, case.plan.system.client_nodes());
+    if course.recovered.is_none() || !does_any_serve(course.unanswered.as_ref()?, nodes.into()) {
+        return None;
+    }
+    let why = format!(
+        "{}, but the system served again once the load had ended",
+        check.about
+    );
+    Some(FailureKind::LateRecovery.because(why))
+}
+
+fn find_lasting_fault(
+    check: &Check,
+    case: &Case<'_>,
+    is_kind: fn(FaultKind) -> bool,
+) -> Option<Failure> {
+    // A node may come upon old damage at any restart, and then wait or only read.
+    let course = &case.record.course;
+    let since = match Outage::of(case.plan, course)? {
+        Outage::HungNode | Outage::Operation => Duration::ZERO,
+        _ => course.last_recovery,
+    };
+    let recent = faults_during(&course.faults, since, Duration::MAX);
+    let fault = recent.into_iter().rfind(|it| is_kind(it.fault))?;
+
+    let (what, fault) = (&check.about, circumstances::describe(fault));
+    let why = format!("{what}, but a node may need its operator after {fault}");
+    Some(FailureKind::NeedsOperator.because(why))
+}
+
+fn can_damage(kind: FaultKind) -> bool {
+    kind.info().ends == ExitEffect::Maybe || kind == FaultKind::Damage
+}
+
+fn can_reconfigure(kind: FaultKind) -> bool {
+    matches!(
+        kind.info().strikes,
+        FaultScope::Cluster | FaultScope::Anything
+    ) || kind == FaultKind::Upgrade
+}

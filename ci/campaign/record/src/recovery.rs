@@ -1,0 +1,462 @@
+//! The one rule for recovery: in any stretch without a fault that is longer than the limit, each kind of
+//! operation works, at each node that served it before.
+//!
+//! ```text
+//!   fault ──┤ a stretch begins
+//!   writes at n2:  fail fail fail ok                          a debt, paid in time
+//!   writes at n3:  fail fail fail fail fail fail fail fail    a lapse
+//!                  ├──────────────── limit ───────────────┤
+//! ```
+//!
+//! It sees only requests, responses and faults, so it cannot know who has chosen the faults. Where nodes
+//! refused a kind before the first fault, as followers and shards do, roles may move. There each node must
+//! respond, and one must serve.
+
+mod account;
+mod debt;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tribunal_nemesis::Node;
+
+use self::account::{Account, Baseline, Streak};
+pub use self::debt::{Debt, Lapse, OperationKind};
+
+/// A request that nobody has sent in this time is not waited for.
+const REQUEST_WITHIN: Duration = Duration::from_secs(2);
+
+/// At the usual rate, a client that has failed tries again within this time.
+const RETRY_WITHIN: Duration = Duration::from_millis(300);
+
+/// An operation is rare below this part of all requests. A `cas` has about a fifth.
+const RARE_DIVISOR: u64 = 16;
+
+/// A node that begins to serve later than this after the first one has rather taken over its role.
+const JOINS_WITHIN: Duration = Duration::from_secs(3);
+
+/// Failures that are further apart than this part of the limit are no outage: nobody asked in between.
+const IDLE_DIVISOR: u32 = 3;
+
+/// The facts of a run that the rule depends on.
+#[derive(Clone)]
+pub struct RecoveryTerms {
+    /// The nodes with clients are those from 1 to this one.
+    pub nodes: Node,
+    pub limit: Duration,
+    /// A restart may be allowed more time.
+    pub limit_after_faults: Duration,
+    /// Whether the manifest lets any node refuse while another one serves.
+    pub has_standbys: bool,
+    /// Whether every node gets a write soon. Clients may be too few for that, or follow redirects.
+    pub has_writers_everywhere: bool,
+    /// The kind of the workload's probe, which is a read if it has any.
+    pub probe: OperationKind,
+}
+
+/// A fault under which the system has promised to serve.
+#[derive(Clone)]
+pub struct Absence {
+    pub away: Vec<Node>,
+    pub limit: Duration,
+    /// Whether a remaining node may send its clients to another one.
+    pub may_refuse: bool,
+    /// The names of the operations that must work. A rare one may be right to need every node.
+    pub operations: Vec<String>,
+}
+
+#[derive(Clone, Copy)]
+pub enum Response<'a> {
+    Served,
+    /// A healthy no, as to a `cas` that expects another value. The operation works, but has read or
+    /// written nothing.
+    Declined,
+    /// An error that came before any timeout.
+    Refused(&'a str),
+    Missing(&'a str),
+}
+
+/// A request that the rule has seen.
+pub struct Request {
+    node: Node,
+    kinds: Vec<OperationKind>,
+    number: u64,
+}
+
+/// The beginning of a wait for the recovery. Only later requests end it.
+#[derive(Clone, Copy)]
+pub struct WaitStart {
+    first_request: u64,
+    at: Duration,
+}
+
+/// All times count from the beginning of the history.
+pub struct RecoveryRule {
+    terms: RecoveryTerms,
+    accounts: BTreeMap<OperationKind, BTreeMap<Node, Account>>,
+    next_request: u64,
+    first_success: Option<Duration>,
+    /// The nodes that have served anything.
+    joined: BTreeSet<Node>,
+    open_faults: BTreeSet<u64>,
+    has_had_fault: bool,
+    absence: Option<Absence>,
+    lapse: Option<Lapse>,
+}
+
+impl RecoveryRule {
+    pub fn new(terms: RecoveryTerms) -> RecoveryRule {
+        RecoveryRule {
+            terms,
+            accounts: BTreeMap::new(),
+            next_request: 0,
+            first_success: None,
+            joined: BTreeSet::new(),
+            open_faults: BTreeSet::new(),
+            has_had_fault: false,
+            absence: None,
+            lapse: None,
+        }
+    }
+
+    pub fn limit(&self) -> Duration {
+        match &self.absence {
+            Some(absence) => absence.limit,
+            None if self.has_had_fault => self.terms.limit_after_faults,
+            None => self.terms.limit,
+        }
+    }
+
+    /// Replaces the limit that holds until the first fault.
+    pub fn set_limit(&mut self, limit: Duration) {
+        self.terms.limit = limit;
+    }
+
+    pub fn has_had_fault(&self) -> bool {
+        self.has_had_fault
+    }
+
+    pub fn note_fault(&mut self, id: u64) {
+        self.has_had_fault = true;
+        self.open_faults.insert(id);
+        self.set_absence(None);
+    }
+
+    pub fn note_heal(&mut self, id: u64) {
+        if self.open_faults.remove(&id) {
+            self.begin_stretch();
+        }
+    }
+
+    /// Ends the faults whose own heal could not be verified.
+    pub fn note_all_healed(&mut self) {
+        if !self.open_faults.is_empty() || self.absence.is_some() {
+            self.open_faults.clear();
+            self.set_absence(None);
+        }
+    }
+
+    /// While it is set, the rule holds for the remaining nodes, as if there were no fault.
+    pub fn set_absence(&mut self, absence: Option<Absence>) {
+        self.absence = absence;
+        self.begin_stretch();
+    }
+
+    /// Gives the system its whole limit again.
+    pub fn begin_stretch(&mut self) {
+        for account in self.accounts.values_mut().flat_map(BTreeMap::values_mut) {
+            account.restart(self.next_request);
+        }
+    }
+
+    /// An operation is a read or a write, and also counts under its name.
+    pub fn note_request(&mut self, node: Node, f: &str, is_write: bool, at: Duration) -> Request {
+        let named = OperationKind::Named(f.to_owned());
+        self.add_request(node, vec![OperationKind::of(is_write), named], at)
+    }
+
+    pub fn note_probe(&mut self, node: Node, at: Duration) -> Request {
+        self.add_request(node, vec![self.terms.probe.clone()], at)
+    }
+
+    fn add_request(&mut self, node: Node, kinds: Vec<OperationKind>, at: Duration) -> Request {
+        let (number, idle_max) = (self.next_request, self.idle_max());
+        self.next_request += 1;
+        for kind in &kinds {
+            self.account(kind, node).add_request(number, at, idle_max);
+            if !self.has_had_fault {
+                self.account(kind, node).requests_before_faults += 1;
+            }
+        }
+        Request {
+            node,
+            kinds,
+            number,
+        }
+    }
+
+    pub fn note_response(&mut self, request: &Request, response: Response<'_>, at: Duration) {
+        if !self.is_in_stretch() {
+            return;
+        }
+
+        if let Response::Served = response {
+            self.note_success_of(request.node, at);
+        }
+
+        let (next_request, is_baseline) = (self.next_request, !self.has_had_fault);
+        for kind in &request.kinds {
+            let response = match response {
+                Response::Declined if kind.is_named() => Response::Served,
+                other => other,
+            };
+            let account = self.account(kind, request.node);
+            account.add_response(request.number, response, at, next_request);
+            if is_baseline {
+                account.baseline.add(response);
+            }
+        }
+    }
+
+    /// A node that was still joining its cluster has not shown its habits until its first success.
+    fn note_success_of(&mut self, node: Node, at: Duration) {
+        let first = *self.first_success.get_or_insert(at);
+        if self.joined.insert(node) && !self.has_had_fault && at < first + JOINS_WITHIN {
+            for account in self
+                .accounts
+                .values_mut()
+                .filter_map(|it| it.get_mut(&node))
+            {
+                account.baseline = Baseline::default();
+            }
+        }
+    }
+
+    /// Applies the rule, and keeps its first lapse.
+    pub fn apply(&mut self, now: Duration) {
+        // The debts of one outage begin a moment apart, and the broadest says the most.
+        let limit = self.limit();
+        let mut debts = self.debts(now).into_iter();
+        let broadest = debts.find(|it| it.is_beyond_chance() && it.age() >= limit * 3 / 4);
+
+        if let Some(debt) = broadest
+            && debt.age() >= limit
+            && self.lapse.is_none()
+        {
+            self.lapse = debt.into_lapse(&self.terms.probe, self.absence.is_some());
+        }
+    }
+
+    pub fn lapse(&self) -> Option<&Lapse> {
+        self.lapse.as_ref()
+    }
+
+    pub fn take_lapse(&mut self) -> Option<Lapse> {
+        self.lapse.take()
+    }
+
+    pub fn begin_wait(&self, at: Duration) -> WaitStart {
+        WaitStart {
+            first_request: self.next_request,
+            at,
+        }
+    }
+
+    /// The debts that are worth more waiting: those that keep failing, and those that may be tried soon.
+    pub fn awaited(&self, start: WaitStart, now: Duration) -> Vec<Debt> {
+        let mut debts = self.debts(now);
+        debts.retain(|debt| {
+            debt.last_paid < Some(start.first_request)
+                && (self.is_frequent(&debt.kind) || debt.is_suspicious() || self.absence.is_some())
+                && now < self.next_try_by(debt, start)
+        });
+        debts
+    }
+
+    /// A rare operation would hold up every round, so it is waited for only if it has been failing.
+    fn is_frequent(&self, kind: &OperationKind) -> bool {
+        let [own, reads, writes] =
+            [kind, &OperationKind::Read, &OperationKind::Write].map(|kind| {
+                self.accounts_of(kind)
+                    .map(|it| it.requests_before_faults)
+                    .sum::<u64>()
+            });
+        !kind.is_named() || RARE_DIVISOR * own >= reads + writes
+    }
+
+    fn next_try_by(&self, debt: &Debt, start: WaitStart) -> Duration {
+        let has_client = self.terms.has_writers_everywhere
+            || debt.node.is_none()
+            || debt.kind == self.terms.probe;
+        match &debt.failing {
+            Some(_) if has_client => Duration::MAX,
+            // Its client may have turned to another node for good.
+            Some(time) => time.end + debt.age().max(RETRY_WITHIN),
+            None if has_client => start.at + REQUEST_WITHIN,
+            None => Duration::ZERO,
+        }
+    }
+
+    /// The nodes at which a probe could end this wait.
+    pub fn nodes_to_probe(&self, start: WaitStart, now: Duration) -> BTreeSet<Node> {
+        let mut nodes = BTreeSet::new();
+        for debt in self.awaited(start, now) {
+            if debt.kind == self.terms.probe {
+                nodes.extend(self.present_nodes().filter(|it| debt.is_of(*it)));
+            }
+        }
+        nodes
+    }
+
+    /// All that the system owes now, the broadest first. Under a fault, that is nothing.
+    pub fn debts(&self, now: Duration) -> Vec<Debt> {
+        let mut debts = Vec::new();
+        if self.is_in_stretch() {
+            for kind in self.accounts.keys() {
+                if let (Some(absence), OperationKind::Named(name)) = (&self.absence, kind) {
+                    if absence.operations.contains(name) {
+                        debts.extend(self.debt_of_cluster(kind, now));
+                    }
+                    continue;
+                }
+                debts.extend(self.debt_of_cluster(kind, now));
+                debts.extend(self.debts_of_nodes(kind, now));
+            }
+        }
+        debts
+    }
+
+    /// Some node must serve this kind, if one ever did.
+    fn debt_of_cluster(&self, kind: &OperationKind, now: Duration) -> Option<Debt> {
+        if !self.has_served(kind) {
+            return None;
+        }
+
+        // If roles move, the one node that nobody has asked may be the one that serves.
+        let by_node = &self.accounts[kind];
+        let may_any_serve =
+            self.has_roles() || by_node.values().any(|it| it.baseline.has_only_refused());
+        let unasked = Streak::default();
+        let mut streaks = Vec::new();
+        for node in self.present_nodes() {
+            match by_node.get(&node) {
+                // Its clients may be gone, and no probe stands in for them.
+                Some(account)
+                    if !may_any_serve
+                        && *kind != self.terms.probe
+                        && now > account.last_request + self.idle_max() => {}
+                Some(account) if may_any_serve || account.has_served() => {
+                    streaks.push(&account.unserved);
+                }
+                None if may_any_serve => streaks.push(&unasked),
+                _ => {}
+            }
+        }
+        Some(self.debt(kind, None, &streaks, now))
+    }
+
+    fn debts_of_nodes(&self, kind: &OperationKind, now: Duration) -> Vec<Debt> {
+        // Nothing shows how the nodes that do not lead treat this kind.
+        if *kind != self.terms.probe && self.count_responding(kind) < 2 {
+            return Vec::new();
+        }
+
+        let may_refuse = self.has_roles()
+            || !self.is_served_everywhere(kind)
+            || self.absence.as_ref().is_some_and(|it| it.may_refuse);
+        let mut debts = Vec::new();
+        for node in self.present_nodes() {
+            let streak = match self.accounts[kind].get(&node) {
+                Some(account) if may_refuse && account.has_responded() => &account.unanswered,
+                Some(account) if account.has_served() => &account.unserved,
+                _ => continue,
+            };
+            debts.push(self.debt(kind, Some(node), &[streak], now));
+        }
+        debts
+    }
+
+    fn debt(
+        &self,
+        kind: &OperationKind,
+        node: Option<Node>,
+        streaks: &[&Streak],
+        now: Duration,
+    ) -> Debt {
+        let failing = Streak::common_time(streaks, now, self.idle_max());
+        Debt::new(
+            kind.clone(),
+            node,
+            streaks,
+            failing,
+            self.baselines(kind).sum(),
+        )
+    }
+
+    /// Whether a healthy node may refuse even a probe, as a follower, a standby or a shard does.
+    pub fn has_roles(&self) -> bool {
+        let RecoveryTerms {
+            probe,
+            nodes,
+            has_standbys,
+            ..
+        } = &self.terms;
+        let is_unseen = self.count_responding(probe) < 2;
+        *nodes > 1 && (*has_standbys || is_unseen || !self.is_served_everywhere(probe))
+    }
+
+    pub fn has_served(&self, kind: &OperationKind) -> bool {
+        self.accounts_of(kind).any(Account::has_served)
+    }
+
+    /// Whether a node has responded to a request of that kind while no fault was in place.
+    pub fn has_answered_probe(&self, node: Node) -> bool {
+        let account = self
+            .accounts
+            .get(&self.terms.probe)
+            .and_then(|it| it.get(&node));
+        account.is_some_and(Account::has_responded)
+    }
+
+    fn is_served_everywhere(&self, kind: &OperationKind) -> bool {
+        self.baselines(kind).all(Baseline::is_reliable)
+    }
+
+    fn count_responding(&self, kind: &OperationKind) -> usize {
+        self.baselines(kind).filter(|it| it.responses() > 0).count()
+    }
+
+    fn baselines(&self, kind: &OperationKind) -> impl Iterator<Item = Baseline> {
+        self.accounts_of(kind).map(|it| it.baseline)
+    }
+
+    fn accounts_of(&self, kind: &OperationKind) -> impl Iterator<Item = &Account> {
+        self.accounts
+            .get(kind)
+            .into_iter()
+            .flat_map(BTreeMap::values)
+    }
+
+    fn account(&mut self, kind: &OperationKind, node: Node) -> &mut Account {
+        self.accounts
+            .entry(kind.clone())
+            .or_default()
+            .entry(node)
+            .or_default()
+    }
+
+    fn present_nodes(&self) -> impl Iterator<Item = Node> {
+        let away = self.absence.as_ref().map_or(&[][..], |it| &it.away);
+        (1..=self.terms.nodes).filter(|node| !away.contains(node))
+    }
+
+    fn is_in_stretch(&self) -> bool {
+        self.open_faults.is_empty() || self.absence.is_some()
+    }
+
+    fn idle_max(&self) -> Duration {
+        self.limit() / IDLE_DIVISOR
+    }
+}

@@ -1,0 +1,200 @@
+//! What one node has done with one kind of operation. Requests are known by their numbers.
+
+use std::iter::Sum;
+use std::time::Duration;
+
+use super::Response;
+use crate::uptime::Span;
+
+/// So many first responses show a node's habit. Later ones may already show a failure.
+const BASELINE_RESPONSES: u64 = 50;
+
+/// Even with each key on three of four nodes, more than this part of the requests goes to a wrong one.
+const REFUSALS_DIVISOR: u64 = 5;
+
+#[derive(Default)]
+pub struct Account {
+    pub baseline: Baseline,
+    pub requests_before_faults: u64,
+    pub last_request: Duration,
+    /// The requests since the last success, and those since the last response of any sort.
+    pub unserved: Streak,
+    pub unanswered: Streak,
+}
+
+/// The first responses before the first fault.
+#[derive(Clone, Copy, Default)]
+pub struct Baseline {
+    successes: u64,
+    refusals: u64,
+}
+
+/// Requests in a row, within one stretch, of which none has succeeded.
+#[derive(Default)]
+pub struct Streak {
+    first_request: u64,
+    /// From the first request until the last event.
+    time: Option<Span>,
+    open: u64,
+    pub requests: u64,
+    pub refusals: u64,
+    pub last_error: String,
+    /// These two outlast a stretch: the latest request that has succeeded, and the failures since.
+    pub last_success: Option<u64>,
+    pub failures: u64,
+}
+
+impl Account {
+    pub fn has_served(&self) -> bool {
+        self.unserved.last_success.is_some()
+    }
+
+    pub fn has_responded(&self) -> bool {
+        self.unanswered.last_success.is_some()
+    }
+
+    pub fn restart(&mut self, next_request: u64) {
+        self.unserved.restart(next_request);
+        self.unanswered.restart(next_request);
+    }
+
+    pub fn add_request(&mut self, number: u64, at: Duration, idle_max: Duration) {
+        self.last_request = at;
+        self.unserved.add_request(number, at, idle_max);
+        self.unanswered.add_request(number, at, idle_max);
+    }
+
+    pub fn add_response(
+        &mut self,
+        number: u64,
+        response: Response<'_>,
+        at: Duration,
+        next_request: u64,
+    ) {
+        match response {
+            Response::Served => {
+                self.unserved.add_success(number, next_request);
+                self.unanswered.add_success(number, next_request);
+            }
+            Response::Declined => {
+                self.unserved.withdraw(number, at);
+                self.unanswered.add_success(number, next_request);
+            }
+            Response::Refused(error) => {
+                self.unserved.add_failure(number, error, true, at);
+                self.unanswered.add_success(number, next_request);
+            }
+            Response::Missing(error) => {
+                self.unserved.add_failure(number, error, false, at);
+                self.unanswered.add_failure(number, error, false, at);
+            }
+        }
+    }
+}
+
+impl Baseline {
+    pub fn add(&mut self, response: Response<'_>) {
+        match response {
+            _ if self.responses() >= BASELINE_RESPONSES => {}
+            Response::Served => self.successes += 1,
+            Response::Refused(_) => self.refusals += 1,
+            Response::Declined | Response::Missing(_) => {}
+        }
+    }
+
+    pub fn responses(self) -> u64 {
+        self.successes + self.refusals
+    }
+
+    pub fn is_reliable(self) -> bool {
+        REFUSALS_DIVISOR * self.refusals <= self.responses()
+    }
+
+    pub fn has_only_refused(self) -> bool {
+        self.successes == 0 && self.refusals > 0
+    }
+
+    /// The chance that a healthy system refuses a request, by Laplace's rule of succession.
+    pub fn refusal_chance(self) -> f64 {
+        (self.refusals + 1) as f64 / (self.responses() + 2) as f64
+    }
+}
+
+impl Sum for Baseline {
+    fn sum<I: Iterator<Item = Baseline>>(all: I) -> Baseline {
+        all.fold(Baseline::default(), |sum, next| Baseline {
+            successes: sum.successes + next.successes,
+            refusals: sum.refusals + next.refusals,
+        })
+    }
+}
+
+impl Streak {
+    /// The time in which all of these have been failing. `None` if one is not, or is no longer tried.
+    pub fn common_time(streaks: &[&Streak], now: Duration, idle_max: Duration) -> Option<Span> {
+        let times = streaks.iter().map(|it| it.time_until(now, idle_max));
+        let times: Vec<Span> = times.collect::<Option<_>>()?;
+        let from = times.iter().map(|it| it.start).max()?;
+        let until = times.iter().map(|it| it.end).max()?;
+        Some(from..until)
+    }
+
+    fn time_until(&self, now: Duration, idle_max: Duration) -> Option<Span> {
+        let time = self.time.clone()?;
+        if self.open > 0 {
+            return Some(time.start..now);
+        }
+        if now > time.end + idle_max {
+            return None;
+        }
+        Some(time)
+    }
+
+    fn restart(&mut self, first_request: u64) {
+        *self = Streak {
+            first_request,
+            last_success: self.last_success,
+            failures: self.failures,
+            ..Streak::default()
+        };
+    }
+
+    fn add_request(&mut self, number: u64, at: Duration, idle_max: Duration) {
+        if self.time_until(at, idle_max).is_none() {
+            self.restart(number);
+        }
+        self.time.get_or_insert(at..at).end = at;
+        self.open += 1;
+        self.requests += 1;
+    }
+
+    fn add_success(&mut self, number: u64, next_request: u64) {
+        self.last_success = self.last_success.max(Some(number));
+        self.failures = 0;
+        self.restart(next_request);
+    }
+
+    /// Counts a request neither as a success nor as a failure.
+    fn withdraw(&mut self, number: u64, at: Duration) {
+        if number >= self.first_request {
+            self.time.get_or_insert(at..at).end = at;
+            self.open -= 1;
+            self.requests -= 1;
+        }
+    }
+
+    fn add_failure(&mut self, number: u64, error: &str, is_refusal: bool, at: Duration) {
+        if number < self.first_request {
+            return;
+        }
+        self.time.get_or_insert(at..at).end = at;
+        self.open -= 1;
+        self.failures += 1;
+        self.refusals += u64::from(is_refusal);
+
+        // A probe that was given up has no words.
+        if !error.is_empty() {
+            error.clone_into(&mut self.last_error);
+        }
+    }
+}

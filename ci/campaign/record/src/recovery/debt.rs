@@ -1,0 +1,150 @@
+//! One thing that the rule for recovery demands, and its violation.
+
+use std::fmt;
+use std::time::Duration;
+
+use tribunal_nemesis::{Node, node_name};
+
+use super::account::{Baseline, Streak};
+use crate::uptime::{Span, length};
+
+/// One request may be lost, and so may the next one on an old connection.
+const FAILURES_MIN: u64 = 3;
+
+/// A healthy system refuses some requests, such as transactions that conflict. Refusals in a row are a violation only if they
+/// are less likely than this, which a night of runs does not reach.
+const CHANCE_MAX: f64 = 1e-6;
+
+/// They are worth a wait long before that, because a wait in vain costs only the next success.
+const SUSPICIOUS_CHANCE: f64 = 0.01;
+
+/// The broadest comes first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OperationKind {
+    Read,
+    Write,
+    /// The operations with this name.
+    Named(String),
+}
+
+/// A kind of operation that must work.
+pub struct Debt {
+    pub kind: OperationKind,
+    /// `None` if any node will do.
+    pub node: Option<Node>,
+    pub(super) failing: Option<Span>,
+    /// The number of the latest request that has succeeded.
+    pub(super) last_paid: Option<u64>,
+    /// The requests of this stretch since then.
+    refused: u64,
+    unanswered: u64,
+    /// The failures of all stretches since then.
+    failures: u64,
+    last_error: String,
+    baseline: Baseline,
+}
+
+/// A debt that has outlasted the limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lapse {
+    pub kind: OperationKind,
+    pub node: Option<Node>,
+    pub time: Span,
+    pub last_error: String,
+    /// Whether no node served even a probe.
+    pub is_total: bool,
+    /// Whether most requests got no response, rather than an error.
+    pub has_hung: bool,
+    /// Whether the kind nearly always worked before the faults.
+    pub was_reliable: bool,
+    /// Whether some nodes were away, under a fault that the system has promised to serve through.
+    pub is_under_fault: bool,
+}
+
+impl OperationKind {
+    pub fn of(is_write: bool) -> OperationKind {
+        if is_write {
+            OperationKind::Write
+        } else {
+            OperationKind::Read
+        }
+    }
+
+    pub fn is_named(&self) -> bool {
+        matches!(self, OperationKind::Named(_))
+    }
+}
+
+impl Debt {
+    pub(super) fn new(
+        kind: OperationKind,
+        node: Option<Node>,
+        streaks: &[&Streak],
+        failing: Option<Span>,
+        baseline: Baseline,
+    ) -> Debt {
+        let mut errors = streaks.iter().map(|it| it.last_error.as_str());
+        let last_error = errors.find(|it| !it.is_empty()).unwrap_or("no response");
+        let fewest_failures = streaks.iter().map(|it| it.failures).min().unwrap_or(0);
+        Debt {
+            kind,
+            node,
+            failing,
+            last_paid: streaks.iter().filter_map(|it| it.last_success).max(),
+            refused: streaks.iter().map(|it| it.refusals).sum(),
+            unanswered: streaks.iter().map(|it| it.requests - it.refusals).sum(),
+            failures: fewest_failures * streaks.len() as u64,
+            last_error: last_error.to_owned(),
+            baseline,
+        }
+    }
+
+    /// How long its requests have been failing.
+    pub fn age(&self) -> Duration {
+        self.failing.as_ref().map_or(Duration::ZERO, length)
+    }
+
+    pub fn is_of(&self, node: Node) -> bool {
+        self.node.is_none_or(|own| own == node)
+    }
+
+    pub fn is_beyond_chance(&self) -> bool {
+        self.unanswered >= FAILURES_MIN || self.chance_of(self.refused) <= CHANCE_MAX
+    }
+
+    pub(super) fn is_suspicious(&self) -> bool {
+        self.chance_of(self.failures) <= SUSPICIOUS_CHANCE
+    }
+
+    fn chance_of(&self, refusals: u64) -> f64 {
+        self.baseline.refusal_chance().powf(refusals as f64)
+    }
+
+    pub(super) fn into_lapse(self, probe: &OperationKind, is_under_fault: bool) -> Option<Lapse> {
+        Some(Lapse {
+            time: self.failing?,
+            is_total: self.node.is_none() && self.kind == *probe,
+            has_hung: self.unanswered > self.refused,
+            was_reliable: self.baseline.is_reliable(),
+            is_under_fault,
+            kind: self.kind,
+            node: self.node,
+            last_error: self.last_error,
+        })
+    }
+}
+
+impl fmt::Display for Lapse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.kind, self.node.map(node_name)) {
+            (OperationKind::Read, None) => write!(f, "no node served a read"),
+            (OperationKind::Read, Some(node)) => write!(f, "{node} served no read"),
+            (OperationKind::Write, None) => write!(f, "no write was acknowledged"),
+            (OperationKind::Write, Some(node)) => write!(f, "no write was acknowledged by {node}"),
+            (OperationKind::Named(name), None) => write!(f, "no {name} took effect"),
+            (OperationKind::Named(name), Some(node)) => {
+                write!(f, "no {name} took effect at {node}")
+            }
+        }
+    }
+}
