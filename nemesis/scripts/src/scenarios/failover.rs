@@ -25,6 +25,9 @@ const REQUESTS_WITHIN: &str = "300ms";
 /// A node answers the requests that have piled up within this time.
 const WAKE_UP_TIME: &str = "100ms";
 
+/// The replies to a paused leader arrive within this time. They look fresh when it wakes up.
+const LAST_REPLIES_TIME: &str = "50ms";
+
 /// Even after a quick failover, the old leader must get the time to give up on its peers and to go on
 /// alone. The usual timeouts for that are one to three seconds.
 const ISOLATION: Duration = Duration::from_millis(3500);
@@ -50,6 +53,15 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .filter(|it| service.allows(*it, 1));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Further, Rank::Spare]) {
             attempts.push(Attempt::new(rank, position, kind, fail_over).for_any_leader(service));
+        }
+        if layout.election_timeout.is_none()
+            && layout.has_workload
+            && service.allows(Pause, 1)
+            && service.allows(Partition, 1)
+        {
+            attempts.push(
+                Attempt::new(Rank::Further, position, Pause, wake_up_alone).for_any_leader(service),
+            );
         }
 
         if (layout.has_switch || layout.has_slow_disks) && can_interrupt_election(service) {
@@ -106,6 +118,22 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
     if kind == Partition && script.turn < SMALL_CLUSTER {
         script.outlast_timeouts(ISOLATION);
     }
+}
+
+/// A leader that has slept through its own timeouts wakes up behind a partition, so nothing tells it of its
+/// successor.
+fn wake_up_alone(script: &mut ScriptWriter<'_>) {
+    let old = script.name_leader("old");
+    steps!(
+        script,
+        "pause {old}",
+        "sleep {LAST_REPLIES_TIME}",
+        "partition {old} --optional",
+        "await failover",
+        "await {MORE_WRITES}",
+        "heal pause {old}",
+        "sleep {REQUESTS_WITHIN}"
+    );
 }
 
 fn interrupt_election(script: &mut ScriptWriter<'_>) {

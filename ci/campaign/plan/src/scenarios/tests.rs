@@ -356,7 +356,7 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
             turns[..6].join(" "),
             "crash failover connections deposed-leader stale-node stall"
         );
-        assert_eq!(turns.iter().filter(|it| **it == "failover").count(), 9);
+        assert_eq!(turns.iter().filter(|it| **it == "failover").count(), 12);
     }
 }
 
