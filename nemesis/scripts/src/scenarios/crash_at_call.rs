@@ -19,6 +19,9 @@ pub const SCENARIO: Scenario = Scenario::new("crash-at-call", attempts);
 const TEARS_FOR: Duration = Duration::from_millis(1200);
 const AIMS_FOR: Duration = Duration::from_secs(10);
 
+/// On a slow host, a lone store still gets the most telling of these crashes.
+const LONE_TURNS: usize = 3;
+
 /// So many syncs after a rare call, a snapshot has replaced its log, and no later one has repaired it.
 const AFTERWARDS: Option<u64> = Some(40);
 
@@ -46,6 +49,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         attempts.push(attempt(Rank::Basic, tear_write).repeated_for(TEARS_FOR / nodes));
         attempts.push(Attempt {
             evidence: Some(Evidence::RareCall),
+            turns: if nodes == 1 { LONE_TURNS } else { 1 },
             ..attempt(Rank::Further, at_rare_call).repeated_for(AIMS_FOR / nodes)
         });
         if service.allows(Kill, 1) {
@@ -87,6 +91,10 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
 
     let victim = script.name("victim", "any", &[]);
     let (call, syncs_later) = &crashes[script.turn % crashes.len()];
+    let mut call = call.clone();
+    if is_alone {
+        call += &format!(" --within {AIMS_FOR:?}");
+    }
     match syncs_later {
         // A kill keeps all earlier calls, such as one that has emptied the file.
         None if script.service().allows(Kill, 1) => {
