@@ -181,23 +181,31 @@ impl<'a, 'v> SetHistory<'a, 'v> {
         };
         lost.retain(|(element, _)| !seen.contains(*element));
         lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
-        let (first, _) = lost.first()?;
+        let (first, first_add) = lost.first()?;
 
         let listed = list_values(lost.iter().map(|(element, _)| **element));
-        let mut why = format!("added successfully, but missing from a final read: {listed}");
+        let how = match first_add.map(|add| &add.outcome) {
+            Some(Outcome::Info) => "returned by another read",
+            _ => "added successfully",
+        };
+        let mut why = format!("{how}, but missing from a final read: {listed}");
         let nodes = self.nodes_without(first).join(", ");
         if !nodes.is_empty() {
             why += &format!("; {first} is missing at {nodes}");
         }
 
-        let adds = lost
-            .iter()
-            .filter_map(|(_, add)| **add)
-            .take(LISTED_MAX - 1);
+        // The last read that had it shows since when it is gone.
+        let mut reads = self.ops.iter().filter_map(SetRead::parse);
+        let sighting = reads.rfind(|it| is_before(it.op, read.op) && it.seen.contains(first));
+        let adds = lost.iter().filter_map(|(_, add)| **add);
+        let evidence = sighting.map(|it| it.op).into_iter().chain(adds);
         Some(Breach::new(
             "lost",
             why,
-            std::iter::once(read.op).chain(adds).collect(),
+            std::iter::once(read.op)
+                .chain(evidence)
+                .take(LISTED_MAX)
+                .collect(),
         ))
     }
 
