@@ -8,6 +8,7 @@
 //!
 //! Before all that, a soak makes the run of `tribunal run`. Unless that has all kinds of fault, it is
 //! repeated while it reaches scenarios that were missing. Later, one run of each round has random scripts.
+//! A short soak limits the opening, and then has those scripts and the aimed faults first.
 //!
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
 //! an instrumented program. Here the feedback is the calls on files and the lines of logs.
@@ -37,7 +38,7 @@ mod ranking;
 mod schedules;
 mod sightings;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -97,6 +98,13 @@ const ROUND: [Turn; 11] = [
     Turn::Aim,
 ];
 
+/// If the time after the opening is too short for a whole round, these come first.
+const SHORT_ROUND: [Turn; 3] = [Turn::Improvise, Turn::Explore, Turn::Aim];
+
+/// The usual scenarios get this part of a soak's time, but at least that of a quick system's plain run.
+const OPENING_DIVISOR: u32 = 3;
+const OPENING_MIN: Duration = Duration::from_secs(60);
+
 /// If the best attack only repeats pairs, it gets one of this many turns, and blind runs get the others.
 const REPETITION_PERIOD: usize = 3;
 
@@ -143,6 +151,11 @@ pub struct Steering {
     drills: DrillQueue,
     interception: Interception,
     overhead: RunOverhead,
+    /// The time of the whole soak, and what is left of it.
+    limit: Duration,
+    time_left: Duration,
+    /// The turns that come before the usual order.
+    urgent_turns: VecDeque<Turn>,
 }
 
 /// Whether the nodes work while their calls on files are intercepted. One that uses `sudo` does not.
@@ -192,6 +205,7 @@ impl Steering {
         swarm: Swarm,
         out: &Path,
         (part, parts): (usize, usize),
+        limit: Duration,
     ) -> anyhow::Result<Steering> {
         let usual = swarm.usual();
         let system = system_label(usual.system.name(), usual.system.bug.as_deref());
@@ -228,6 +242,9 @@ impl Steering {
             ladder: None,
             drills: DrillQueue::default(),
             overhead: RunOverhead::default(),
+            limit,
+            time_left: limit,
+            urgent_turns: VecDeque::new(),
         })
     }
 
@@ -245,21 +262,44 @@ impl Steering {
 
     pub fn choose(&mut self, seed: u64) -> ChosenRun {
         if self.opening.is_some() {
+            let mut drawn = self.swarm.opening(seed);
+            drawn.plan.time.most = self.time_for_scenarios();
             return ChosenRun {
                 intent: Intent::Opening,
-                ..ChosenRun::blind(self.swarm.opening(seed))
+                ..ChosenRun::blind(drawn)
             };
         }
 
-        let steered = match self.next_turn() {
+        let urgent = self.urgent_turns.pop_front();
+        let steered = match urgent.unwrap_or_else(|| self.next_turn()) {
             Turn::Blind => None,
             Turn::Improvise => self.improvise(seed),
             Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
             Turn::Aim => self.aim(seed),
             Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
         };
-        self.runs += 1;
+        self.runs += usize::from(urgent.is_none());
         steered.unwrap_or_else(|| self.draw_blind(seed))
+    }
+
+    /// The likely time of the next run, if the last one says little about it.
+    pub fn next_run_time(&self) -> Option<Duration> {
+        if self.opening.is_some() {
+            return None;
+        }
+        Some(self.overhead.mean()? + self.least_load().max(self.swarm.usual().time.length.0))
+    }
+
+    fn time_for_scenarios(&self) -> Duration {
+        OPENING_MIN.max(self.time_left / OPENING_DIVISOR)
+    }
+
+    /// A longer load is not worth the runs that it would leave out.
+    fn least_load(&self) -> Duration {
+        let share = self.time_left / (2 * SHORT_ROUND.len() as u32);
+        self.overhead
+            .least_load()
+            .min(Duration::from_secs(share.as_secs()))
     }
 
     /// An urgent ladder takes the next turn to aim, and a later turn to explore makes up for it.
@@ -286,7 +326,8 @@ impl Steering {
                 .only_random
                 .get_or_insert(OnlyRandom::Soak);
         }
-        drawn.plan.time = drawn.plan.time.at_least(self.overhead.least_load());
+        drawn.plan.time = drawn.plan.time.at_least(self.least_load());
+        drawn.plan.time.most = self.time_for_scenarios();
 
         // The first run shows that the nodes start at all.
         if self.memory.is_some() && self.runs > 1 {
@@ -306,7 +347,7 @@ impl Steering {
         let scripts = with_names(drawn.plan.system.names(), || {
             (0..IMPROVISED_SCRIPTS).map(write).collect::<Option<_>>()
         })?;
-        let time = drawn.plan.time.at_least(self.overhead.least_load()).length;
+        let time = drawn.plan.time.at_least(self.least_load()).length;
         drawn.plan = drawn.plan.with_playlist(Playlist::new(scripts), Some(time));
         drawn.choices = self.swarm.list_workload_and_faults(&drawn.plan);
 
@@ -427,7 +468,7 @@ impl Steering {
         SteeringPace::new(
             self.swarm.usual(),
             Duration::from_millis(restart_ms),
-            self.overhead.least_load(),
+            self.least_load(),
         )
     }
 
@@ -465,9 +506,16 @@ impl Steering {
         let before = reached.len();
         reached.extend(with(ScenarioResult::Reached).map(|it| it.name.clone()));
         let is_complete = with(ScenarioResult::NotReached).all(|it| reached.contains(&it.name));
-        let is_too_long = self.swarm.usual().faults.has_all_kinds;
-        if is_complete || is_too_long || reached.len() == before {
-            self.opening = None;
+        let passed = self.limit - self.time_left;
+        let is_too_long =
+            self.swarm.usual().faults.has_all_kinds || 2 * passed > self.limit / OPENING_DIVISOR;
+        if !is_complete && !is_too_long && reached.len() > before {
+            return;
+        }
+
+        self.opening = None;
+        if ROUND.len() as u32 * self.next_run_time().unwrap_or(passed) > self.time_left {
+            self.urgent_turns = SHORT_ROUND.into();
         }
     }
 
@@ -478,12 +526,14 @@ impl Steering {
         report: &RunReport,
         passed: Duration,
     ) -> anyhow::Result<()> {
-        self.advance_opening(&report.scenarios);
+        self.time_left = self.limit.saturating_sub(passed);
 
         // Other runs wait for time limits.
         if report.verdict == Conclusion::Valid {
             self.overhead.add(&report.phases);
         }
+        self.advance_opening(&report.scenarios);
+
         if report.load_phase().is_some() {
             self.interception = match self.interception {
                 _ if run.is_watched() => Interception::Works,
@@ -545,7 +595,13 @@ mod tests {
     fn steering_with(fields: serde_json::Value, out: &Path) -> Steering {
         let options: UserOptions = serde_json::from_value(fields).unwrap();
         let usual = Plan::resolve(&options).unwrap();
-        Steering::new(Swarm::new(options, usual).unwrap(), out, (1, 1)).unwrap()
+        Steering::new(
+            Swarm::new(options, usual).unwrap(),
+            out,
+            (1, 1),
+            Duration::from_secs(360),
+        )
+        .unwrap()
     }
 
     /// After its opening runs.
@@ -599,6 +655,18 @@ mod tests {
             let second = steering.choose(2).plan;
             assert_eq!(second.faults.has_scripts(), is_repeated, "{faults}");
         }
+    }
+
+    #[test]
+    fn a_short_soak_of_a_slow_system_keeps_time_for_random_scripts_and_aimed_faults() {
+        let out = tempfile::tempdir().unwrap();
+        let mut steering = steering_with(json!({ "system": "raft" }), out.path());
+        assert_eq!(steering.choose(1).plan.time.most, Duration::from_secs(120));
+
+        steering.time_left = Duration::from_secs(200);
+        steering.advance_opening(&[]);
+        assert!(steering.choose(2).plan.faults.playlist.is_some());
+        assert!(matches!(steering.choose(3).intent, Intent::Explore(_)));
     }
 
     #[test]

@@ -49,6 +49,10 @@ impl RunOverhead {
         }
     }
 
+    pub fn mean(&self) -> Option<Duration> {
+        Duration::from_secs_f64(self.fixed + self.growing).checked_div(self.runs)
+    }
+
     /// The length of a load that is worth the start, the heal and the checks of its run.
     pub fn least_load(&self) -> Duration {
         let wanted = LOAD_FACTOR * (self.fixed + self.growing);

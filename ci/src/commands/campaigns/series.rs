@@ -111,7 +111,7 @@ pub async fn soak(
     let mut steering = None;
     if args.swarm {
         let swarm = Swarm::new(args.common.options()?, plan.clone())?;
-        steering = Some(Steering::new(swarm, out, (part, parts))?);
+        steering = Some(Steering::new(swarm, out, (part, parts), args.limit.0)?);
     }
     let swarm = steering.as_ref().map(Steering::swarm);
     for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {
@@ -220,7 +220,8 @@ pub async fn soak(
         }
         // Do not start a run that would probably end too late.
         let passed = began.elapsed();
-        if interrupt.is_set() || passed + passed / number as u32 > limit.0 {
+        let next = steering.as_ref().and_then(Steering::next_run_time);
+        if interrupt.is_set() || passed + next.unwrap_or(passed / number as u32) > limit.0 {
             break;
         }
     }
