@@ -8,9 +8,13 @@ use tribunal_scripts::Playlist;
 use tribunal_scripts::playlist::RoundRate;
 
 use super::candidates::scripts_of;
+use crate::suspects::BETWEEN_ROUNDS;
 
 /// The share of its runs in which a test may miss its bug.
 const MISS_CHANCE: f64 = 0.01;
+
+/// A plan is chosen because it has failed, so its first failures may be luck.
+const FAILS_FOR_PROMISE: u32 = 3;
 
 /// The rate may be lower on another host. Up to these limits, more rounds are a cheap margin.
 const ROUNDS_MIN: u32 = 10;
@@ -45,6 +49,19 @@ impl RunTally {
     /// Otherwise its script would often be given up once the bug is fixed.
     pub fn meets_its_waits(self) -> bool {
         2 * self.missed_rounds <= self.rounds
+    }
+
+    /// Whether its rate says how often a test will fail.
+    pub fn has_known_rate(self) -> bool {
+        self.fails >= FAILS_FOR_PROMISE
+    }
+
+    /// The time of a test in which no round fails, if each of its runs also takes `overhead`.
+    pub fn time_to_pass(self, test: &Plan, overhead: Duration) -> Duration {
+        let passes = test.faults.playlist.as_ref().map_or(1, |it| it.repeat);
+        let rounds: u32 = scripts_of(test).iter().map(|it| it.rounds).sum();
+        let each = self.round_time() + BETWEEN_ROUNDS;
+        self.runs_needed(test).unwrap_or(1) * (overhead + passes * rounds * each)
     }
 
     pub fn rate(self) -> RoundRate {

@@ -29,7 +29,7 @@ use tribunal_terminal::exit::{Conclusion, UsageError, usage};
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::{self, CliOutput, Detail, OutputFormat, shell_path, shell_word};
 use tribunal_terminal::program;
-use tribunal_terminal::units::{HumanTime, Time, whole_millis};
+use tribunal_terminal::units::{HumanTime, Time, plural, whole_millis};
 
 use self::report::{
     NotReproduced, OtherFinding, PlanSize, ShrinkReport, ShrinkSummary, SuiteAdvice,
@@ -310,9 +310,15 @@ impl ShrinkRunner {
 
         let tally = found.tally;
         let test = tally.make_test(&found.plan);
+        let start = Duration::from_secs_f64(report.seconds_to_first_operation.unwrap_or(0.0));
+        let time_to_pass = tally.time_to_pass(&test, start + test.load.pressure.0 + RUN_OVERHEAD);
         let name = in_line(&from.file_name().unwrap_or_default().to_string_lossy());
         let promise = match tally.runs_needed(&test) {
             _ if !found.is_test => "It can end as unknown, so it is no test".to_owned(),
+            _ if !tally.has_known_rate() => format!(
+                "After only {}, its rounds are a guess",
+                plural(tally.fails, "failure")
+            ),
             Some(runs) => format!("With {runs} seeds, it fails 99 times in 100"),
             None => "It has enough rounds to fail 99 times in 100".to_owned(),
         };
@@ -336,7 +342,9 @@ impl ShrinkRunner {
                 fails: tally.fails,
                 runs: tally.runs,
                 failed_rounds: tally.rate(),
-                test: found.is_test.then(|| SuiteAdvice::new(&test, &file, tally)),
+                test: found
+                    .is_test
+                    .then(|| SuiteAdvice::new(&test, &file, tally, time_to_pass)),
                 again: format!("{} run --campaign {}", program::name(), shell_path(&file)),
                 before,
                 after: PlanSize::of(&test, tally.time_to_fail()),

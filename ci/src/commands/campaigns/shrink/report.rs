@@ -13,7 +13,7 @@ use tribunal_scripts::Step;
 use tribunal_scripts::playlist::RoundRate;
 use tribunal_terminal::output::{Detail, shell_path};
 use tribunal_terminal::program;
-use tribunal_terminal::units::{Time, plural};
+use tribunal_terminal::units::{HumanTime, Time, plural};
 use tribunal_workload::Sizes;
 
 use crate::commands::campaigns::{ShrinkArgs, single};
@@ -61,6 +61,9 @@ pub struct ShrinkSummary {
 pub struct SuiteAdvice {
     copy: String,
     entry: String,
+    /// The estimated time of the test once the bug is fixed.
+    seconds_to_pass: f64,
+    has_known_rate: bool,
 }
 
 #[derive(Serialize)]
@@ -80,7 +83,7 @@ pub struct PlanSize {
 }
 
 impl SuiteAdvice {
-    pub fn new(plan: &Plan, file: &Path, tally: RunTally) -> SuiteAdvice {
+    pub fn new(plan: &Plan, file: &Path, tally: RunTally, time_to_pass: Duration) -> SuiteAdvice {
         let scenario = scripts_of(plan).last().map_or("", |it| &it.name);
         let name = format!("{}-{scenario}", plan.system.name());
         let stem = name.replace(|letter: char| !letter.is_alphanumeric(), "-");
@@ -104,13 +107,15 @@ impl SuiteAdvice {
         if let Some(runs) = tally.runs_needed(plan) {
             let _ = write!(entry, "\nseeds = \"1..{runs}\"");
         }
-        let timeout = SLOW_HOST_FACTOR * tally.rounds_needed() * tally.round_time();
+        let timeout = SLOW_HOST_FACTOR * time_to_pass / tally.runs_needed(plan).unwrap_or(1);
         if timeout > SUITE_TIMEOUT {
             let _ = write!(entry, "\ntimeout = \"{}m\"", timeout.as_secs().div_ceil(60));
         }
         SuiteAdvice {
             copy: format!("cp {} {name}.toml", shell_path(file)),
             entry,
+            seconds_to_pass: time_to_pass.as_secs_f64(),
+            has_known_rate: tally.has_known_rate(),
         }
     }
 }
@@ -198,10 +203,21 @@ impl ShrinkReport {
             text,
             "\nfailed:  in {rounds} rounds, and {fails} of {runs}\n         {again}"
         );
-        let Some(SuiteAdvice { copy, entry }) = &it.test else {
+        let Some(SuiteAdvice {
+            copy,
+            entry,
+            seconds_to_pass,
+            has_known_rate,
+        }) = &it.test
+        else {
             return text
                 + "\nnote:    it misses waits or ends as unknown, so it is no test; try a longer --within";
         };
+        if !has_known_rate {
+            text += "\nnote:    so few failures give no rate; raise --tries or --time-limit";
+        }
+        let time = HumanTime::secs(seconds_to_pass.ceil());
+        let _ = write!(text, "\ntakes:   about {time} when it passes");
         let _ = write!(
             text,
             "\nkeep:    {copy}\n         and add this to your suite:\n\n{entry}"
