@@ -4,6 +4,7 @@
 mod blocks;
 mod commands;
 mod links;
+mod rules;
 mod scenarios;
 mod tables;
 mod tutorial;

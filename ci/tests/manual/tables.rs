@@ -6,6 +6,7 @@ use std::path::Path;
 use expect_test::expect_file;
 use serde_json::Value;
 
+use super::rules::{excuses_block, rules_block};
 use super::scenarios::script_block;
 use super::{pages, root};
 use crate::support::json;
@@ -161,6 +162,8 @@ impl Catalogue {
             "properties" => self.properties(systems),
             "added-properties" => self.added_properties(systems[0], systems[1]),
             "bounds" => bounds(systems, &self.settings),
+            "rules" => rules_block(),
+            "excuses" => excuses_block(),
             "script" => script_block(systems[0]),
             _ => panic!("no table is called {kind}"),
         }

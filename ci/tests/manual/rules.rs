@@ -1,0 +1,22 @@
+//! The judge's rules, as the manual shows them.
+
+use std::collections::BTreeSet;
+
+use tribunal_judge::rules::RULES;
+
+pub fn rules_block() -> String {
+    let mut text = "| seen | verdict | unknown instead with |\n|---|---|---|\n".to_owned();
+    for rule in RULES {
+        let excuses = Vec::from_iter(rule.excuses.iter().map(|it| it.describe()[0])).join(", ");
+        text += &format!("| {} | {} | {excuses} |\n", rule.seen, rule.verdict);
+    }
+    text
+}
+
+pub fn excuses_block() -> String {
+    let mut text = "| excuse | holds if |\n|---|---|\n".to_owned();
+    for excuse in BTreeSet::from_iter(RULES.iter().flat_map(|it| it.excuses)) {
+        text += &format!("| {} |\n", excuse.describe().join(" | "));
+    }
+    text
+}
