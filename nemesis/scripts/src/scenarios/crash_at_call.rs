@@ -9,7 +9,7 @@ use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
 use tribunal_nemesis::FileAction::{self, Create, Delete, Rename, Write};
 
 use super::writer::POWER_OFF;
-use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter};
+use super::{Attempt, Evidence, FileCall, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario::new("crash-at-call", attempts);
@@ -74,7 +74,7 @@ fn tear_write(script: &mut ScriptWriter<'_>) {
 fn at_rare_call(script: &mut ScriptWriter<'_>) {
     let mut crashes = Vec::new();
     for (action, syncs_later) in AT_RARE_CALLS {
-        if let Some(call) = script.calls.iter().find(|it| it.is_worth_a_crash(action)) {
+        if let Some(call) = find_rare_call(&script.calls, action) {
             let files = quote(&format!("{FILE_KIND_PREFIX}{}", call.files));
             crashes.push((format!("{action} --file {files} --or-rarest"), syncs_later));
         }
@@ -109,6 +109,22 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
             "power-loss {victim} --after {call} --sync {sync} --for {POWER_OFF}"
         ),
     }
+}
+
+fn find_rare_call(calls: &[FileCall], action: FileAction) -> Option<&FileCall> {
+    let seen = calls.iter().find(|it| it.is_worth_a_crash(action));
+    if seen.is_some() || action != Write {
+        return seen;
+    }
+
+    // A new file gets writes, too. They were not counted if a fault came with its creation. One that
+    // is renamed or deleted has those calls to aim at.
+    let mut created = calls.iter().filter(|it| it.action == Create);
+    created.find(|new| {
+        calls
+            .iter()
+            .all(|it| it.files != new.files || ![Write, Rename, Delete].contains(&it.action))
+    })
 }
 
 /// A recovery that rewrites its files must survive a crash, too.
