@@ -58,7 +58,7 @@ pub struct LiveStage<'a> {
     journal: FaultJournal,
     tally: ScenarioTally,
     survivors: Option<MinorityLoss>,
-    missed_failover: Option<MissedFailover>,
+    missed_failovers: Vec<MissedFailover>,
     /// Set from a heal of everything until the next fault.
     healing: Option<Healing>,
     /// The time of the schedule at which the current round began, and its faults by id.
@@ -88,7 +88,7 @@ impl<'a> LiveStage<'a> {
             suite_offset: casting::first_offset(load.plan.seed),
             tally: ScenarioTally::default(),
             survivors: None,
-            missed_failover: None,
+            missed_failovers: Vec::new(),
             healing: None,
             round_began: Duration::ZERO,
             handles: BTreeMap::new(),
@@ -104,7 +104,7 @@ impl<'a> LiveStage<'a> {
     pub fn finish(mut self, course: &mut Course) -> (FaultJournal, ScenarioTally) {
         course.survivors = self.survivors;
         course.healing = self.healing.unwrap_or_default();
-        if let Some(MissedFailover { time, .. }) = self.missed_failover {
+        if let Some(MissedFailover { time, .. }) = self.missed_failovers.pop() {
             let after = Some("a fault".to_owned());
             course.breakdown.get_or_insert(Breakdown {
                 after,

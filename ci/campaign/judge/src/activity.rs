@@ -4,7 +4,7 @@ use tribunal_nemesis::{FaultKind, FaultReport, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::load::LoadPlan;
 use tribunal_plan::types::List;
-use tribunal_record::course::{Course, MissedReads, Settlement};
+use tribunal_record::course::{Course, MissedReads, Settlement, Symptom};
 use tribunal_record::fault_times::fault_before;
 use tribunal_record::meter::LoadMeter;
 use tribunal_record::{RunRecord, untested};
@@ -123,7 +123,10 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         if let Some(fault) = fault_before(&course.faults, breakdown.time.start) {
             why += &format!(" ({})", circumstances::describe(fault));
         }
-        reasons.push(FailureKind::NoRecovery.because(why + ", so no more faults followed"));
+        if breakdown.symptom != Symptom::NoFailover {
+            why += ", so no more faults followed";
+        }
+        reasons.push(FailureKind::NoRecovery.because(why));
     } else if let Some(why) = &course.missed_essentials {
         reasons.push(FailureKind::UnreachedStep.because(why));
     }

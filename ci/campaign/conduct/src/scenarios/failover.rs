@@ -101,7 +101,8 @@ impl LiveStage<'_> {
         {
             let now = self.load.run().now();
             let time = now.saturating_sub(began.elapsed())..now;
-            self.missed_failover = Some(MissedFailover { fault: last, time });
+            self.missed_failovers
+                .push(MissedFailover { fault: last, time });
         } else if self.expects_successor(away) && self.has_successor(away).await {
             return Ok(Takeover::Seen);
         }

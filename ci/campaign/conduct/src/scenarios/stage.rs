@@ -174,7 +174,10 @@ impl Stage for LiveStage<'_> {
 
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
         // The judge knows if a schedule has gone beyond the contract.
-        let last = self.journal.schedule.last.clone();
+        let last =
+            self.journal.schedule.last.clone().filter(|it| {
+                self.load.plan.faults.playlist.is_none() || it.targets == fault.targets
+            });
         let (plan, run) = (self.load.plan, self.load.run());
         let Some(last) = last.or_else(|| plan.promised_survival(fault)) else {
             return Err(Miss::NotApplicable("needs nodes that it can spare"));

@@ -23,9 +23,12 @@ use crate::rounds::{Round, RoundResult, Supply, Timing};
 /// Before the first fault, the nodes must have data to lose, and must have shown their usual calls.
 const WARM_UP: Duration = Duration::from_millis(700);
 
+/// Each takes the whole limit for a recovery.
+const MISSED_FAILOVERS_MAX: usize = 3;
+
 pub struct LoadSupply<'a> {
     sources: VecDeque<Source<'a>>,
-    has_repeated_failover: bool,
+    repeated_failovers: usize,
     /// The reason why a script of the plan has not had its rounds.
     pub unreached: Option<String>,
     /// Set when the minority goes down, which is no part of the planned load.
@@ -89,7 +92,7 @@ impl<'a> LoadSupply<'a> {
 
         LoadSupply {
             sources,
-            has_repeated_failover: false,
+            repeated_failovers: 0,
             unreached: None,
             uptime: None,
         }
@@ -156,11 +159,17 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
             _ => {}
         }
 
-        if let Some(missed) = &stage.missed_failover
-            && !self.has_repeated_failover
-        {
-            self.has_repeated_failover = true;
-            self.sources = [Source::MinorityDown(Some(missed.fault.clone()))].into();
+        if let Some(missed) = stage.missed_failovers.get(self.repeated_failovers) {
+            self.repeated_failovers += 1;
+
+            // If the others serve this time, the run is unknown, unless a later round of a file fails.
+            if stage.load.plan.faults.playlist.is_none()
+                || self.repeated_failovers >= MISSED_FAILOVERS_MAX
+            {
+                self.sources.clear();
+            }
+            self.sources
+                .push_front(Source::MinorityDown(Some(missed.fault.clone())));
         }
     }
 
