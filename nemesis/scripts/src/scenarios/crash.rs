@@ -71,7 +71,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         {
             // They get less time, because `restart-all` adds two more.
             attempts.push(
-                Attempt::new(Rank::Further, position, kind, crash_together)
+                Attempt::new(Rank::Basic, position, kind, crash_together)
                     .repeated_for(time * 2 / 3),
             );
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use tribunal_nemesis::schedule::stream;
 
-use super::{Attempt, Layout, Rank, SCRIPTED, Scenario};
+use super::{Attempt, Essential, Layout, Rank, SCRIPTED, Scenario};
 
 /// Turns of an attempt that follow each other.
 #[derive(Clone, Debug)]
@@ -41,7 +41,14 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
     all.retain(|it| it.first_turn < it.attempt.turns || !it.attempt.repeats_for.is_zero());
 
     all.shuffle(&mut stream(seed, &format!("scenarios/round/{pass}")));
-    all.sort_by_key(|it| it.attempt.rank);
+    // A run ends with its first violation, so the plainest cause of a loss should come first.
+    all.sort_by_key(|it| {
+        let (rank, is_crash) = (
+            it.attempt.rank,
+            it.scenario.essential == Some(Essential::Crash),
+        );
+        (rank, rank == Rank::Basic && !is_crash)
+    });
     all
 }
 
