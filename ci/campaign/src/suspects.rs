@@ -232,3 +232,28 @@ fn with_trigger_limit(mut script: Script, plan: &Plan, rest: Duration) -> Script
     }
     script
 }
+
+#[cfg(test)]
+mod tests {
+    use tribunal_scripts::scenarios::generated_step;
+
+    use super::*;
+
+    #[test]
+    fn only_a_clock_jump_needs_no_effect_after_a_fix() {
+        let steps = [
+            "clock n1 --clock 'jump +600s'",
+            "await effect",
+            "pause n2",
+            "await effect",
+        ];
+        let mut script = Script::generated("mine", steps.map(generated_step).into());
+        accept_unread_clocks(&mut script);
+
+        let are_optional = script
+            .steps
+            .iter()
+            .map(|it| it.to_string().contains("--optional"));
+        assert_eq!(Vec::from_iter(are_optional), [true, true, false, false]);
+    }
+}
