@@ -1,6 +1,6 @@
 //! Tests whether fingerprints are complete. One that leaves something out would hide states.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::cell::Cell;
 use std::sync::{Mutex, PoisonError};
 
 use tribunal_search::{differently, flawed};
@@ -11,6 +11,10 @@ use super::{Call, HostedNode, Library};
 /// Two nodes with the same fingerprint are always compared at first, and later only sometimes.
 const COMPARE_FIRST: u64 = 1_000;
 const COMPARE_EVERY: u64 = 64;
+
+/// The very first comparisons try every sampled input. A fingerprint that leaves much out makes
+/// few states, so there may be no later comparison to try the telling one.
+const COMPARE_THOROUGHLY: u64 = 32;
 
 const SAMPLES_MAX: usize = 8;
 
@@ -33,24 +37,38 @@ impl<L: Library> InputSamples<L> {
         }
     }
 
-    fn pick(&self, number: u64) -> Option<NodeInput<Call<L>>> {
+    /// The inputs for the comparison with this number.
+    fn pick(&self, number: u64) -> Vec<NodeInput<Call<L>>> {
         let tried = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if number < COMPARE_THOROUGHLY {
+            return tried.clone();
+        }
         let place = number as usize % tried.len().max(1);
-        tried.get(place).cloned()
+        tried.get(place).cloned().into_iter().collect()
     }
 }
 
 /// Gives two nodes with the same fingerprint the same input, and reports a difference.
 pub(super) fn compare_nodes<L: Library>(one: &HostedNode<L>, other: &HostedNode<L>) {
-    static COUNT: AtomicU64 = AtomicU64::new(0);
-    let count = COUNT.fetch_add(1, Ordering::Relaxed);
+    // A search has threads of its own, so another check in this process, as in `cargo test`,
+    // does not use up its first comparisons.
+    thread_local!(static COUNT: Cell<u64> = const { Cell::new(0) });
+    let count = COUNT.replace(COUNT.get() + 1);
     if count >= COMPARE_FIRST && !count.is_multiple_of(COMPARE_EVERY) {
         return;
     }
     let tried = [one, other].map(|node| node.samples.pick(count));
-    let Some(input) = tried.into_iter().flatten().next() else {
-        return;
-    };
+    let inputs = tried.into_iter().find(|inputs| !inputs.is_empty());
+    for input in inputs.unwrap_or_default() {
+        compare_answers(one, other, input);
+    }
+}
+
+fn compare_answers<L: Library>(
+    one: &HostedNode<L>,
+    other: &HostedNode<L>,
+    input: NodeInput<Call<L>>,
+) {
     // Only time passes more than once with certainty, and what is left out may count it.
     let times = match input {
         NodeInput::Tick | NodeInput::Timeout => TICKS,
