@@ -2,7 +2,7 @@
 //! because a node never got ready again. [The rules](crate::rules) say what excuses that.
 
 use serde_json::json;
-use tribunal_nemesis::node_name;
+use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
@@ -67,7 +67,7 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
     let (course, edges) = (&record.course, NodeEdges::of(&plan.system.info, record));
     let mut check = match Outage::of(plan, course) {
         Some(Outage::WithoutMinority) => describe_minority(course.survivors.as_ref()?),
-        Some(_) if course.stuck.is_none() => describe_lapse(course, &edges)?,
+        Some(_) if course.stuck.is_none() => describe_lapse(course, &plan.system, &edges)?,
         _ => check_recovery(course, &plan.system, &edges)?,
     };
     if let Some(says) = &mut check.says {
@@ -96,10 +96,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     let mut about = format!("served nothing for {} {since}", HumanTime(*time));
     let mut witness = json!({ "why": why });
     let mut who = "The cluster".to_owned();
-    if let Some(stack) = system.info.stack() {
-        let services = nodes.iter().filter_map(|node| stack.service_of(*node));
-        let mut services: Vec<&str> = services.map(|it| it.name.as_str()).collect();
-        services.dedup();
+    if let Some(services) = service_names(system, nodes) {
         who = services.join(" and ");
         if nodes.iter().all(|node| *node > system.client_nodes()) {
             about = format!("did not recover in {} {since}", HumanTime(*time));
@@ -134,6 +131,15 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says))
 }
 
+/// The services of these nodes, if the system is a stack.
+fn service_names(system: &SystemPlan, nodes: &[Node]) -> Option<Vec<String>> {
+    let stack = system.info.stack()?;
+    let services = nodes.iter().filter_map(|node| stack.service_of(*node));
+    let mut names: Vec<String> = services.map(|it| it.name.clone()).collect();
+    names.dedup();
+    Some(names)
+}
+
 fn hangs_in_recovery(course: &Course) -> bool {
     let hung = course.hung_nodes.len();
     hung > 0 && course.exits.is_empty() && course.healing.unhealed.len() == hung
@@ -152,7 +158,7 @@ fn describe_minority(survivors: &MinorityLoss) -> Check {
     Check::invalid(LIVENESS, about, witness, shown, waited).saying(says)
 }
 
-fn describe_lapse(course: &Course, edges: &NodeEdges) -> Option<Check> {
+fn describe_lapse(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
     let (about, lapse) = (course.breakdown.as_ref()?.describe(), course.lapse()?);
     let (why, nodes) = (&lapse.last_error, Vec::from_iter(lapse.node));
     let error = why.lines().next().unwrap_or_default();
@@ -165,9 +171,13 @@ fn describe_lapse(course: &Course, edges: &NodeEdges) -> Option<Check> {
     if let Some(node) = lapse.node {
         witness["node"] = json!(node_name(node));
     }
-    let suspects = edges.suspects(&nodes);
-    if !suspects.is_empty() {
-        witness["edges"] = json!(suspects);
+    let failing = match lapse.node {
+        Some(node) => vec![node],
+        None => (1..=system.client_nodes()).collect(),
+    };
+    if let Some(services) = service_names(system, &failing) {
+        witness["services"] = json!(services);
+        witness["edges"] = json!(edges.suspects(&failing));
     }
 
     let kind = match (&lapse.kind, lapse.node) {
