@@ -181,6 +181,9 @@ impl Streak {
             self.open -= 1;
             self.requests -= 1;
         }
+        if self.requests == 0 {
+            self.time = None;
+        }
     }
 
     fn add_failure(&mut self, number: u64, error: &str, is_refusal: bool, at: Duration) {
