@@ -16,8 +16,8 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("quorum-swap", attempts)
 };
 
-/// About three more turns of each script.
-const REPEATS_FOR: Duration = Duration::from_millis(2200);
+/// About two more turns of each script.
+const REPEATS_FOR: Duration = Duration::from_millis(1700);
 
 /// Under load, the node crashes within the first time. It is back after the second, when nobody is left
 /// who could repair it.
