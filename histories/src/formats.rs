@@ -62,6 +62,7 @@ mod pairs;
 pub mod plume;
 pub mod polylin;
 pub mod porcupine_kv;
+mod remarks;
 mod rows;
 mod source;
 mod stream;
@@ -69,7 +70,7 @@ pub mod table;
 mod times;
 pub mod workload;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::OsStr;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
@@ -78,12 +79,13 @@ use std::time::Instant;
 use self::jepsen_edn::{EdnFile, NativeReader};
 pub use self::outcome::Meanings;
 use self::outcome::Vocabulary;
+use self::remarks::Remarks;
 use self::rows::RecordReader;
-use self::source::{ByteReader, ParseError, ParseResult};
+use self::source::{ByteReader, ParseError, ParseResult, Position};
 use crate::decompress::{self, ByteStream};
 use crate::limits::{ReadOptions, limit};
 use crate::transactions::{TXN, Transactions, TxnOutcome, sessions};
-use crate::{Event, History, HistoryError, Kind, Nil, Process, Value};
+use crate::{Event, History, HistoryError, Kind, Nil, Process, Truncated, Value};
 
 crate::named_enum! {
     /// The format of a file.
@@ -321,6 +323,7 @@ enum Contents<'a> {
 struct Decoding {
     has_code_page: Cell<bool>,
     envelope_note: Cell<Option<String>>,
+    remarks: RefCell<Remarks>,
 }
 
 impl Decoding {
@@ -336,7 +339,7 @@ impl Decoding {
             Format::Jsonl => Box::new(source),
             _ => Box::new(decompress::decode_code_page(source, &self.has_code_page)),
         };
-        let (text, note) = envelope::unwrap(source)?;
+        let (text, note) = envelope::unwrap(source, &self.remarks)?;
         self.envelope_note.set(note);
 
         Ok(match format {
@@ -370,6 +373,7 @@ impl Decoding {
     fn finish(&self, history: &mut History, path: &Path, format: Format) {
         history.path = Some(path.to_owned());
         history.notes.extend(self.envelope_note.take());
+        history.warnings.extend(self.remarks.take().warnings());
         if format == Format::Knossos {
             // Whatever the file says to others.
             history.header.nil = Nil::Unknown;
@@ -392,6 +396,10 @@ fn error_in(path: &Path, error: ParseError) -> HistoryError {
             question,
             answers,
         },
+        ParseError::Unfinished(Truncated { line, bytes }, expected) => {
+            let column = bytes + 1;
+            error_in(path, Position { line, column }.expected(expected))
+        }
         ParseError::At(place, expected) => HistoryError::Malformed {
             path: path.to_owned(),
             line: place.line,

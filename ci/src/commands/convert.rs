@@ -67,6 +67,9 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     reading.meanings.keep_numbers();
     let (history, from) = input::read(&path, args.from, reading, &again)?;
     input::print_notes(&history, &path);
+    for warning in &history.warnings {
+        eprintln!("warning: {}: {warning}", path.display());
+    }
     if !history.left_out.is_empty() {
         let names = history.left_out.join("`, `");
         eprintln!("note: left out the unknown fields `{names}`");

@@ -93,7 +93,7 @@ pub(super) fn pack(
     }
 
     let notes = import::notes_on_rows(&rows, &batches.parsed.words);
-    Ok(batches.finish(notes))
+    Ok(batches.finish(notes, rows.notation.warnings()))
 }
 
 struct Batches {
@@ -183,7 +183,8 @@ impl Batches {
         let (parsed, outline) = (&mut self.parsed, &mut self.packer.outline);
 
         // The notes of each batch cover those before it.
-        outline.notes = parsed.finish().ok()?;
+        outline.notes.clear();
+        parsed.finish().ok()?;
         let lacks_clients = parsed.records.first()?.client.is_none();
         let mut pairs = pairs::pair_records(parsed, outline).ok()?;
         outcome::resolve_outcomes(&mut pairs, parsed, outline).ok()?;
@@ -311,7 +312,11 @@ impl Batches {
         Some(guessed)
     }
 
-    fn finish(mut self, notes_on_rows: Vec<String>) -> Option<Packer> {
+    fn finish(
+        mut self,
+        notes_on_rows: Vec<String>,
+        warnings_on_rows: Vec<String>,
+    ) -> Option<Packer> {
         self.decisions?;
         if !self.split_new_records() {
             return None;
@@ -324,6 +329,10 @@ impl Batches {
         self.add_questions()?;
         let guessed = self.guess_workload()?;
         let mut packer = self.packer;
+        packer
+            .outline
+            .warnings
+            .extend(self.parsed.remarks.warnings());
         self.pending.put_in_order(&self.parsed, &mut packer)?;
 
         for (f, event) in packer.functions_mut().iter_mut().zip(guessed.events) {
@@ -334,6 +343,7 @@ impl Batches {
         outline.because = guessed.because;
         outline.notes.extend(guessed.notes);
         outline.notes.extend(notes_on_rows);
+        outline.warnings.extend(warnings_on_rows);
         Some(packer)
     }
 }

@@ -17,6 +17,9 @@ use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name};
 use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, utf8};
 use crate::Value;
 
+/// Jepsen's own fields are among the first of a record, so only these are compared with later ones.
+const COMPARED_MAX: usize = 16;
+
 pub(super) struct EdnReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
@@ -318,7 +321,13 @@ impl<R: Read> EdnReader<R> {
             _ if self.source.eat(b'}')? => return Ok(None),
             _ if self.source.eat(b'"')? => self.read_string(self.source.place())?,
             // No known field has such a name, so it is read as empty.
-            _ => self.discard().map(|()| b"")?,
+            Some(b'0'..=b'9' | b'-' | b'[') => self.discard().map(|()| b"")?,
+            // After a torn line, this is the next operation, or the rest of a word.
+            _ => {
+                return Err(self
+                    .source
+                    .expected("a field such as :value, or the } of the operation"));
+            }
         };
         Ok(Some(intern_name(names, name, probable)))
     }
@@ -358,6 +367,35 @@ impl<R: Read> EdnReader<R> {
         }
     }
 
+    fn read_record(&mut self, names: &mut Vec<String>) -> ParseResult<RawRow> {
+        let (place, mut fields) = (self.source.place(), std::mem::take(&mut self.spare_fields));
+        if self.source.eat(b'#')? && !is_record_tag(self.read_token(place)?.as_bytes()) {
+            let expected = "an operation: a map such as {:process 0, :type :invoke, :f :read}, or \
+                            a record #jepsen.history.Op{…}";
+            return Err(place.expected(expected));
+        }
+        if self.has_ended()? || !self.source.eat(b'{')? {
+            let shown = "a map such as {:process 0, :type :invoke, :f :read, :value nil}";
+            return Err(self.source.expected(shown));
+        }
+
+        let mut is_in_order = true;
+        while let Some(name) = self.read_name(names, fields.len(), place)? {
+            // Two lines that have lost the text between them look like one record.
+            is_in_order &= name == fields.len();
+            if !is_in_order
+                && !names[name].is_empty()
+                && fields.iter().take(COMPARED_MAX).any(|it| it.name == name)
+            {
+                let expected = format!("each field once, found :{} again", names[name]);
+                return Err(self.source.expected(expected));
+            }
+            fields.push(self.read_field(name)?);
+        }
+        self.drop_odd_answer(&mut fields, names);
+        Ok(RawRow { place, fields })
+    }
+
     /// Skips the brackets around the operations. Returns whether an operation follows.
     fn has_record(&mut self) -> ParseResult<bool> {
         self.outer = match (self.outer, self.skip_blanks()?) {
@@ -386,31 +424,21 @@ impl<R: Read> RecordReader for EdnReader<R> {
         if !self.has_record()? {
             return Ok(None);
         }
-        let (place, mut fields) = (self.source.place(), std::mem::take(&mut self.spare_fields));
-        if self.source.eat(b'#')? && !self.read_token(place)?.ends_with(".Op") {
-            let expected = "an operation: a map such as {:process 0, :type :invoke, :f :read}, or \
-                            a record #jepsen.history.Op{…}";
-            return Err(place.expected(expected));
-        }
-        if self.has_ended()? || !self.source.eat(b'{')? {
-            let shown = "a map such as {:process 0, :type :invoke, :f :read, :value nil}";
-            return Err(self.source.expected(shown));
-        }
-        while let Some(name) = self.read_name(names, fields.len(), place)? {
-            fields.push(self.read_field(name)?);
-        }
-        self.drop_odd_answer(&mut fields, names);
-        Ok(Some(RawRow { place, fields }))
+        self.source.begin_record();
+        self.read_record(names)
+            .map(Some)
+            .map_err(|error| self.source.blame_record(error, self.outer == Row))
     }
 
     fn reuse(&mut self, row: RawRow) {
         self.spare_fields = row.fields;
         self.spare_fields.clear();
     }
+}
 
-    fn is_at_end(&mut self) -> bool {
-        self.outer == Row && matches!(self.source.peek(), Ok(None))
-    }
+/// Whether this is what follows the `#` in `#jepsen.history.Op{…}`.
+pub(crate) fn is_record_tag(tag: &[u8]) -> bool {
+    tag.ends_with(b".Op") && !tag.contains(&b'#')
 }
 
 #[inline]
@@ -499,7 +527,7 @@ mod tests {
             Err(ParseError::At(place, expected) | ParseError::Ambiguous(place, expected, _)) => {
                 Err(format!("{}:{}: {expected}", place.line, place.column))
             }
-            Err(ParseError::Io(error)) => Err(error.to_string()),
+            Err(other) => Err(format!("{other:?}")),
         }
     }
 

@@ -3,9 +3,11 @@
 //!
 //! The beginning of a file shows whether it has envelopes. Lines keep their numbers.
 
+use std::cell::RefCell;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use super::fields::Field;
+use super::remarks::{Remark, Remarks};
 use super::source::TEXT_MAX;
 use super::{SNIFF_BYTES, detect_format, table};
 use crate::{decompress, synonyms};
@@ -75,6 +77,7 @@ pub(super) fn sniff(start: &[u8]) -> Option<String> {
 /// A file without its envelopes, and a note if it had any.
 pub(super) fn unwrap<'a>(
     mut source: impl Read + 'a,
+    remarks: &'a RefCell<Remarks>,
 ) -> io::Result<(Box<dyn Read + 'a>, Option<String>)> {
     let start = decompress::read_prefix(&mut source, SNIFF_BYTES)?;
     let inner = sniff(&start);
@@ -82,13 +85,18 @@ pub(super) fn unwrap<'a>(
     let Some(inner) = inner else {
         return Ok((Box::new(whole), None));
     };
-    let lines = unwrap_lines(BufReader::new(whole), inner.starts_with('{'));
+    let lines = unwrap_lines(BufReader::new(whole), inner.starts_with('{'), remarks);
     let note = "each line was taken out of the prefix or the record that a logger put around it";
     Ok((Box::new(lines), Some(note.to_owned())))
 }
 
 /// If the file `has_objects`, records are in braces, and other lines are only messages.
-fn unwrap_lines(mut source: impl BufRead, has_objects: bool) -> impl Read {
+fn unwrap_lines(
+    mut source: impl BufRead,
+    has_objects: bool,
+    remarks: &RefCell<Remarks>,
+) -> impl Read {
+    let mut number = 0;
     decompress::read_chunks(move || {
         let (mut line, mut limited) = (Vec::new(), (&mut source).take(TEXT_MAX as u64));
         if limited.read_until(b'\n', &mut line)? == 0 {
@@ -97,8 +105,14 @@ fn unwrap_lines(mut source: impl BufRead, has_objects: bool) -> impl Read {
         let text = String::from_utf8_lossy(&line);
         let (text, end) = text.split_at(text.trim_end().len());
         let inner = contents(text).unwrap_or(text.into());
+        number += 1;
+
+        let is_message = has_objects && !inner.contains(['{', '}']);
+        if is_message && !text.is_empty() {
+            remarks.borrow_mut().add(Remark::NoOperation, number);
+        }
         let line = match end.ends_with('\n') {
-            _ if has_objects && !inner.contains('{') => "\n".to_owned(),
+            _ if is_message => "\n".to_owned(),
             true => inner + "\n",
             false => inner + " ",
         };

@@ -22,6 +22,7 @@ pub(super) use self::record::{is_cas, is_transaction, micro_name};
 use super::ambiguity;
 use super::batches::{Decisions, EarlierBatches};
 use super::outcome::{AnswerStyle, Meaning, Meanings, StatusField, StatusKind, Vocabulary};
+use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow};
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, Clock, RawDuration, RawTime};
@@ -271,8 +272,8 @@ pub(super) struct RecordSet {
     pub(super) decisions: Decisions,
     /// Set if `records` is only one batch of the file.
     pub(super) earlier: Option<EarlierBatches>,
-    /// Records that are no operations, and what was expected of the first.
-    others: usize,
+    pub(super) remarks: Remarks,
+    /// What was expected of the first record that is no operation.
     other: Option<ParseError>,
     pub(super) is_indexed: bool,
     /// Whether operations are invoked and completed in [Jepsen's own terms](jepsen).
@@ -588,6 +589,7 @@ impl RecordSet {
             let is_clients = record.client_number().is_some() && record.f != "dump";
             let is_operation = is_known(&record.f) || is_clients && has_op_field;
             return self.reject_row(
+                row.place,
                 untimed_error(row.place, std::mem::take(&mut row.fields)),
                 is_operation,
             );
@@ -598,6 +600,7 @@ impl RecordSet {
         if !is_named {
             let is_operation = record.client.is_some();
             return self.reject_row(
+                row.place,
                 unnamed_error(row.place, std::mem::take(&mut row.fields)),
                 is_operation,
             );
@@ -612,13 +615,18 @@ impl RecordSet {
         Ok(())
     }
 
-    /// An incomplete operation is an error. Any other row is skipped, and its error is reported
+    /// An incomplete operation is an error. Any other row gets a remark, and its error is reported
     /// only if the file has no operations.
-    fn reject_row(&mut self, error: ParseError, is_operation: bool) -> ParseResult<()> {
+    fn reject_row(
+        &mut self,
+        place: Position,
+        error: ParseError,
+        is_operation: bool,
+    ) -> ParseResult<()> {
         if is_operation {
             return Err(error);
         }
-        self.others += 1;
+        self.remarks.add(Remark::NoOperation, place.line);
         self.other.get_or_insert(error);
         Ok(())
     }
@@ -833,15 +841,17 @@ impl RecordSet {
         Ok(())
     }
 
-    /// Settles what all records say together; notes on that.
-    pub(super) fn finish(&mut self) -> ParseResult<Vec<String>> {
+    /// Settles what all records say together.
+    pub(super) fn finish(&mut self) -> ParseResult<()> {
         if let Some(place) = self.first_unclear {
             self.unclear.sort_unstable();
             return ambiguity::ask_operations(place, &self.unclear);
         }
         if self.records.iter().any(|it| it.client.is_some()) {
             let is_other = |it: &mut OpRecord| it.client.is_none() && !is_known(&it.f);
-            self.others += self.records.extract_if(.., is_other).count();
+            for other in self.records.extract_if(.., is_other) {
+                self.remarks.add(Remark::NoOperation, other.place.line);
+            }
             if let Some(nobodys) = self.records.iter().find(|it| it.client.is_none()) {
                 let shown = "a whole number, a name or nemesis";
                 return Err(missing_field(nobodys.place, "process", shown));
@@ -858,11 +868,7 @@ impl RecordSet {
             self.decisions.has_tuples = keys::split_tuples(&mut self.records);
         }
         jepsen::unwrap_echoes(&mut self.records);
-        Ok(match self.others {
-            0 => vec![],
-            1 => vec!["1 record is no operation, and was ignored".to_owned()],
-            n => vec![format!("{n} records are no operations, and were ignored")],
-        })
+        Ok(())
     }
 }
 

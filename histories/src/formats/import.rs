@@ -32,6 +32,7 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
     let mut history = build_history(parsed)?;
     history.truncated = truncated;
     history.notes.extend(notes);
+    history.warnings.extend(rows.notation.warnings());
     Ok(history)
 }
 
@@ -49,13 +50,8 @@ pub(super) fn add_next_row(
         }
         Ok(None) => Ok(false),
         // Whoever wrote it was killed: the rest is whole.
-        Err(ParseError::At(place, _))
-            if !parsed.records.is_empty() && rows.notation.is_at_end() =>
-        {
-            *truncated = Some(Truncated {
-                line: place.line,
-                bytes: place.column - 1,
-            });
+        Err(ParseError::Unfinished(last, _)) if !parsed.records.is_empty() => {
+            *truncated = Some(last);
             Ok(false)
         }
         Err(fault) => Err(fault),
@@ -77,7 +73,7 @@ pub(super) fn notes_on_rows(
 /// Makes a history of what all rows say.
 pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut history = History::default();
-    history.notes.extend(parsed.finish()?);
+    parsed.finish()?;
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
     let meanings = &parsed.words.meanings;
@@ -94,6 +90,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
         history.add_note("keys expire; since that is not checked, a read of nil says nothing");
     }
     ask_about_fields(&pairs, &parsed, &mut history);
+    history.warnings.extend(parsed.remarks.warnings());
     let ends = pairs.records.iter().zip(&pairs.begins);
     let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
     let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));

@@ -7,8 +7,8 @@
 //! {"message":"0\t:invoke\t:write\t1","logger_name":"jepsen.util",…}       as JSON
 //! ```
 //!
-//! Process, type, operation and value are in EDN, separated by spaces or tabs. Everything after
-//! them, such as an error, is ignored, and so are the lines of other loggers. After `:info` and
+//! Process, type, operation and value are in EDN, separated by spaces or tabs. An error after
+//! them is ignored, and so are the entries of other loggers. Any other line gets a remark. After `:info` and
 //! `:fail`, the value can be the reason, such as `:timed-out` or an exception, which may take
 //! several lines. There are no times; the order is that of the lines.
 //!
@@ -22,10 +22,17 @@ use super::edn::EdnReader;
 
 use super::lines::LineReader;
 use super::outcome::Vocabulary;
+use super::remarks::{Remark, Remarks};
 use super::rows::{RawField, RawRow, RecordReader};
-use super::source::{ByteReader, ParseResult, Position};
+use super::source::{ByteReader, ParseError, ParseResult, Position};
+use crate::Truncated;
 
 const LOGGER: &str = "jepsen.util";
+const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
+const EXAMPLE: &str = "a line such as `0 :invoke :read nil`";
+
+/// Those of SLF4J, through which Jepsen logs.
+const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
 
 pub(super) fn is_etcd(line: &str) -> bool {
     line.starts_with("INFO") && find_operation(line).is_some()
@@ -35,29 +42,55 @@ pub(super) fn is_line(line: &str) -> bool {
     find_operation(line).is_some() || line.contains("{GMT}\t") && line.contains("[jepsen ")
 }
 
+/// A line without the prefix of Jepsen's own logger.
+fn message_of(line: &str) -> &str {
+    let Some((_, rest)) = line.split_once(LOGGER) else {
+        return line;
+    };
+    let rest = rest.trim_start();
+    match rest.strip_prefix([':', '-']) {
+        Some(after) if !after.starts_with(char::is_alphabetic) => after.trim_start(),
+        _ => rest,
+    }
+}
+
 /// The offset of the operation on a line.
 fn find_operation(line: &str) -> Option<usize> {
-    let rest = match line.find(LOGGER) {
-        Some(logger) => {
-            let rest = line[logger + LOGGER.len()..].trim_start();
-            match rest.strip_prefix([':', '-']) {
-                Some(after) if !rest.starts_with(":nemesis") => after.trim_start(),
-                _ => rest,
-            }
-        }
-        None => line,
-    };
-    let (process, behind) = rest.split_once([' ', '\t'])?;
-    let is_number = !process.is_empty() && process.bytes().all(|byte| byte.is_ascii_digit());
-    let behind = behind.trim_start();
-    let mut kinds = [":invoke", ":ok", ":fail", ":info"].into_iter();
-    let is_kind = kinds.any(|kind| behind.starts_with(kind));
-    (is_kind && (is_number || process == ":nemesis")).then(|| line.len() - rest.len())
+    let message = message_of(line);
+    let (process, behind) = message.split_once([' ', '\t'])?;
+    let is_process = process.starts_with(|it: char| it.is_alphanumeric() || ":\"".contains(it));
+    let kind = behind.split_ascii_whitespace().next()?;
+    (is_process && TYPES.contains(&kind)).then(|| line.len() - message.len())
+}
+
+/// Whether a line that is no operation has the beginning of one, or its type and name.
+fn is_torn(line: &str) -> bool {
+    let words = Vec::from_iter(message_of(line).split_ascii_whitespace());
+    match words[..] {
+        [process] => process.parse::<u64>().is_ok(),
+        [_, kind] if TYPES.iter().any(|known| known.starts_with(kind)) => true,
+        _ => words
+            .windows(2)
+            .any(|both| TYPES.contains(&both[0]) && both[1].starts_with(':')),
+    }
+}
+
+/// Whether a line begins an entry of a log: it has a level, a logger and a message.
+fn is_entry(line: &str) -> bool {
+    let prefix = line.split_once(": ").or_else(|| line.split_once(" - "));
+    prefix.is_some_and(|(prefix, message)| count_levels(prefix) == 1 && !message.trim().is_empty())
+}
+
+fn count_levels(text: &str) -> usize {
+    LEVELS.iter().map(|level| text.matches(level).count()).sum()
 }
 
 pub(super) struct LogReader<R> {
     lines: LineReader<R>,
     keeps_numbers: bool,
+    remarks: Remarks,
+    /// Whether the last entry may go on in the next line, as an exception does.
+    is_in_entry: bool,
 }
 
 impl<R: BufRead> LogReader<R> {
@@ -65,7 +98,66 @@ impl<R: BufRead> LogReader<R> {
         LogReader {
             lines: LineReader::new(source),
             keeps_numbers: words.meanings.keeps_numbers,
+            remarks: Remarks::default(),
+            is_in_entry: false,
         }
+    }
+
+    /// Returns none if the current line is no operation.
+    fn read_line(&mut self) -> ParseResult<Option<RawRow>> {
+        // The lines of other loggers need not be UTF-8.
+        let line = String::from_utf8_lossy(&self.lines.line);
+        if let Some(at) = find_operation(&line) {
+            return self.read_operation(at).map(Some);
+        }
+
+        // An entry begins with a date or a level, and its further lines hardly ever do.
+        let first_word = line
+            .split([' ', '\t', '\r', '\n'])
+            .next()
+            .unwrap_or_default();
+        let may_begin_entry = line.starts_with(|it: char| it.is_ascii_digit())
+            || !first_word.is_empty() && LEVELS.iter().any(|it| it.starts_with(first_word));
+        let is_others = is_entry(&line) && !line.contains(LOGGER);
+        if is_others || self.is_in_entry && !may_begin_entry && !line.contains(LOGGER) {
+            self.is_in_entry = true;
+            return Ok(None);
+        }
+
+        if is_torn(&line) && (!self.is_in_entry || line.contains(LOGGER)) {
+            return Err(self.lines.expected(1, EXAMPLE));
+        }
+        if is_entry(&line) {
+            self.is_in_entry = true;
+        } else {
+            self.remarks.add(Remark::NoOperation, self.lines.number);
+        }
+        Ok(None)
+    }
+
+    fn read_operation(&mut self, at: usize) -> ParseResult<RawRow> {
+        let (line, place) = (self.lines.text()?, self.lines.place(at + 1));
+        if count_levels(&line[..at]) > 1 {
+            return Err(self.lines.expected(1, "one entry on each line"));
+        }
+
+        let text = line[at..].trim_end().as_bytes();
+        let mut edn =
+            EdnReader::new(ByteReader::of_line(text, place)).keep_numbers(self.keeps_numbers);
+        let row = parse_row(&mut edn, place, line.contains(ERROR_TAG))?;
+
+        // Only a reason may follow the value, or go on in further lines.
+        self.is_in_entry = is_unanswered(&row.fields);
+        if !self.is_in_entry {
+            if row.fields.len() < 4 {
+                self.remarks.add(Remark::NoValue, place.line);
+            } else if !edn.has_ended()? {
+                self.remarks.add(Remark::TextAfterValue, place.line);
+            } else if self.lines.is_unfinished() {
+                self.remarks.add(Remark::NoLineBreak, place.line);
+            }
+        }
+        Ok(row)
     }
 }
 
@@ -76,27 +168,28 @@ impl<R: BufRead> RecordReader for LogReader<R> {
             names.extend(COLUMNS.map(str::to_owned));
         }
 
-        let lines = &mut self.lines;
         let mut is_empty = true;
-        while lines.next()? {
+        while self.lines.next()? {
             is_empty = false;
-            // The lines of other loggers need not be UTF-8.
-            let Some(at) = find_operation(&String::from_utf8_lossy(&lines.line)) else {
-                continue;
-            };
-            let line = lines.text()?;
-            let place = lines.place(at + 1);
-            let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
-            let edn = edn.keep_numbers(self.keeps_numbers);
-            return parse_row(edn, place, line.contains(ERROR_TAG)).map(Some);
+            match self.read_line() {
+                Ok(None) => {}
+                Err(ParseError::At(_, expected)) if self.lines.is_unfinished() => {
+                    let (line, bytes) = (self.lines.number, self.lines.line.len());
+                    return Err(ParseError::Unfinished(Truncated { line, bytes }, expected));
+                }
+                row => return row,
+            }
         }
 
         // A test that breaks off before its first operation leaves an empty `history.txt`.
         if is_first && !is_empty {
-            let expected = "a line such as `0 :invoke :read nil`";
-            return Err(Position::of_line(1).expected(expected));
+            return Err(Position::of_line(1).expected(EXAMPLE));
         }
         Ok(None)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.remarks.warnings()
     }
 }
 
@@ -106,7 +199,7 @@ const COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];
 const ERROR_TAG: &str = "#error {";
 
 fn parse_row(
-    mut edn: EdnReader<std::io::Empty>,
+    edn: &mut EdnReader<std::io::Empty>,
     place: Position,
     has_exception: bool,
 ) -> ParseResult<RawRow> {
@@ -121,6 +214,9 @@ fn parse_row(
             return Err(field.place.expected("an operation such as :read"));
         }
         fields.push(field);
+    }
+    if fields.len() < 3 {
+        return Err(place.expected(EXAMPLE));
     }
 
     if is_unanswered(&fields)

@@ -170,13 +170,15 @@ impl<R: Read> JsonReader<R> {
                 let name = String::from_utf8_lossy(&self.token).into_owned();
                 let (next, place) = (self.skip_blanks()?, self.source.place());
                 if self.client.is_some() && next == Some(b'[') {
-                    if self.scan_array(&name, false, left)?.is_none() {
+                    let Some(list) = self.scan_array(&name, false, left)? else {
                         return Ok(());
+                    };
+                    if has_operations(&list) {
+                        return Err(
+                            place.expected(format!("an operation at the start of `{name}`"))
+                        );
                     }
-                } else if let Value::List(all) = self.next_value()?
-                    && let Some(Value::Map(fields)) = all.first()
-                    && is_operation(fields)
-                {
+                } else if has_operations(&self.next_value()?) {
                     let expected = format!("one list of operations, found another in `{name}`");
                     return Err(place.expected(expected));
                 }
@@ -284,7 +286,12 @@ impl<R: Read> JsonReader<R> {
             return Ok(None);
         }
         if is_first {
-            return Ok(next.map(|_| self.source.place()));
+            if next.is_none() {
+                return Err(self
+                    .source
+                    .expected(format!("the {} that ends it", end as char)));
+            }
+            return Ok(Some(self.source.place()));
         }
         if !self.source.eat(b',')? {
             let expected = format!("a comma or the {} that ends it", end as char);
@@ -332,15 +339,25 @@ impl<R: Read> JsonReader<R> {
         Some(row)
     }
 
+    fn read_record(
+        &mut self,
+        names: &mut Vec<String>,
+        may_hold: bool,
+    ) -> ParseResult<Option<RawRow>> {
+        self.source.begin_record();
+        self.scan_object(names, 1, may_hold)
+            .map_err(|error| self.source.blame_record(error, self.outer == Row))
+    }
+
     fn read_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
         if self.outer == Unknown {
-            let (next, place) = (self.skip_blanks()?, self.source.place());
+            let next = self.skip_blanks()?;
             self.outer = if self.source.eat(b'[')? { Begun } else { Row };
             if next == Some(b'{') {
-                return Ok(self.scan_object(names, 1, true)?.or_else(|| {
+                return Ok(self.read_record(names, true)?.or_else(|| {
                     // The fields around the list are not those of operations.
                     names.clear();
-                    self.take_first(names).map(|row| RawRow { place, ..row })
+                    self.take_first(names)
                 }));
             }
         }
@@ -360,7 +377,7 @@ impl<R: Read> JsonReader<R> {
             (_, Ended, _) => Err(self
                 .source
                 .expected("nothing after the array of operations")),
-            (.., Some(b'{')) => self.scan_object(names, 1, false),
+            (.., Some(b'{')) => self.read_record(names, false),
             _ => Err(self.source.expected(EXAMPLE)),
         }
     }
@@ -375,16 +392,17 @@ impl<R: Read> RecordReader for JsonReader<R> {
         }
         Ok(row)
     }
-
-    fn is_at_end(&mut self) -> bool {
-        self.outer == Row && matches!(self.source.peek(), Ok(None))
-    }
 }
 
 const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
 
 fn is_number_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.')
+}
+
+fn has_operations(list: &Value) -> bool {
+    let elements = list.as_list().unwrap_or_default();
+    elements.iter().filter_map(Value::as_map).any(is_operation)
 }
 
 fn is_operation(fields: &BTreeMap<String, Value>) -> bool {
@@ -408,7 +426,7 @@ mod tests {
             Err(ParseError::At(place, expected) | ParseError::Ambiguous(place, expected, _)) => {
                 Err(format!("{}:{}: {expected}", place.line, place.column))
             }
-            Err(ParseError::Io(error)) => Err(error.to_string()),
+            Err(other) => Err(format!("{other:?}")),
         }
     }
 

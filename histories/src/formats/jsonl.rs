@@ -63,7 +63,7 @@ pub(super) fn read_event(
     }
     match parse_event(&lines.line) {
         Ok(event) => Ok(Some(event)),
-        Err(_) if !lines.line.ends_with(b"\n") => {
+        Err(_) if lines.is_unfinished() => {
             *truncated = Some(Truncated {
                 line: lines.number,
                 bytes: lines.line.len(),

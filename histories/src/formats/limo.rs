@@ -20,6 +20,7 @@ use super::fields::RecordSet;
 use super::import;
 use super::lines::LineReader;
 use super::outcome::Vocabulary;
+use super::remarks::Remark;
 use super::rows::RawRow;
 use super::source::{ParseResult, Position};
 use crate::objects::is_query;
@@ -67,7 +68,8 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         let parts = line.strip_prefix('[').and_then(|rest| rest.split_once(']'));
         let (thread, rest) = parts.unwrap_or_default();
         let (thread, (word, rest)) = (thread.trim(), split_word(rest));
-        if thread.parse::<u64>().is_err() || !matches!(word, "call" | "return") {
+        let is_torn = rest.contains('[') || rest.contains('(') != rest.ends_with(')');
+        if is_torn || thread.parse::<u64>().is_err() || !matches!(word, "call" | "return") {
             return Err(refuse("a line such as `[1] call push(3)` or `[1] return`"));
         }
         let (f, value) = if word == "call" {
@@ -82,6 +84,9 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
             let returned = Some(parse_argument(rest.trim())).filter(|it| *it != Value::Null);
             (f, returned.unwrap_or(before))
         };
+        if lines.is_unfinished() {
+            parsed.remarks.add(Remark::NoLineBreak, lines.number);
+        }
         let place = Position::of_line(lines.number);
         let values = [parse_scalar(thread), word.into(), Value::Text(f), value];
         let mut row = RawRow::new(place, COLUMNS.into_iter().zip(values), &mut names);
@@ -93,6 +98,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     let settled = import::build_history(parsed)?;
     let mut history = History::new(Header::new(workload), settled.events);
     history.lines = settled.lines;
+    history.warnings = settled.warnings;
     for event in &mut history.events {
         objects::canonicalize(event, object);
     }

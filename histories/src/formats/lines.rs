@@ -40,6 +40,11 @@ impl<R: BufRead> LineReader<R> {
         }
     }
 
+    /// Whether this is the last line, and its writer may have been killed in the middle of it.
+    pub(super) fn is_unfinished(&self) -> bool {
+        !self.line.ends_with(b"\n")
+    }
+
     pub(super) fn text(&self) -> ParseResult<&str> {
         std::str::from_utf8(&self.line)
             .map_err(|error| self.expected(error.valid_up_to() + 1, "text in UTF-8"))

@@ -22,6 +22,7 @@ use super::fields::RecordPart::{Begin, Whole};
 use super::fields::{Field, RecordSet};
 use super::own_operations::{self, OwnOperations};
 use super::pairs::PairedRecords;
+use super::remarks::Remark;
 use super::source::{ParseResult, Position};
 use crate::objects::{is_query, signature};
 use crate::synonyms::normalize;
@@ -221,6 +222,9 @@ pub(super) fn resolve_outcomes(
         let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
         let sum = style.delta(&it, &value).filter(|_| outcome == Kind::Ok);
         record.kind = Some(outcome);
+        if is_whole && outcome == Kind::Ok && record.end.is_none() {
+            parsed.remarks.add(Remark::NoEnd, it.place.line);
+        }
         if !style.ignored.is_empty() {
             record.extras_mut().ignored.append(&mut style.ignored);
         }

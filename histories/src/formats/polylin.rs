@@ -22,6 +22,7 @@ use std::io::BufRead;
 use super::calls;
 use super::fields::OpRecord;
 use super::lines::LineReader;
+use super::remarks::{Remark, Remarks};
 use super::source::ParseResult;
 use crate::{Header, History, Process, Value};
 
@@ -53,6 +54,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         return Err(lines.expected(1, expected));
     };
     let mut operations: Vec<OpRecord> = Vec::new();
+    let mut remarks = Remarks::default();
     while lines.next()? {
         if lines.text()?.trim_start().starts_with('#') {
             continue;
@@ -61,9 +63,13 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         if operations.first().unwrap_or(&operation).client.is_some() != operation.client.is_some() {
             return Err(lines.expected(1, "a process on every line, or on none"));
         }
+        if lines.is_unfinished() {
+            remarks.add(Remark::NoLineBreak, lines.number);
+        }
         operations.push(operation);
     }
     let mut history = History::new(Header::new(workload), Vec::new());
+    history.warnings = remarks.warnings();
     calls::add_operations(&mut history, operations);
     if matches!(workload, "register" | "semaphore") {
         history.header.initial = Value::Int(0);

@@ -22,9 +22,9 @@ pub(super) trait RecordReader {
     fn note(&self) -> Option<String> {
         None
     }
-    /// Whether the file ends here, where records stand in a row.
-    fn is_at_end(&mut self) -> bool {
-        false
+    /// Its [remarks](super::remarks) on the lines so far.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
     }
 }
 
@@ -41,8 +41,8 @@ impl RecordReader for Box<dyn RecordReader + '_> {
         (**self).note()
     }
 
-    fn is_at_end(&mut self) -> bool {
-        (**self).is_at_end()
+    fn warnings(&self) -> Vec<String> {
+        (**self).warnings()
     }
 }
 

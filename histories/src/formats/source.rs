@@ -2,6 +2,8 @@
 
 use std::io::{self, Read};
 
+use crate::Truncated;
+
 /// The deepest nesting that serde_json reads in an event.
 pub(super) const DEPTH_MAX: usize = 126;
 /// The longest text in bytes. `TOKEN_MAX` limits numbers, names and symbols.
@@ -33,6 +35,8 @@ pub(super) enum ParseError {
     Io(io::Error),
     /// What was expected at this place.
     At(Position, String),
+    /// The same, in a last line that its writer has not finished.
+    Unfinished(Truncated, String),
     /// A place with several possible meanings, and the flags that choose one.
     Ambiguous(Position, String, Vec<String>),
 }
@@ -54,6 +58,11 @@ pub(super) struct ByteReader<R> {
     before: usize,
     line: usize,
     line_begins: usize,
+    /// The length of the line before the current one.
+    previous_length: usize,
+    /// Where the current record begins, and whether it is the first to begin on its line.
+    record: Position,
+    is_first_on_line: bool,
 }
 
 impl ByteReader<io::Empty> {
@@ -66,6 +75,9 @@ impl ByteReader<io::Empty> {
             before: place.column - 1,
             line: place.line,
             line_begins: 0,
+            previous_length: 0,
+            record: Position::default(),
+            is_first_on_line: false,
         }
     }
 }
@@ -80,6 +92,9 @@ impl<R: Read> ByteReader<R> {
             before: 0,
             line: 1,
             line_begins: 0,
+            previous_length: 0,
+            record: Position::default(),
+            is_first_on_line: false,
         }
     }
 
@@ -111,6 +126,7 @@ impl<R: Read> ByteReader<R> {
     pub(super) fn advance(&mut self) {
         if self.buffer[self.at] == b'\n' {
             self.line += 1;
+            self.previous_length = self.before + self.at - self.line_begins;
             self.line_begins = self.before + self.at + 1;
         }
         self.at += 1;
@@ -223,6 +239,42 @@ impl<R: Read> ByteReader<R> {
 
     pub(super) fn expected(&self, expected: impl Into<String>) -> ParseError {
         self.place().expected(expected)
+    }
+
+    /// Marks the start of a record, for [`ByteReader::blame_record`].
+    pub(super) fn begin_record(&mut self) {
+        self.is_first_on_line = self.line > self.record.line;
+        self.record = self.place();
+    }
+
+    /// Makes an error name the line of its record. A torn line shows only in later ones, which are
+    /// read as its rest. Only a record that `stands_alone`, outside any list, can be a last line.
+    #[cold]
+    pub(super) fn blame_record(&mut self, error: ParseError, stands_alone: bool) -> ParseError {
+        let ParseError::At(place, expected) = error else {
+            return error;
+        };
+        let (line, now) = (self.record.line, self.place());
+
+        if stands_alone && self.is_first_on_line && matches!(self.peek(), Ok(None)) {
+            if now.line == line {
+                let bytes = now.column - 1;
+                return ParseError::Unfinished(Truncated { line, bytes }, expected);
+            }
+            if now == Position::of_line(line + 1) {
+                let bytes = self.previous_length;
+                return ParseError::Unfinished(Truncated { line, bytes }, expected);
+            }
+        }
+
+        if place.line == line {
+            return place.expected(expected);
+        }
+        self.record.expected(format!(
+            "a whole record, but the one that begins on line {line} is cut off or damaged; mend or \
+             delete it (at {}:{}, expected {expected})",
+            place.line, place.column
+        ))
     }
 
     #[cold]

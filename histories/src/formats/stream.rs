@@ -62,6 +62,7 @@ impl PackedHistory {
             {
                 Ok(None)
             }
+            Err(ParseError::Unfinished(last, _)) if last.line < EARLY_CHECK => Ok(None),
             packed => packed.map_err(|error| error_in(path, error)),
         }
     }

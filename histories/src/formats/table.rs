@@ -1,16 +1,19 @@
 //! Tables from spreadsheets and scripts: a line with the names of the columns, then one record per
-//! line. The line of names shows the separator, and lines above it are ignored. A cell is a number,
+//! line. The line of names shows the separator, and lines above it get a remark. A cell is a number,
 //! a word, empty, or JSON such as `[1,2]`. Some words also mean an empty cell, such as R's `NA`.
 
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+mod line_ends;
 
+use std::io::{BufRead, BufReader, Chain, Cursor, Read};
+
+use self::line_ends::LineEnds;
 use super::fields::Field;
 use super::json::JsonReader;
 use super::outcome::{Vocabulary, is_nothing};
+use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name};
-use super::source::{ByteReader, ParseError, ParseResult, Position, TEXT_MAX, utf8};
+use super::source::{ByteReader, ParseError, ParseResult, Position, utf8};
 use crate::Value;
-use crate::decompress::FnReader;
 use crate::limits::LimitReached;
 
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -20,8 +23,12 @@ const ABOVE_MAX: usize = 20;
 const NAMES_MAX: usize = 1 << 14;
 
 pub(super) struct TableReader<'a> {
-    reader: csv::Reader<Box<dyn Read + 'a>>,
+    reader: csv::Reader<Chain<Cursor<String>, BufReader<LineEnds<'a>>>>,
+    separator: u8,
     names: Vec<String>,
+    /// The meaning of each column, up to the last one that has a name.
+    roles: Vec<Field>,
+    remarks: Remarks,
     row: csv::StringRecord,
     /// Lines that the CSV reader does not count, because they are above the first record.
     above: usize,
@@ -30,25 +37,13 @@ pub(super) struct TableReader<'a> {
     keeps_numbers: bool,
 }
 
-/// Refuses long lines, because the CSV reader would hold them in memory.
-fn limit_lines<'a>(mut source: impl Read + 'a) -> Box<dyn Read + 'a> {
-    let mut length = 0;
-    Box::new(FnReader(move |into: &mut [u8]| {
-        let count = source.read(into)?;
-        let behind = into[..count].iter().rev().position(|byte| *byte == b'\n');
-        length = behind.unwrap_or(length + count);
-        let error = || io::Error::other(format!("a line has more than {TEXT_MAX} bytes"));
-        (length <= TEXT_MAX).then_some(count).ok_or_else(error)
-    }))
-}
-
 fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> ParseResult<bool> {
     loop {
         let Some(&byte) = source.fill_buf()?.first() else {
             return Ok(false);
         };
         source.consume(1);
-        if matches!(byte, b'\n' | b'\r') || line.len() == NAMES_MAX {
+        if byte == b'\n' || line.len() == NAMES_MAX {
             return Ok(line.len() < NAMES_MAX);
         }
         line.push(byte);
@@ -79,7 +74,7 @@ fn separator_of_any(line: &str) -> Option<u8> {
 impl<'a> TableReader<'a> {
     /// Takes the first line with three known names, or else the first that looks like names.
     pub(super) fn new(source: impl Read + 'a, words: &Vocabulary) -> ParseResult<Self> {
-        let mut source = BufReader::new(source);
+        let mut source = BufReader::new(LineEnds::new(Box::new(source)));
         let mut lines: Vec<String> = Vec::new();
         let mut found = None;
         while found.is_none() && lines.len() < ABOVE_MAX {
@@ -109,11 +104,27 @@ impl<'a> TableReader<'a> {
             .from_reader(lines[at].as_bytes())
             .read_record(&mut names);
         one_line.map_err(|error| csv_error(error, at))?;
-        let names = names.iter().map(|name| name.trim().to_ascii_lowercase());
+        let names = Vec::from_iter(names.iter().map(|name| name.trim().to_ascii_lowercase()));
+        let named = names
+            .iter()
+            .rposition(|it| !it.is_empty())
+            .map_or(0, |last| last + 1);
+        let roles = names[..named].iter().map(|name| words.meanings.role(name));
+
+        let mut remarks = Remarks::default();
+        for (line, number) in lines[..at].iter().zip(1..) {
+            if line.contains(char::is_alphanumeric) && !line.starts_with(['#', '`']) {
+                remarks.add(Remark::NoOperation, number);
+            }
+        }
+
         let below: String = lines[at + 1..].iter().flat_map(|it| [it, "\n"]).collect();
         Ok(TableReader {
-            reader: builder.from_reader(limit_lines(Cursor::new(below).chain(source))),
-            names: names.collect(),
+            reader: builder.from_reader(Cursor::new(below).chain(source)),
+            separator,
+            roles: roles.map(|role| role.unwrap_or(Field::Unknown)).collect(),
+            names,
+            remarks,
             row: csv::StringRecord::new(),
             above: at + 1,
             nothing: None,
@@ -121,8 +132,8 @@ impl<'a> TableReader<'a> {
         })
     }
 
-    /// Whether the row is blank, a comment, a code fence, a rule, or the count of rows that
-    /// databases print.
+    /// Whether the row is blank, a comment, a code fence, a rule, the count of rows that
+    /// databases print, or the names of another table that was appended.
     fn is_decoration(&self) -> bool {
         let (first, count) = (self.row.get(0).unwrap_or_default(), self.row.len());
         let is_rule = |cell: &str| cell.bytes().all(|byte| b"-+:= ".contains(&byte));
@@ -132,6 +143,97 @@ impl<'a> TableReader<'a> {
             || first.starts_with('#') && (count != self.names.len() || first.contains(' '))
             || first.starts_with("```")
             || count == 1 && first.contains(" row")
+            || count == self.names.len() && self.row.iter().zip(&self.names).all(|(cell, name)| cell.trim().eq_ignore_ascii_case(name))
+    }
+
+    /// Reads the next row, and returns its first line.
+    fn read_row(&mut self) -> ParseResult<Option<usize>> {
+        let read = self.reader.read_record(&mut self.row);
+        if !read.map_err(|error| csv_error(error, self.above))? {
+            return Ok(None);
+        }
+
+        // The position of a row itself is that of the blank lines before it.
+        let next_line = self.above + self.reader.position().line() as usize;
+        let breaks = memchr::memchr_iter(b'\n', self.row.as_slice().as_bytes()).count();
+        if breaks == 0 {
+            return Ok(Some(next_line - 1));
+        }
+
+        // A quote that is never closed takes the last line break too.
+        let is_unclosed = self.source().has_ended() && self.row.as_slice().ends_with('\n');
+        let line = next_line - breaks - usize::from(!is_unclosed);
+        if is_unclosed || self.has_swallowed_rows() {
+            return Err(self.torn(line, "the quote that ends a cell of this line".to_owned()));
+        }
+        self.remarks.add(Remark::RunsOn, line);
+        Ok(Some(line))
+    }
+
+    /// Whether a cell with line breaks is no text of several lines, but comes from a torn line.
+    fn has_swallowed_rows(&self) -> bool {
+        use Field::{Client, Key, Op, Type};
+
+        let is_row =
+            |line: &str| line.split(char::from(self.separator)).count() == self.names.len();
+        let cells = self.row.iter().zip(&self.roles);
+        let mut long_cells = cells.filter(|(cell, _)| cell.contains('\n'));
+        self.row.len() != self.names.len()
+            || long_cells.any(|(cell, role)| {
+                [Client, Key, Op, Type].contains(role) || cell.lines().skip(1).any(is_row)
+            })
+    }
+
+    /// A row may leave out empty cells at its end, and a message there may have separators. Any other
+    /// row of the wrong length is torn, or has run into the next one.
+    fn check_length(&mut self, line: usize) -> ParseResult<()> {
+        use Field::{Aside, Client, Duration, End, Op, Start, Status, Time, Type, Unknown};
+
+        let (cells, columns) = (self.row.len(), self.roles.len());
+        let is_unfinished = self
+            .source()
+            .unfinished_line()
+            .is_some_and(|it| it.line == line);
+        let (remark, is_torn) = if cells < columns {
+            let is_needed = |role| [Client, Duration, End, Op, Start, Time, Type].contains(role);
+            (Remark::FewCells, self.roles[cells..].iter().any(is_needed))
+        } else if cells > self.names.len()
+            && self
+                .row
+                .iter()
+                .skip(columns)
+                .any(|it| !it.trim().is_empty())
+        {
+            let ends_with_text = matches!(self.roles.last(), Some(Aside | Status(_) | Unknown));
+            (
+                Remark::ManyCells,
+                !ends_with_text || cells + 1 >= 2 * columns,
+            )
+        } else if is_unfinished {
+            (Remark::NoLineBreak, false)
+        } else {
+            return Ok(());
+        };
+
+        if is_torn {
+            let expected = format!("{columns} cells, found {cells}; mend or delete line {line}");
+            return Err(self.torn(line, expected));
+        }
+        self.remarks.add(remark, line);
+        Ok(())
+    }
+
+    fn torn(&self, line: usize, expected: String) -> ParseError {
+        match self.source().unfinished_line() {
+            Some(last) if last.line == line && self.row.len() <= self.names.len() => {
+                ParseError::Unfinished(last, expected)
+            }
+            _ => Position::of_line(line).expected(expected),
+        }
+    }
+
+    fn source(&self) -> &LineEnds<'a> {
+        self.reader.get_ref().get_ref().1.get_ref()
     }
 }
 
@@ -176,14 +278,15 @@ fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Optio
 
 impl RecordReader for TableReader<'_> {
     fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
-        self.row.clear();
-        while self.is_decoration() {
-            let read = self.reader.read_record(&mut self.row);
-            if !read.map_err(|error| csv_error(error, self.above))? {
-                return Ok(None);
+        let line = loop {
+            match self.read_row()? {
+                None => return Ok(None),
+                Some(_) if self.is_decoration() => {}
+                Some(line) => break line,
             }
-        }
-        let line = self.above + self.row.position().map_or(1, |at| at.line() as usize);
+        };
+        self.check_length(line)?;
+
         let (place, mut fields) = (Position::of_line(line), Vec::with_capacity(names.len()));
         for (name, column) in self.names.iter().zip(1..) {
             let name = intern_name(names, name.as_bytes(), column - 1);
@@ -204,6 +307,10 @@ impl RecordReader for TableReader<'_> {
             });
         }
         Ok(Some(RawRow { place, fields }))
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.remarks.warnings()
     }
 
     fn note(&self) -> Option<String> {

@@ -288,9 +288,12 @@ impl<'a> LineCursor<'a> {
     fn open_record(&mut self) -> Option<()> {
         // One of Jepsen's records has its name before the brace.
         if self.peek() == b'#' {
-            self.at += self.bytes[self.at..]
-                .iter()
-                .position(|&byte| byte == b'{')?;
+            let rest = &self.bytes[self.at + 1..];
+            let tag = &rest[..rest.iter().position(|&byte| byte == b'{')?];
+            if !formats::edn::is_record_tag(tag.trim_ascii_end()) {
+                return None;
+            }
+            self.at += 1 + tag.len();
         }
         self.expect(b'{')
     }

@@ -1,0 +1,85 @@
+//! The lines that a reader has not taken as they stand.
+//!
+//! Every byte of a file belongs to an operation, or to something that its format says is none, such as a
+//! comment. All else is an error, or a remark with its line. Only an unfinished last line is
+//! [dropped](crate::Truncated).
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// This many stretches of lines fill about two lines of a terminal. Further ones are counted.
+const STRETCHES_MAX: usize = 20;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Remark {
+    NoOperation,
+    FewCells,
+    ManyCells,
+    RunsOn,
+    NoValue,
+    TextAfterValue,
+    NoEnd,
+    NoLineBreak,
+}
+
+impl Remark {
+    fn words(self) -> &'static str {
+        match self {
+            Remark::NoOperation => "no operation, and ignored",
+            Remark::FewCells => "fewer cells than columns, so the last ones count as empty",
+            Remark::ManyCells => "more cells than columns, and the last ones were ignored",
+            Remark::RunsOn => "a quoted cell goes on in the next line",
+            Remark::NoValue => "no value, so it counts as nil",
+            Remark::TextAfterValue => "the text after the value was ignored",
+            Remark::NoEnd => "no end, so the outcome is unknown",
+            Remark::NoLineBreak => "no line break at its end, so its last value may be cut off",
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Remarks(BTreeMap<Remark, Lines>);
+
+#[derive(Clone, Default)]
+struct Lines {
+    stretches: Vec<RangeInclusive<usize>>,
+    unlisted: usize,
+}
+
+impl Remarks {
+    pub(super) fn add(&mut self, remark: Remark, line: usize) {
+        let lines = self.0.entry(remark).or_default();
+        let has_room = lines.stretches.len() < STRETCHES_MAX;
+        match lines.stretches.last_mut() {
+            Some(last) if last.contains(&line) => {}
+            Some(last) if last.end() + 1 == line => *last = *last.start()..=line,
+            _ if has_room => lines.stretches.push(line..=line),
+            _ => lines.unlisted += 1,
+        }
+    }
+
+    /// One sentence for each kind of remark.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let all = self.0.iter();
+        all.map(|(remark, lines)| format!("{}: {}", lines.describe(), remark.words()))
+            .collect()
+    }
+}
+
+impl Lines {
+    fn describe(&self) -> String {
+        let mut parts = Vec::new();
+        for stretch in &self.stretches {
+            let (first, last) = (stretch.start(), stretch.end());
+            if first == last {
+                parts.push(format!("line {first}"));
+            } else {
+                parts.push(format!("line {first} to line {last}"));
+            }
+        }
+        if self.unlisted > 0 {
+            parts.push(format!("and {} more", self.unlisted));
+        }
+        parts.join(", ")
+    }
+}
