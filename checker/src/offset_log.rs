@@ -68,7 +68,11 @@ pub const POLL: &str = "poll";
 ///
 /// If an operation is not one that the module describes.
 pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
-    let operations = history.operations()?;
+    let mut operations = history.operations()?;
+    for operation in &mut operations {
+        operation.process = history.session_of(operation.process);
+    }
+
     let mut replay = Replay::run(history, &operations, SendAnswers::Offsets)?;
     let mut verdict = judge(&replay);
 

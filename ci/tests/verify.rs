@@ -177,7 +177,7 @@ fn what_is_not_clear_is_asked() {
     ];
     let back: Vec<&str> = back.iter().map(String::as_str).collect();
     let (code, why) = said(&back, &[]);
-    assert!(code == 254 && why.contains("--order time"), "{why}");
+    assert!(code == 2 && why.contains("--order time"), "{why}");
     assert_eq!(said(&back, &["--order", "file"]).0, 0);
     assert_eq!(said(&back, &["--order", "time"]).0, 1);
     // Where it does not matter, nobody is asked.

@@ -32,6 +32,9 @@
 //! `own_operations` replaces the last pass. A long file of registers goes through the same passes
 //! in `batches`, so that `stream` can pack it.
 //!
+//! Two rules hold for every format: no byte is dropped in silence (`remarks`), and no order is invented
+//! (`order`).
+//!
 //! `../words.txt` has the words that people use. What is missing is filled in where there is one
 //! sensible reading, and [`History::notes`] lists these decisions.
 //!
@@ -56,6 +59,8 @@ mod lifetime;
 pub mod limo;
 mod lines;
 mod merge_records;
+mod missing;
+pub(crate) mod order;
 pub mod outcome;
 mod own_operations;
 mod pairs;
@@ -77,6 +82,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use self::jepsen_edn::{EdnFile, NativeReader};
+pub use self::order::{OpenOrder, RealOrder, Ties};
 pub use self::outcome::Meanings;
 use self::outcome::Vocabulary;
 use self::remarks::Remarks;
@@ -285,7 +291,7 @@ pub fn read(source: impl Read, path: &Path, format: Format) -> Result<History, H
 }
 
 /// The same, with words that somebody has said the meaning of.
-fn read_with(
+pub(crate) fn read_with(
     source: impl Read,
     path: &Path,
     format: Format,
@@ -365,7 +371,9 @@ impl Decoding {
             Format::EtcdRobustness => Other(text, |text, _| etcd_robustness::read(text)),
             Format::PorcupineKv => Other(text, porcupine_kv::read),
             Format::Limo => Other(text, |text, _| limo::read(BufReader::new(text))),
-            Format::Polylin => Other(text, |text, _| polylin::read(BufReader::new(text))),
+            Format::Polylin => Other(text, |text, words| {
+                polylin::read(BufReader::new(text), words.meanings.ties)
+            }),
         })
     }
 
@@ -434,7 +442,7 @@ pub(crate) fn sessions_excerpt(all: &Transactions, numbers: impl Iterator<Item =
         let client = Process::Client(all.clients[txn.process as usize]);
         let is_aborted = txn.fate == TxnOutcome::Aborted;
         let outcome = if is_aborted { Kind::Fail } else { Kind::Ok };
-        let invocation = (Kind::Invoke, pairs::argument_of(TXN, &micros));
+        let invocation = (Kind::Invoke, calls::argument_of(TXN, &micros));
         for ((kind, value), index) in [invocation, (outcome, micros)]
             .into_iter()
             .zip(txn.invoked..)

@@ -5,7 +5,7 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use crate::formats::{self, Format, Input, WriteFormat};
+use crate::formats::{self, Format, Input, OpenOrder, WriteFormat};
 use crate::limits::LimitReached;
 use crate::{Event, Header, Operation, Process};
 
@@ -43,6 +43,10 @@ pub struct History {
     pub questions: Vec<OpenQuestion>,
     /// Why a verdict says less than it seems to.
     pub warnings: Vec<String>,
+    /// What the times of the file leave open.
+    pub open_order: OpenOrder,
+    /// For [`History::session_of`].
+    pub(crate) sessions: BTreeMap<u64, u64>,
     /// Whether the completions of `add` only repeat its amount, and never have the new value.
     pub(crate) repeats_amounts: bool,
     /// The reads that the file marks as final, by the line and the time of their invocation.
@@ -281,6 +285,12 @@ impl History {
     pub(crate) fn is_final(&self, place: usize) -> bool {
         self.final_reads
             .contains(&(self.line(place), self.events[place].time))
+    }
+
+    /// The first process of a session that was split into several, because its calls may overlap. For any
+    /// other process, that is the process itself.
+    pub fn session_of(&self, process: u64) -> u64 {
+        self.sessions.get(&process).copied().unwrap_or(process)
     }
 
     /// The events of the nemesis.

@@ -91,6 +91,9 @@ pub struct Transactions {
     pub nil: Nil,
     /// The numbers of the clients in the history.
     pub clients: Vec<u64>,
+    /// Whether only the lines of their file order some of them. A violation is then no verdict: read the
+    /// file as a history.
+    pub is_order_guessed: bool,
     /// Lists that were read and are not prefixes of the longest one of their key.
     others: Vec<Box<[Atom]>>,
     atoms: AtomTable,

@@ -466,12 +466,12 @@ fn logs_that_were_joined_are_put_into_the_order_of_their_times() {
     };
     let joined = log(0, [10, 40, 50, 80]) + &log(1, [20, 30, 60, 90]);
     assert_eq!(times(&joined), [10, 20, 30, 40, 50, 60, 80, 90]);
-    // A clock that several threads read runs back a little.
+    // A clock that several threads read runs back a little, and so do buffered lines.
     let one_clock = event(0, "invoke", 1_000)
         + &event(1, "invoke", 990)
         + &event(0, "ok", 2_000)
         + &event(1, "ok", 1_999);
-    assert_eq!(times(&one_clock), [1_000, 990, 2_000, 1_999]);
+    assert_eq!(times(&one_clock), [990, 1_000, 1_999, 2_000]);
 }
 
 #[test]
@@ -840,10 +840,10 @@ fn operations_that_touch_are_concurrent_unless_one_process_has_both() {
         order("# stack\n0 push 1 0 5\n0 push 2 5 9\n1 push 3 5 5\n"),
         "1< 3< >1 2< >3 >2"
     );
-    // Here the times cannot be closed and the processes in order.
+    // Both processes in order would also order the calls of different ones.
     assert_eq!(
         order("# stack\n0 push 1 0 5\n0 push 2 5 9\n1 push 3 1 5\n1 push 4 5 8\n"),
-        "1< 3< >1 >3 2< 4< >4 >2"
+        "1< 3< 4< 2< >1 >3 >4 >2"
     );
     assert_eq!(
         order("# stack\n0 push 1 5 5\n0 push 2 5 5\n0 push 3 5 5\n"),

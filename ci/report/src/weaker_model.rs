@@ -43,9 +43,9 @@ pub fn add_strongest(
     anomalies.has_tried_models = true;
     let distinct = keys_with_distinct_values(history);
     for property in Property::ALL {
-        // Sessions mean nothing if the file does not name its clients.
-        let lacks_sessions =
-            Checker::weaker(property).goes_by_clients() && history.may_be_clients.is_some();
+        // Sessions mean nothing if the file does not name its clients, or if equal times have split them.
+        let lacks_sessions = Checker::weaker(property).goes_by_clients()
+            && (history.may_be_clients.is_some() || history.open_order.tied_clients > 0);
         if property == Property::KAtomicity || lacks_sessions || began.elapsed() > TIME_MAX {
             continue;
         }

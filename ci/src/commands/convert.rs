@@ -80,6 +80,16 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
             "warning: a verdict may depend on {topic}; `verify` asks only about the original file"
         );
     }
+    if history.open_order.is_guessed {
+        eprintln!(
+            "warning: the new file puts calls with equal times into an order that the original does not \
+             prove; check the original"
+        );
+    } else if history.open_order.tied_clients > 0 {
+        eprintln!(
+            "warning: in the new file, some calls of one client are concurrent, because their times are equal"
+        );
+    }
     if !history.final_reads().is_empty() {
         eprintln!("warning: the new file does not say which reads are final");
     }

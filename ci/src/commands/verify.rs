@@ -16,6 +16,7 @@
 //! | [`notice`] | a violation that is known before its report |
 //! | [`pages`] | the pages of refuted histories |
 //! | [`interpretations`] | files that can be read in several ways |
+//! | [`ties`] | violations in files whose times leave the order of some calls open |
 //! | [`recorded`] | the verdict of a run, from its folder |
 //! | [`show`] | the report for the terminal |
 //! | [`trace`] | the actions of nodes, compared with their machine |
@@ -27,6 +28,8 @@ mod initial_values;
 mod interpretations;
 mod jepsen_store;
 mod joint;
+#[cfg(test)]
+mod log_tests;
 mod notice;
 mod outside_accounts;
 mod own;
@@ -35,6 +38,7 @@ mod progress;
 mod recorded;
 mod registers;
 mod show;
+mod ties;
 mod trace;
 mod transactions;
 
@@ -55,6 +59,7 @@ use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_checker::consistency::{Property, Staleness};
 use tribunal_checker::transactions::Levels;
 use tribunal_checker::{Engine, Limits, Resource, Spec, interrupt};
+use tribunal_histories::formats::{RealOrder, Ties};
 use tribunal_histories::{
     FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, ReadOptions, Value,
 };
@@ -155,8 +160,8 @@ pub struct VerifyArgs {
     /// Give up on a file if reading or checking it takes more memory than this [default: 4GiB]
     #[arg(long = "check-memory", alias = "memory", value_name = "SIZE")]
     pub memory: Option<Size>,
-    /// If the times in a file go back, order its events by line (file) or by time [default: by time if the
-    /// file consists of several logs in a row]
+    /// Which order of a log of events is real: that of its lines (file), or that of its times [default: file
+    /// if it has Jepsen's :index or no times; else time]
     #[arg(long, value_parser = ["file", "time"], value_name = "ORDER")]
     pub order: Option<String>,
     /// Assume that transactions do not see their own writes
@@ -178,6 +183,9 @@ pub struct VerifyArgs {
     /// Shared by all ways that follow from the first answer.
     #[arg(skip)]
     pub budget: Option<Arc<ReadingBudget>>,
+    /// Set if the file is read again, because a violation may rest on a guessed order.
+    #[arg(skip)]
+    pub ties: Option<Ties>,
 }
 
 /// What was concluded about one.
@@ -415,7 +423,7 @@ fn read_history(prompt: &FilePrompt, options: ReadOptions) -> anyhow::Result<(Hi
     let FilePrompt { file, path, args } = *prompt;
     let again = args.to_command(file);
     let (mut history, format) = input::read(path, args.from, options, &again)?;
-    if args.tried == 0 {
+    if args.is_first_reading() {
         input::print_notes(&history, path);
     }
     infer_spec::order_events(&mut history, prompt)?;
@@ -598,6 +606,10 @@ impl VerifyArgs {
             || self.initial.as_ref().is_some_and(InitialArg::adds_writes)
     }
 
+    fn is_first_reading(&self) -> bool {
+        self.tried == 0 && self.ties.is_none()
+    }
+
     /// What a read of nil means, if that is said.
     fn nil(&self) -> Option<Nil> {
         Some(match self.nil.as_deref()? {
@@ -640,6 +652,11 @@ impl VerifyArgs {
             memory: Some(self.memory()),
             ..self.meanings.read_options()
         };
+        options.meanings.ties = Some(self.ties.unwrap_or(Ties::Guessed));
+        options.meanings.order = self.order.as_deref().map(|order| match order {
+            "file" => RealOrder::Lines,
+            _ => RealOrder::Times,
+        });
         options.meanings.is_literal |= JepsenTest::of_history(path).is_literal();
         // The user's checker may compute with values, also next to a built-in one.
         if self.check.is_some() {
@@ -724,13 +741,19 @@ fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport>
         warning: case.history.truncated.as_ref().map(ToString::to_string),
         ..FileReport::default()
     };
+    case.history.warnings.iter().for_each(|it| report.warn(it));
     report = match case.judge {
         Judge::History(checker) => judge_history(case, checker, args, report)?,
         Judge::Detection => judge_detection(case, args, report)?,
         Judge::OwnCheck => own::count_operations(case, args, report)?,
         Judge::Tests => own::judge_executions(case, args, report)?,
     };
+
+    let is_refuted = report.verdict == Conclusion::Invalid;
     own::add_check(case, args, &mut report)?;
+    if !is_refuted && report.verdict == Conclusion::Invalid && ties::is_guessed(case) {
+        return ties::judge_again(case, args, report);
+    }
     if case.judge == Judge::OwnCheck {
         own::doubt_lost_fields(case, args, &mut report);
     }
@@ -798,6 +821,11 @@ fn judge_history(
         own::check_model(case, args)?;
         judged.map_err(read_error)?
     };
+    if judged.verdict == Conclusion::Invalid && ties::is_guessed(case) {
+        (report.operations, report.keys) = (judged.operations, judged.keys);
+        report.checker = checker.checker();
+        return ties::judge_again(case, args, report);
+    }
     if judged.verdict == Conclusion::Valid
         && let Some(reason) = untested_reason(case, checker, &judged)
     {
@@ -808,7 +836,6 @@ fn judge_history(
             (judged.verdict, judged.reason) = (Conclusion::Unknown, Some(reason.to_owned()));
         }
     }
-    case.history.warnings.iter().for_each(|it| report.warn(it));
     if let Some(better) = interpretations::compare(case, checker, &mut judged, &mut report, args) {
         return Ok(better);
     }
@@ -939,6 +966,7 @@ mod tests {
             html: None,
             tried: 0,
             budget: None,
+            ties: None,
         }
     }
 

@@ -17,6 +17,7 @@ use self::pending::PendingEvents;
 use self::sample::Sample;
 use super::fields::RecordPart::{Begin, End, Whole};
 use super::fields::{OpRecord, RecordSet, is_cas, keys};
+use super::order::Slack;
 use super::outcome::{self, AnswerRules, Vocabulary};
 use super::pairs::{self, PairedRecords};
 use super::rows::{RecordReader, RowReader};
@@ -44,6 +45,7 @@ pub(super) struct Decisions {
     pub(super) lacks_ends: bool,
     pub(super) time_scale: (RawTime, RawTime),
     pub(super) duration_scale: f64,
+    pub(super) slack: Slack,
     pub(super) answers: AnswerRules,
 }
 

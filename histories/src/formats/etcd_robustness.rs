@@ -16,6 +16,7 @@ use std::path::{self, Path, PathBuf};
 use self::requests::EtcdOperation;
 use super::calls;
 use super::json::JsonReader;
+use super::order::Evidence;
 use super::rows::RecordReader;
 use super::source::{ByteReader, ParseResult};
 use super::without_blanks;
@@ -80,6 +81,10 @@ pub(super) fn read(source: impl Read) -> ParseResult<History> {
         );
     }
     let all = operations.into_iter().chain(snapshots);
-    calls::add_operations(&mut history, all.map(EtcdOperation::into_record).collect());
+    calls::add_operations(
+        &mut history,
+        all.map(EtcdOperation::into_record).collect(),
+        &Evidence::default(),
+    );
     Ok(history)
 }

@@ -21,6 +21,7 @@ use self::record::{RowField, RowFields};
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
 use super::ambiguity;
 use super::batches::{Decisions, EarlierBatches};
+use super::order::Evidence;
 use super::outcome::{AnswerStyle, Meaning, Meanings, StatusField, StatusKind, Vocabulary};
 use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow};
@@ -275,7 +276,9 @@ pub(super) struct RecordSet {
     pub(super) remarks: Remarks,
     /// What was expected of the first record that is no operation.
     other: Option<ParseError>,
-    pub(super) is_indexed: bool,
+    /// The latest index of a record, and whether one was missing or not above the one before.
+    last_index: Option<u64>,
+    has_odd_index: bool,
     /// Whether operations are invoked and completed in [Jepsen's own terms](jepsen).
     pub(super) is_jepsens: bool,
     /// Whether keys are numbers of rows.
@@ -318,6 +321,7 @@ struct SortedRow<'a> {
     place: Position,
     client: Option<Process>,
     typed: TypeField,
+    index: Option<u64>,
     /// All fields except the client and the type.
     fields: RowFields<'a>,
     /// The first field that needs a value and has none, with what was expected there.
@@ -423,7 +427,6 @@ impl RecordSet {
             return Err(place.expected(expected));
         }
 
-        self.is_indexed |= row.fields.has(Field::Index);
         self.add_record(&mut row)
     }
 
@@ -503,8 +506,13 @@ impl RecordSet {
                 let name = meanings.field(name).unwrap_or(name);
                 row.fields.add(role, name, value);
             }
-            // The position of an event in the file counts.
-            Field::Index if self.is_jepsens && name == "index" => self.is_indexed = true,
+            Field::Index => {
+                row.index = value.as_u64();
+                // In other files, it may also be the position of an element.
+                if !self.is_jepsens || name != "index" {
+                    row.fields.add(role, name, value);
+                }
+            }
             Field::Unknown => row.fields.add_unknown(name.into(), value),
             Field::Instant => {
                 row.fields.add(Field::Start, name, value.clone());
@@ -604,6 +612,11 @@ impl RecordSet {
                 unnamed_error(row.place, std::mem::take(&mut row.fields)),
                 is_operation,
             );
+        }
+
+        if !record.is_nemesis() {
+            self.has_odd_index |= row.index <= self.last_index;
+            self.last_index = row.index;
         }
 
         self.fill_times(&mut record, &mut row.fields)?;
@@ -791,14 +804,14 @@ impl RecordSet {
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
         let place = record.place;
         if record.part != Whole {
-            // Events are in the order of the file, so they need no times.
+            // Events also have the order of their lines, so they need no times. Jepsen writes -1 then.
             fields.take(Field::Index);
-            let time = match fields.take(Field::Time).unwrap_or_default() {
-                // Jepsen writes -1 if it has none.
-                Value::Int(-1) => 0.into(),
-                time => time,
-            };
-            record.begin = self.clock.read(&time, place).ok().flatten();
+            if let Some(time) = fields.take(Field::Time).filter(|it| *it != Value::Int(-1)) {
+                record.begin = self
+                    .read_time(record, record.part == End, &time)
+                    .ok()
+                    .flatten();
+            }
             return Ok(());
         }
         let named_time = fields.get(Field::Start).or(fields.get(Field::End));
@@ -813,7 +826,8 @@ impl RecordSet {
             let with_date = |it: &Value| format!("{} {}", it.to_text(), value.to_text());
             let mut dated = date.as_ref().map(with_date).map(Value::Text);
             dated.take_if(|it| times::parse_time(it).is_none());
-            let time = self.clock.read(dated.as_ref().unwrap_or(&value), place)?;
+            let time =
+                self.read_time(record, role == Field::End, dated.as_ref().unwrap_or(&value))?;
             let expected = "to be a number or a time such as 2026-12-20T03:14:51.2Z";
             time.map(Some)
                 .ok_or_else(|| place.expected(format!("`{name}` {expected}, found {value}")))
@@ -828,7 +842,7 @@ impl RecordSet {
         };
         // A `responseTime` may be the time of the response.
         if times::is_timestamp(record.begin, value) {
-            record.end = self.clock.read(value, place)?;
+            record.end = self.read_time(record, true, value)?;
             return Ok(());
         }
         let expected = || {
@@ -839,6 +853,42 @@ impl RecordSet {
         let duration = RawDuration::new(value, name, scale).ok_or_else(expected)?;
         record.extras_mut().duration = Some(duration);
         Ok(())
+    }
+
+    fn read_time(
+        &mut self,
+        record: &OpRecord,
+        is_end: bool,
+        written: &Value,
+    ) -> ParseResult<Option<RawTime>> {
+        let time = self.clock.read(written, record.place)?;
+        if time.is_some() && !record.is_nemesis() && (self.has_odd_index || !self.is_jepsens) {
+            self.clock
+                .resolution
+                .note(record.client_number(), is_end, written);
+        }
+        Ok(time)
+    }
+
+    /// What the records and the user say about the order of the file.
+    pub(super) fn evidence(&self) -> Evidence {
+        let meanings = &self.words.meanings;
+        let (_, divisor) = self.decisions.time_scale;
+
+        // Starts and ends that pair up by their client show a session. Filling them in has assumed one.
+        let may_be_threads = |name: &String| {
+            self.decisions.are_whole
+                && !self.decisions.lacks_ends
+                && meanings.field(name) != Some("session")
+        };
+        Evidence {
+            ties: meanings.ties,
+            declared: meanings.order,
+            client_field: self.client_field.clone().filter(may_be_threads),
+            slack: self.decisions.slack,
+            coarse_clients: self.clock.resolution.coarse_clients(divisor),
+            is_indexed: self.is_jepsens && !self.has_odd_index,
+        }
     }
 
     /// Settles what all records say together.

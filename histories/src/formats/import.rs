@@ -4,18 +4,18 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use rustc_hash::FxHashMap;
-
-use super::calls::{self, CallSpan, SessionMap};
+use super::calls::{self, CallSpan};
 use super::fields::{FIRST_NAMED, OpRecord, RecordSet};
+use super::order::events::{EventLog, Mark};
+use super::order::{self, Evidence, SessionMap, Sessions, Ties};
 use super::outcome::{self, Vocabulary};
 use super::pairs::PairedRecords;
 use super::rows::{RecordReader, RowReader};
 use super::source::{ParseError, ParseResult, Position};
-use super::times::{self, event_time};
+use super::times::event_time;
 use super::{ambiguity, ignored, merge_records, own_operations, pairs, workload};
 use crate::escape::in_line;
-use crate::objects::is_query;
+use crate::objects::{self, is_query};
 use crate::{Event, History, Kind, OpenQuestion, Process, Truncated, Value, split};
 
 /// So many names are told with their numbers.
@@ -95,11 +95,26 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
     let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));
     history.final_reads = finals.map(|at| line_and_time(&pairs.records[at])).collect();
+
+    let mut evidence = parsed.evidence();
+    let is_lock = |call: &OpRecord| objects::canonical_name(objects::LEASE, &call.f).is_some();
+    if pairs.records.first().is_some_and(is_lock) {
+        evidence.ties.get_or_insert(Ties::Guessed);
+    }
     let sessions = if pairs.are_whole {
         check_times(&mut pairs.records, &parsed, &mut history);
-        add_timed(&mut history, pairs.records, parsed.request)?
+        add_timed(
+            &mut history,
+            pairs.records,
+            parsed.request.take(),
+            &evidence,
+        )?
     } else {
-        add_events(&mut history, merge_records::without_repeats(pairs))
+        add_events(
+            &mut history,
+            merge_records::without_repeats(pairs),
+            &evidence,
+        )
     };
     if !parsed.clients.is_empty() {
         number_names(&mut history, &parsed.clients, &sessions);
@@ -128,8 +143,7 @@ pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, histor
 /// Looks for lines that were collected twice, and for times that order too little.
 fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut History) {
     let meanings = &parsed.words.meanings;
-    let mut spans = CallSpan::of_all(records);
-    let coarseness = times::coarseness(&mut spans);
+    let is_coarse = order::note_coarseness(&mut CallSpan::of_all(records), history);
     let mut seen = HashSet::new();
     let is_repeat = records.iter().map(|it| {
         let data = (&it.f, &it.key, &it.value, &it.answer, &it.extras().request);
@@ -148,38 +162,8 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
         let mut question =
             OpenQuestion::new(topic, ["--repeated-lines keep", "--repeated-lines drop"]);
         // With a coarse clock, equal lines are common.
-        question.if_valid = coarseness.is_some().then_some(false);
+        question.if_valid = is_coarse.then_some(false);
         history.questions.push(question);
-    }
-    note_coarseness(coarseness, &spans, parsed, history);
-}
-
-/// Takes the result of [`times::coarseness`], and the calls that it has sorted.
-pub(super) fn note_coarseness(
-    coarseness: Option<(String, bool)>,
-    calls: &[CallSpan],
-    parsed: &RecordSet,
-    history: &mut History,
-) {
-    match coarseness {
-        None if calls::have_tied_turns(calls) => {}
-        None => return,
-        Some((how, false)) => history.warnings.push(how),
-        Some((how, true)) => {
-            let question =
-                OpenQuestion::new(format!("the order of the operations: {how}"), [""; 0]);
-            history.questions.push(question.limited_to(true, true));
-        }
-    }
-    // Events have one order, so the order within each client also orders those of different clients.
-    if let Some(name) = &parsed.client_field
-        && parsed.words.meanings.field(name) != Some("session")
-    {
-        let topic = "whether operations with equal times took turns in the order of each client (session), \
-                     or may have had any order (none)";
-        let answers = ["session", "none"].map(|it| ambiguity::field_flag(name, it));
-        let question = OpenQuestion::new(topic, answers);
-        history.questions.push(question.limited_to(false, false));
     }
 }
 
@@ -188,6 +172,7 @@ fn add_timed(
     history: &mut History,
     mut records: Vec<OpRecord>,
     request: Option<String>,
+    evidence: &Evidence,
 ) -> ParseResult<SessionMap> {
     let faults: Vec<OpRecord> = records.extract_if(.., |it| it.is_nemesis()).collect();
     let (retries, are_known) = merge_records::merge_retries(&mut records);
@@ -199,7 +184,10 @@ fn add_timed(
     }
     let note = merge_records::merge_steps(&mut records)?;
     history.notes.extend(note);
-    let sessions = calls::add_operations(history, records);
+
+    // Merging has sorted them by time, but their order also depends on their lines.
+    records.sort_by_cached_key(|it| (it.place.line, it.place.column));
+    let sessions = calls::add_operations(history, records, evidence);
     if !faults.is_empty() {
         for fault in faults {
             let line = fault.place.line;
@@ -210,55 +198,43 @@ fn add_timed(
     Ok(sessions)
 }
 
-/// Adds the ends of operations as they stand in the file.
-fn add_events(history: &mut History, records: Vec<OpRecord>) -> SessionMap {
+/// Adds records of which each is one end of an operation.
+fn add_events(
+    history: &mut History,
+    mut records: Vec<OpRecord>,
+    evidence: &Evidence,
+) -> SessionMap {
+    let log = EventLog {
+        count: records.len(),
+        mark_at: &|at| Mark::of(&records[at]),
+        lacks_times: records
+            .iter()
+            .any(|it| it.begin.is_none() && !it.is_nemesis()),
+    };
+    let arrangement = log.arrange(evidence, history);
+    history.doubt = arrangement.step_back.map(|at| {
+        format!(
+            "on line {}, the time of a client jumps back",
+            records[at].place.line
+        )
+    });
+    arrangement.apply(&mut records);
+
     let mut sessions = Sessions::new(records.iter().filter_map(OpRecord::client_number));
-    for record in records {
+    for (at, record) in records.into_iter().enumerate() {
         let line = record.place.line;
         let mut event = to_event(record);
         if let Process::Client(client) = &mut event.process {
-            *client = sessions.process_of(*client, event.kind);
+            *client = arrangement
+                .process_at(at)
+                .unwrap_or_else(|| sessions.process_of(*client, event.kind));
         }
-        event.index = history.events.len() as u64;
+        event.index = at as u64;
         history.push(event, line);
     }
-    sessions.finish(history)
-}
-
-/// A client that goes on after an operation of unknown outcome begins a new session: the operation may
-/// still take effect.
-pub(super) struct Sessions {
-    next: u64,
-    /// Under which number a client goes on, and whether it is to get another.
-    current: FxHashMap<u64, (u64, bool)>,
-    later: SessionMap,
-}
-
-impl Sessions {
-    pub(super) fn new(clients: impl Iterator<Item = u64>) -> Sessions {
-        Sessions {
-            next: clients.max().map_or(0, |most| most.saturating_add(1)),
-            current: FxHashMap::default(),
-            later: SessionMap::new(),
-        }
-    }
-
-    /// The process of a client's next event.
-    pub(super) fn process_of(&mut self, client: u64, kind: Kind) -> u64 {
-        let (process, is_over) = self.current.entry(client).or_insert((client, false));
-        if kind == Kind::Invoke && *is_over {
-            (*process, *is_over) = (self.next, false);
-            self.later.insert(self.next, client);
-            self.next = self.next.saturating_add(1);
-        }
-        *is_over |= kind == Kind::Info;
-        *process
-    }
-
-    pub(super) fn finish(self, history: &mut History) -> SessionMap {
-        history.notes.extend(calls::sessions_note(self.later.len()));
-        self.later
-    }
+    arrangement
+        .into_sessions()
+        .unwrap_or_else(|| sessions.finish(history))
 }
 
 pub(super) fn to_event(record: OpRecord) -> Event {
@@ -302,6 +278,10 @@ pub(super) fn number_names(
             *number -= FIRST_NAMED;
         }
     }
+    let split = history.sessions.iter();
+    history.sessions = split
+        .map(|(part, own)| (part - first, own - first))
+        .collect();
     let shown = named.iter().take(NAMES_SHOWN);
     let shown = shown.map(|(at, name)| format!("{} is {}", at - FIRST_NAMED, in_line(name)));
     let has_more = names.len() > NAMES_SHOWN;

@@ -127,6 +127,10 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
 /// and ask for the same. How many retries there were, and whether the answers say that they are
 /// known.
 pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
+    if records.iter().any(|it| it.extras().request.is_some()) {
+        records.sort_by_cached_key(|it| it.begin);
+    }
+
     let mut first: HashMap<_, usize> = HashMap::new();
     let mut left_out = vec![false; records.len()];
     let are_known = records.iter().any(|it| it.extras().replayed.is_some());

@@ -20,6 +20,7 @@ pub(super) use self::status_words::{
 use super::ambiguity::{ask_for_value, truncate};
 use super::fields::RecordPart::{Begin, Whole};
 use super::fields::{Field, RecordSet};
+use super::order::{RealOrder, Ties};
 use super::own_operations::{self, OwnOperations};
 use super::pairs::PairedRecords;
 use super::remarks::Remark;
@@ -47,6 +48,11 @@ pub struct Meanings {
     pub(super) own_operations: Option<OwnOperations>,
     /// Whether fractions and large numbers are numbers, and not texts.
     pub(super) keeps_numbers: bool,
+    /// How calls with equal times are ordered. The default is [`Ties::Proved`], except for locks, whose
+    /// holders must stay one process each.
+    pub ties: Option<Ties>,
+    /// Which order of a log of events is real; by default, the file shows it.
+    pub order: Option<RealOrder>,
     /// Whether answers are compared as they are, and never decoded.
     pub is_literal: bool,
     /// Whether a line that repeats another is left out; by default it counts, and is a question.

@@ -14,7 +14,7 @@
 //! has no permits at first: `INCR 1` releases one, `DECR 1` acquires one, and `DECR 0` found none.
 //!
 //! If one operation ends at the time at which another begins, PolyLin and fptlin order them.
-//! Tribunal treats them as concurrent, because the times do not prove an order (`calls`). So the
+//! Tribunal treats them as concurrent, because the times do not prove an order (`order`). So the
 //! other tools can report more violations.
 
 use std::io::BufRead;
@@ -22,6 +22,7 @@ use std::io::BufRead;
 use super::calls;
 use super::fields::OpRecord;
 use super::lines::LineReader;
+use super::order::{Evidence, Ties};
 use super::remarks::{Remark, Remarks};
 use super::source::ParseResult;
 use crate::{Header, History, Process, Value};
@@ -42,7 +43,7 @@ pub(super) fn workload_of(name: &str) -> Option<&'static str> {
     found.map(|(_, here)| *here)
 }
 
-pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
+pub(super) fn read(source: impl BufRead, ties: Option<Ties>) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
     let named = match lines.next()? {
         true => lines.text()?.trim().strip_prefix('#').map(str::trim),
@@ -70,7 +71,11 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     }
     let mut history = History::new(Header::new(workload), Vec::new());
     history.warnings = remarks.warnings();
-    calls::add_operations(&mut history, operations);
+    let evidence = Evidence {
+        ties,
+        ..Evidence::default()
+    };
+    calls::add_operations(&mut history, operations, &evidence);
     if matches!(workload, "register" | "semaphore") {
         history.header.initial = Value::Int(0);
     }

@@ -1,22 +1,25 @@
 //! When operations began and ended, as people write it.
 //!
-//! Times are held in millionths of the file's unit until all are known. A missing start or end is
-//! assumed to be as far away as possible, so that no possible order is excluded.
+//! Times are held in billionths of the file's unit until all are known.
 
-use std::collections::HashMap;
+mod durations;
+mod resolution;
 
-use super::ambiguity;
-use super::calls::CallSpan;
-use super::fields::{Field, OpRecord};
+pub(super) use self::durations::RawDuration;
+use self::resolution::Resolution;
+use super::fields::{Field, OpRecord, RecordSet};
+use super::order::Slack;
 use super::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
 use crate::{Value, datetime};
 
-/// A time in millionths of the unit of its file; after [`Clock::normalize`], that of an event.
+/// A time in billionths of the unit of its file; after [`Clock::normalize`], that of an event.
 pub(super) type RawTime = i128;
 
-const MILLION: RawTime = 1_000_000;
-const DAY: RawTime = 86_400 * MILLION;
+/// The digits after the point that count: those of nanoseconds.
+const DECIMALS: u8 = 9;
+pub(super) const UNIT: RawTime = 1_000_000_000;
+const DAY: RawTime = 86_400 * UNIT;
 
 /// How many seconds the units have that names end with.
 const SCALES: [(&str, f64); 4] = [("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9), ("s", 1.0)];
@@ -46,7 +49,7 @@ pub(super) fn is_time_field(name: &str) -> bool {
 
 pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
     match value {
-        Value::Int(number) => Some(RawTime::from(*number) * MILLION),
+        Value::Int(number) => Some(RawTime::from(*number) * UNIT),
         Value::Text(_) => {
             // As PowerShell writes dates.
             let text = value.as_text()?.trim().trim_start_matches("/Date(");
@@ -54,13 +57,13 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
             if let Ok(whole) = text.parse() {
                 return parse_time(&Value::Int(whole));
             }
-            // A comma is what some spreadsheets write.
-            if let Ok(number) = text.replace(',', ".").parse::<f64>() {
-                return (number.abs() < 1e20).then(|| (number * 1e6).round() as RawTime);
+            if let Some(time) = parse_decimal(text) {
+                return Some(time);
             }
             let (local, zone) = split_zone(text)?;
             let micros = datetime::parse_cell(local).or_else(|| datetime::parse_datetime(local))?;
-            Some(RawTime::from(micros) - RawTime::from(zone_offset(zone).unwrap_or(0)) * MILLION)
+            let nanos = RawTime::from(micros) * 1_000 + billionths(fraction_of(local)) % 1_000;
+            Some(nanos - RawTime::from(zone_offset(zone).unwrap_or(0)) * UNIT)
         }
         // MongoDB's dates and numbers, and what Rust and protocol buffers write.
         Value::Map(fields) => {
@@ -73,15 +76,57 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
                 found?.1.as_u64()
             };
             let (seconds, nanos) = (number("sec")?, number("nano").unwrap_or(0));
-            Some((RawTime::from(seconds) * 1_000_000_000 + RawTime::from(nanos)) * MILLION)
+            Some((RawTime::from(seconds) * 1_000_000_000 + RawTime::from(nanos)) * UNIT)
         }
         _ => None,
     }
 }
 
+/// A float has no room for the nanoseconds of today, so it is only for numbers with an exponent. A comma is
+/// what some spreadsheets write.
+fn parse_decimal(text: &str) -> Option<RawTime> {
+    if let Some((whole, fraction)) = text.split_once(['.', ','])
+        && let Ok(whole) = whole.parse::<u64>()
+        && fraction.bytes().all(|byte| byte.is_ascii_digit())
+    {
+        return Some(RawTime::from(whole) * UNIT + billionths(fraction));
+    }
+    let number: f64 = text.replace(',', ".").parse().ok()?;
+    (number.abs() < 1e20).then(|| (number * UNIT as f64).round() as RawTime)
+}
+
+/// The digits after the point of a number, or of the seconds of a date.
+fn fraction_of(text: &str) -> &str {
+    let time = text.split_once(':').map_or(text, |(_, rest)| rest);
+    let rest = time.split_once(['.', ',']).map_or("", |(_, rest)| rest);
+    &rest[..rest.bytes().take_while(u8::is_ascii_digit).count()]
+}
+
+fn billionths(fraction: &str) -> RawTime {
+    let digits = fraction
+        .bytes()
+        .chain(std::iter::repeat(b'0'))
+        .take(DECIMALS.into());
+    digits
+        .fold(0, |number, digit| 10 * number + u32::from(digit - b'0'))
+        .into()
+}
+
+/// The number of digits after the point with which a time or a duration is written.
+fn decimals(value: &Value) -> u8 {
+    let Some(text) = value.field("$date").unwrap_or(value).as_text() else {
+        return 0;
+    };
+    let exponent = text
+        .split_once(['e', 'E'])
+        .and_then(|(_, it)| it.parse::<i16>().ok());
+    let digits = fraction_of(text).len() as i64 - i64::from(exponent.unwrap_or(0));
+    digits.clamp(0, DECIMALS.into()) as u8
+}
+
 /// A time or a duration as it is written, or a date in seconds since 1970.
 pub(super) fn parse_number(value: &Value) -> Option<f64> {
-    parse_time(value).map(|time| time as f64 / MILLION as f64)
+    parse_time(value).map(|time| time as f64 / UNIT as f64)
 }
 
 /// The number of units in a second, if the number is a time since 1970 between 2001 and 2128.
@@ -109,7 +154,7 @@ fn zone_offset(zone: &str) -> Option<i64> {
 
 /// Whether a number beside a time of today is one as well, and not before it.
 pub(super) fn is_timestamp(begin: Option<RawTime>, number: &Value) -> bool {
-    begin >= Some(100_000_000 * MILLION) && parse_time(number) >= begin
+    begin >= Some(100_000_000 * UNIT) && parse_time(number) >= begin
 }
 
 /// What the times of a file have in common. Only their order decides a verdict.
@@ -121,6 +166,7 @@ pub(super) struct Clock {
     unclear_date: Option<String>,
     first_zone: Option<String>,
     pub(super) lacks_dates: bool,
+    pub(super) resolution: Resolution,
 }
 
 impl Clock {
@@ -199,20 +245,57 @@ impl Clock {
     }
 
     /// Converts all times to those of events, which are whole and not negative. Times with fractions
-    /// count as seconds, unless they are too large for that. Returns the new zero and the factor.
+    /// count as seconds, unless they are too large for that. Returns the new zero and the divisor.
     pub(super) fn normalize(&self, records: &mut [OpRecord]) -> (RawTime, RawTime) {
         let zero = all_times(records).fold(0, |least, it| RawTime::min(least, *it));
         let latest = all_times(records).fold(zero, |most, it| most.max(*it));
-        let factor = match (latest - zero) / MILLION {
-            0..9_200_000_000 if self.has_fractions => 1_000 * MILLION,
-            0..9_200_000_000_000 if self.has_fractions => MILLION,
-            _ => 1,
+        let divisor = match (latest - zero) / UNIT {
+            0..9_200_000_000 if self.has_fractions => 1,
+            0..9_200_000_000_000 if self.has_fractions => 1_000,
+            0..9_200_000_000_000_000 if self.has_fractions => 1_000_000,
+            _ => UNIT,
         };
         for time in all_times(records) {
-            *time = ((*time - zero) * factor / MILLION).min(u64::MAX.into());
+            *time = ((*time - zero) / divisor).min(u64::MAX.into());
         }
-        (zero, factor)
+        (zero, divisor)
     }
+}
+
+/// Gives the times of all records one unit, and refuses those that cannot be meant. Returns notes.
+pub(super) fn settle(
+    records: &mut [OpRecord],
+    are_whole: bool,
+    parsed: &mut RecordSet,
+) -> ParseResult<Vec<String>> {
+    let midnight = match parsed.clock.pass_midnight(records) {
+        // Events also have the order of their lines.
+        Err(_) if !are_whole => None,
+        note => note?,
+    };
+    let durations = durations::apply(records, &parsed.clock)?;
+    let (zero, divisor) = parsed.clock.normalize(records);
+
+    parsed.decisions.time_scale = (zero, divisor);
+    parsed.decisions.duration_scale = durations.scale;
+    parsed.decisions.slack = match u64::try_from(durations.slack / divisor).unwrap_or(u64::MAX) {
+        0 => Slack::None,
+        width if durations.are_from_ends => Slack::OfBegins(width),
+        width => Slack::OfEnds(width),
+    };
+
+    let is_reversed = |it: &&OpRecord| it.end.is_some() && it.end < it.begin;
+    if let Some(wrong) = records.iter().find(is_reversed) {
+        return Err(wrong.place.expected("an end that is not before the start"));
+    }
+
+    let mut notes = Vec::from_iter(durations.note.into_iter().chain(midnight));
+    if durations.slack > 0 {
+        notes.push(
+            "times and durations are rounded, so each call counts as a tick longer".to_owned(),
+        );
+    }
+    Ok(notes)
 }
 
 /// A time after [`Clock::normalize`].
@@ -223,199 +306,6 @@ pub(super) fn event_time(time: Option<RawTime>) -> u64 {
 fn all_times(records: &mut [OpRecord]) -> impl Iterator<Item = &mut RawTime> {
     let both = records.iter_mut().map(|it| [&mut it.begin, &mut it.end]);
     both.flatten().flatten()
-}
-
-/// How long something took, as it is written.
-#[derive(Clone, Debug)]
-pub(super) struct RawDuration {
-    number: f64,
-    /// The field that says it.
-    name: String,
-    /// Of how many seconds the times beside it are multiples, if a name says it.
-    scale: Option<f64>,
-}
-
-impl RawDuration {
-    pub(super) fn new(value: &Value, name: &str, scale: Option<f64>) -> Option<Self> {
-        let with_unit = value.as_text().and_then(parse_seconds);
-        let name = with_unit.map_or(name, |_| "duration_s").to_owned();
-        let number = with_unit.or_else(|| match value {
-            Value::Int(number) => Some(*number as f64),
-            Value::Text(text) => {
-                let number = text.trim().replace(',', ".").parse().ok();
-                number.filter(|number| *number >= 0.0 && *number < 1e15)
-            }
-            Value::Map(_) => parse_time(value).map(|time| time as f64 / 1e15),
-            _ => None,
-        })?;
-        Some(RawDuration {
-            number,
-            name,
-            scale,
-        })
-    }
-}
-
-/// How many seconds a text names with their unit, as Go does: `1.5ms`.
-fn parse_seconds(text: &str) -> Option<f64> {
-    let text = text.trim();
-    // Java's `PT0.005S`, and .NET's `00:00:00.005`.
-    let clock = text.strip_prefix("PT").and_then(|it| it.strip_suffix('S'));
-    if let Some(seconds) = clock.or(text.contains(':').then_some(text)) {
-        let parts = seconds.split([':', 'H', 'M']).map(str::parse::<f64>);
-        let sum = |sum: Option<f64>, part: Result<f64, _>| Some(sum? * 60.0 + part.ok()?);
-        return parts.fold(Some(0.0), sum);
-    }
-    let unit = text.find(|letter: char| letter.is_alphabetic())?;
-    let (number, unit) = text.split_at(unit);
-    let scale = match unit {
-        "ns" => 1e-9,
-        "us" | "µs" | "μs" => 1e-6,
-        "ms" => 1e-3,
-        "s" | "sec" => 1.0,
-        _ => return None,
-    };
-    let number: f64 = number.trim().parse().ok()?;
-    (number >= 0.0).then_some(number * scale)
-}
-
-/// Gives whole operations their other end of which it is known how long they took. Returns the result
-/// of [`unit_beside`].
-pub(super) fn apply_durations(
-    records: &mut [OpRecord],
-    clock: &Clock,
-) -> ParseResult<(f64, Option<String>)> {
-    let (scale, note) = unit_beside(records, clock)?;
-    for record in records {
-        let Some(duration) = &record.extras().duration else {
-            continue;
-        };
-        let span = match clock.has_fractions {
-            true => (duration.number * scale * 1e6).ceil() as RawTime,
-            false => (duration.number * scale).ceil() as RawTime * MILLION,
-        };
-        record.begin = record.begin.or(record.end.map(|end| end - span.max(0)));
-        record.end = record.end.or(record.begin.map(|begin| begin + span.max(0)));
-    }
-    Ok((scale, note))
-}
-
-/// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
-/// if not by a name.
-fn unit_beside(records: &[OpRecord], clock: &Clock) -> ParseResult<(f64, Option<String>)> {
-    let Some((record, duration)) = with_durations(records).next() else {
-        return Ok((1.0, None));
-    };
-    let time = record.begin.or(record.end).unwrap_or(0);
-    let of_times = duration.scale.or(match time.abs() / MILLION {
-        0..100_000_000 if !clock.has_fractions => None,
-        0..100_000_000_000 => Some(1.0),
-        100_000_000_000..100_000_000_000_000 => Some(1e-3),
-        100_000_000_000_000..100_000_000_000_000_000 => Some(1e-6),
-        _ => Some(1e-9),
-    });
-    match (unit_of_field(&duration.name), of_times) {
-        (Some(unit), Some(times)) => Ok((unit / times, None)),
-        // Small numbers beside each other have one unit.
-        (_, None) => Ok((1.0, None)),
-        (None, Some(times)) => {
-            let name = &duration.name;
-            if let Some((unit, fits)) = infer_unit(records, times) {
-                let note =
-                    format!("`{name}` counts {unit}: no other unit fits the times beside it");
-                return Ok((fits, Some(note)));
-            }
-            let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
-            let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
-            ambiguity::ask_meaning(record.place, &question, name, &units)
-        }
-    }
-}
-
-fn with_durations(records: &[OpRecord]) -> impl Iterator<Item = (&OpRecord, &RawDuration)> {
-    let records = records.iter();
-    records.filter_map(|it| Some((it, it.extras().duration.as_ref()?)))
-}
-
-/// The only unit in which operations fill a good part of the time until their client begins the next,
-/// and not more than that; as a multiple of that of the times, which have so many seconds.
-fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
-    let call = |(it, took): (&OpRecord, &RawDuration)| {
-        Some((it.client?, it.begin.or(it.end)? as f64 / 1e6, took.number))
-    };
-    let mut calls: Vec<_> = with_durations(records).filter_map(call).collect();
-    calls.sort_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
-    let pairs = calls.windows(2).filter(|both| both[0].0 == both[1].0);
-    // A few may look like anything.
-    if pairs.clone().count() < 8 {
-        return None;
-    }
-    let parts = pairs.map(|both| both[0].2 / (both[1].1 - both[0].1).max(1e-9));
-    let most = parts.fold(0.0, f64::max);
-    let mut units = SCALES.iter().map(|(name, unit)| (*name, unit / times));
-    units.find(|(_, unit)| (0.03..2.0).contains(&(most * unit)))
-}
-
-/// Fills in the begins or ends that whole operations lack; how that was done, in words.
-pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
-    let mut records: Vec<&mut OpRecord> = records.iter_mut().collect();
-    let missing = records.iter().filter(|it| it.begin.is_none()).count();
-    if missing > 0 {
-        records.sort_by_key(|it| it.end);
-        // When each client was free.
-        let mut free: HashMap<u64, RawTime> = HashMap::new();
-        for record in &mut records {
-            let client = record.client_number();
-            let since = client.and_then(|it| free.get(&it).copied());
-            record.begin = record.begin.or(since).or(Some(0));
-            free.extend(client.zip(record.end));
-        }
-        let which = match missing == records.len() {
-            true => "operations have".to_owned(),
-            false => format!("{missing} of {} operations have", records.len()),
-        };
-        let how = "each may have begun as soon as its client was free";
-        return Some(format!("{which} no start: {how}"));
-    }
-    if records.len() < 2 || records.iter().any(|it| it.end.is_some()) {
-        return None;
-    }
-    records.sort_by_key(|it| it.begin);
-    let latest = records.last()?.begin;
-    let mut next: HashMap<u64, RawTime> = HashMap::new();
-    for record in records.into_iter().rev() {
-        let client = record.client_number();
-        record.end = client.and_then(|it| next.get(&it).copied()).or(latest);
-        next.extend(client.zip(record.begin));
-    }
-    let how = "operations have no end: each may have lasted until its client began the next";
-    Some(how.to_owned())
-}
-
-/// Describes a clock that orders little, because most operations share their start and their end
-/// with those of another client. The flag is set if it orders next to nothing.
-///
-/// Sorts the calls by their times and clients.
-pub(super) fn coarseness(calls: &mut [CallSpan]) -> Option<(String, bool)> {
-    calls.sort_unstable_by_key(|it| (it.begin, it.end, it.client));
-    let ticks = calls.chunk_by(|one, other| (one.begin, one.end) == (other.begin, other.end));
-    let is_tie = |tick: &&[CallSpan]| {
-        let (first, last) = (tick[0], tick[tick.len() - 1]);
-        // Only made-up times are small.
-        (Some(first.begin) == first.end || first.begin > 10_u64.pow(15))
-            && tick.len() > 1
-            && (first.client.is_none() || first.client != last.client)
-    };
-    let tied: usize = ticks.clone().filter(is_tie).map(<[_]>::len).sum();
-    let ordered = calls
-        .windows(2)
-        .filter(|both| both[0].end < Some(both[1].begin));
-    let (all, ordered) = (calls.len(), ordered.count());
-    let text = format!(
-        "the times are so coarse that only {ordered} of {all} operations began after the previous \
-         one had ended; finer times may show a violation"
-    );
-    (all > 2 && tied * 2 > all).then(|| (text, ticks.count() <= 3))
 }
 
 #[cfg(test)]

@@ -124,11 +124,11 @@ impl Packer {
     pub(crate) fn add_all(
         &mut self,
         events: Vec<PackedEvent>,
-        mut process_of: impl FnMut(&PackedEvent) -> Process,
+        mut process_of: impl FnMut(usize, &PackedEvent) -> Process,
     ) -> Option<()> {
         self.lists.events = events;
         for place in 0..self.lists.events.len() {
-            self.assign(place, process_of(&self.lists.events[place]))?;
+            self.assign(place, process_of(place, &self.lists.events[place]))?;
         }
         Some(())
     }

@@ -37,6 +37,7 @@ impl TxnBuilder {
                 initial,
                 nil: header.nil,
                 clients: Vec::new(),
+                is_order_guessed: false,
                 others: Vec::new(),
                 atoms,
             },

@@ -8,7 +8,8 @@ use std::path::Path;
 use rustc_hash::FxHashSet;
 
 use super::{TransactionFile, fast_reader};
-use crate::{Format, History, HistoryError, Input, formats};
+use crate::formats::{self, RealOrder};
+use crate::{Format, History, HistoryError, Input, Meanings};
 
 impl TransactionFile {
     /// A history of the transactions with these numbers, and of all faults. Only their lines of the file at
@@ -31,7 +32,9 @@ impl TransactionFile {
         let lines = select_lines(source, &invocations, self.format == Format::Jsonl);
         let lines = lines.map_err(|error| HistoryError::of_io(path, error))?;
 
-        let mut history = formats::read(&*lines.text, path, self.format)?;
+        let mut meanings = Meanings::default();
+        meanings.order = Some(RealOrder::Lines);
+        let mut history = formats::read_with(&*lines.text, path, self.format, meanings)?;
         for (event, line) in history.events.iter_mut().zip(history.lines.drain(..)) {
             event.index = lines.indices[line - 1];
         }

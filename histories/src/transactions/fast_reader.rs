@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 use super::atoms::Atom;
 use super::builder::{ListRead, TxnBuilder};
 use super::{Key, KeyType, MicroTag, TXN, Transactions, sessions};
+use crate::formats::order::events::TieFinder;
 use crate::operation::ProcessState;
 use crate::{Format, Header, Kind, formats};
 
@@ -41,7 +42,7 @@ pub(super) fn read(
         builder: TxnBuilder::new(&header),
         has_indices,
         index_next: 0,
-        time_last: i64::MIN,
+        order: LineOrder::default(),
         clients: FxHashMap::default(),
     };
     loop {
@@ -67,6 +68,7 @@ pub(super) fn read(
     if !has_indices && reader.builder.all.keys.iter().any(is_appended) {
         header.workload = "list-append".to_owned();
     }
+    reader.builder.all.is_order_guessed = reader.order.has_odd_index && reader.order.has_ties;
     Ok(Some((header, reader.builder.finish())))
 }
 
@@ -75,8 +77,39 @@ struct FastReader {
     /// Whether events have an index; otherwise it is their position.
     has_indices: bool,
     index_next: u64,
-    time_last: i64,
+    order: LineOrder,
     clients: FxHashMap<u64, ProcessState>,
+}
+
+/// Whether the order of the lines is real, by the rules of [`formats::order::events`].
+#[derive(Default)]
+struct LineOrder {
+    last_index: Option<i64>,
+    has_odd_index: bool,
+    last_time: Option<i64>,
+    runs_back: bool,
+    ties: TieFinder,
+    has_ties: bool,
+}
+
+impl LineOrder {
+    /// `None` if the lines must be sorted.
+    fn add(&mut self, fields: &LineFields) -> Option<()> {
+        let Some(client) = fields.process? else {
+            return Some(());
+        };
+        self.has_odd_index |= fields.index <= self.last_index;
+        self.last_index = fields.index;
+
+        if let Some(time) = fields.time {
+            self.runs_back |= self.last_time.replace(time) > Some(time);
+            self.has_ties |= self.ties.is_tie(time as u64, client, fields.kind?);
+        }
+        if self.has_odd_index && self.runs_back {
+            return None;
+        }
+        Some(())
+    }
 }
 
 /// The fields of a line, without the value.
@@ -135,11 +168,7 @@ impl FastReader {
             text.at = value?;
             self.read_operation(&fields, &mut text)?;
         }
-        let time = fields.time.unwrap_or(self.time_last);
-        // With indices, the order of the lines counts even where the clock runs back.
-        let is_later = time >= self.time_last || fields.index.is_some();
-        self.time_last = time;
-        is_later.then_some(())
+        self.order.add(&fields)
     }
 
     fn read_operation(&mut self, fields: &LineFields, text: &mut LineCursor<'_>) -> Option<()> {

@@ -166,7 +166,7 @@ pub(crate) fn collect_keys<'a>(
         let f = spec.canonical_name(&invocation.f);
         let raw = RawCall {
             process: match invocation.process {
-                Process::Client(process) => process,
+                Process::Client(process) => history.session_of(process),
                 Process::Nemesis => u64::MAX,
             },
             f: f.map_err(DecodeError::InCall).map_err(malformed)?,

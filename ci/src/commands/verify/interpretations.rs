@@ -243,7 +243,7 @@ fn report_reach(report: &FileReport) -> Option<i64> {
     proof_reach(report.witness.as_ref(), report.operations)
 }
 
-fn can_reread(file: &Path) -> bool {
+pub fn can_reread(file: &Path) -> bool {
     file.is_file() || file.is_dir()
 }
 
@@ -254,7 +254,7 @@ fn prepend(flags: &str, readings: &mut [FlagVerdict]) {
 }
 
 /// Each way on a line that can be typed. Of many, the first few with each verdict.
-fn command_lines(file: &Path, args: &VerifyArgs, readings: &[FlagVerdict]) -> String {
+pub fn command_lines(file: &Path, args: &VerifyArgs, readings: &[FlagVerdict]) -> String {
     let (again, has_many) = (args.to_command(file), readings.len() > LINES_MAX);
     let mut readings: Vec<&FlagVerdict> = readings.iter().collect();
     readings.sort_by_key(|it| has_many && is_doubt(&it.flags));

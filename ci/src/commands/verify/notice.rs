@@ -5,7 +5,7 @@ use std::cell::Cell;
 use tribunal_checker::checkers::Checker;
 use tribunal_terminal::oom;
 
-use super::{InputFile, Streamed, VerifyArgs, interpretations, recorded};
+use super::{InputFile, Streamed, VerifyArgs, interpretations, recorded, ties};
 
 /// The whole report on a shorter history follows at once.
 const OPERATIONS_MIN: usize = 50_000;
@@ -32,6 +32,7 @@ impl<'a> EarlyNotice<'a> {
     /// Waits if the file can also be read in another way.
     pub fn give_if_certain(&self) {
         if self.is_due.get()
+            && !ties::is_guessed(self.case)
             && interpretations::open_questions(self.case, self.checker, false, self.args).is_empty()
         {
             self.give();

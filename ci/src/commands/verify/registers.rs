@@ -44,7 +44,7 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     }
     let judge = args.apply_flags(judge, &mut packed.outline)?;
 
-    if args.tried == 0 {
+    if args.is_first_reading() {
         input::print_notes(&packed.outline, path);
     }
     let outline = packed.outline.clone();

@@ -22,6 +22,7 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let FilePrompt { file, path, args } = *prompt;
     let has_flags = args.changes_events()
         || !args.meanings.to_flags().is_empty()
+        || args.ties.is_some()
         || args.initial.is_some()
         || args.engine.is_some();
     let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
@@ -33,6 +34,7 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
         return Ok(None);
     };
     let mut history = History::new(read.header.clone(), Vec::new());
+    history.open_order.is_guessed = read.transactions.is_order_guessed;
     if read.format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
@@ -96,6 +98,15 @@ fn session_level(mut level: Level) -> Level {
 }
 
 pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
+    // Sessions that equal times have split were not checked whole.
+    if history.open_order.tied_clients > 0 && !history.open_order.is_guessed {
+        for level in &mut levels.hold {
+            level.keeps_to = ExtraOrder::Nothing;
+        }
+        levels.hold.sort_unstable();
+        levels.hold.dedup();
+    }
+
     if history.header.order == Order::Sessions {
         for all in [&mut levels.hold, &mut levels.broken] {
             for level in all.iter_mut().filter(|it| it.keeps_to == ExtraOrder::Time) {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::formats::calls::{self, CallSpan, SessionMap};
+use crate::formats::calls::{self, CallSpan};
 use crate::formats::fields::{FIRST_NAMED, OpRecord, RecordPart, RecordSet};
-use crate::formats::import::{self, Sessions};
-use crate::formats::pairs::{count_joins, running_back};
-use crate::formats::times::{self, RawTime, event_time};
+use crate::formats::import;
+use crate::formats::order::events::{EventLog, Mark};
+use crate::formats::order::{self, SessionMap, Sessions};
+use crate::formats::times::event_time;
 use crate::packed::{EventParts, PackedEvent, Packer};
 use crate::{Kind, Process, Value};
 
@@ -36,7 +37,6 @@ impl PendingEvents {
     }
 
     pub(super) fn add_fault(&mut self, record: OpRecord, packer: &mut Packer) {
-        self.lacks_times |= record.begin.is_none();
         let line = record.place.line;
         let mut event = import::to_event(record);
         event.index = self.events.len() as u64;
@@ -92,7 +92,7 @@ impl PendingEvents {
         let sessions = if parsed.decisions.are_whole {
             self.order_calls(first, parsed, packer)?
         } else {
-            self.keep_order(first, parsed, packer)?
+            self.order_events(first, parsed, packer)?
         };
         if !parsed.clients.is_empty() {
             import::number_names(&mut packer.outline, &parsed.clients, &sessions);
@@ -100,30 +100,56 @@ impl PendingEvents {
         Some(())
     }
 
-    fn keep_order(self, first: u64, parsed: &RecordSet, packer: &mut Packer) -> Option<SessionMap> {
-        if !parsed.is_indexed && !self.lacks_times && self.may_be_out_of_order() {
+    fn order_events(
+        mut self,
+        first: u64,
+        parsed: &RecordSet,
+        packer: &mut Packer,
+    ) -> Option<SessionMap> {
+        let mark_of = |event: &PackedEvent| Mark {
+            time: event.time,
+            client: client_of(event).map(|it| first + it),
+            kind: event.kind,
+        };
+        let log = EventLog {
+            count: self.events.len(),
+            mark_at: &|at| mark_of(&self.events[at]),
+            lacks_times: self.lacks_times,
+        };
+        let arrangement = log.arrange(&parsed.evidence(), &mut packer.outline);
+        if arrangement.step_back.is_some() {
             return None;
         }
+        arrangement.apply(&mut self.events);
 
-        let mut sessions = Sessions::new(
-            self.events
+        // The faults are in the outline, with their positions in the file.
+        if !arrangement.positions.is_empty() {
+            packer.outline.order_by_time();
+            let places = self
+                .events
                 .iter()
-                .filter_map(client_of)
-                .map(|it| first + it),
-        );
-        packer.add_all(self.events, |event| match client_of(event) {
-            Some(client) => {
-                Process::Client(sessions.process_of(first + client, event.kind) - first)
+                .zip(0..)
+                .filter(|(it, _)| it.process == NEMESIS);
+            for (fault, (_, index)) in packer.outline.events.iter_mut().zip(places) {
+                fault.index = index;
             }
-            None => Process::Nemesis,
-        })?;
-        Some(sessions.finish(&mut packer.outline))
-    }
+        }
 
-    fn may_be_out_of_order(&self) -> bool {
-        let times = self.events.iter().map(|event| RawTime::from(event.time));
-        count_joins(self.events.iter().map(client_of).zip(times.clone())) > 0
-            || running_back(times).is_some()
+        let mut sessions = Sessions::new(self.events.iter().filter_map(|it| mark_of(it).client));
+        packer.add_all(self.events, |at, event| {
+            let Some(client) = mark_of(event).client else {
+                return Process::Nemesis;
+            };
+            let process = arrangement
+                .process_at(at)
+                .unwrap_or_else(|| sessions.process_of(client, event.kind));
+            Process::Client(process - first)
+        })?;
+        Some(
+            arrangement
+                .into_sessions()
+                .unwrap_or_else(|| sessions.finish(&mut packer.outline)),
+        )
     }
 
     fn order_calls(
@@ -132,16 +158,16 @@ impl PendingEvents {
         parsed: &RecordSet,
         packer: &mut Packer,
     ) -> Option<SessionMap> {
-        let coarseness = times::coarseness(&mut self.calls);
+        order::note_coarseness(&mut self.calls, &mut packer.outline);
         if parsed.words.meanings.drops_duplicates != Some(false) && self.has_repeated_call(packer) {
             return None;
         }
-        import::note_coarseness(coarseness, &self.calls, parsed, &mut packer.outline);
 
-        let sessions = calls::order_calls(&mut self.calls, false, &mut packer.outline);
-        for (place, kind) in calls::order_events(&self.calls) {
+        let sessions = order::order_calls(&mut self.calls, &parsed.evidence(), &mut packer.outline);
+        for (place, kind) in order::order_events(&self.calls) {
             let call = &self.calls[place as usize];
-            let event = self.events_of(call)[usize::from(kind != Kind::Invoke)];
+            let mut event = self.events_of(call)[usize::from(kind != Kind::Invoke)];
+            event.time = call.time_of(kind);
             packer.add(event, Process::Client(call.process() - first))?;
         }
         Some(sessions)

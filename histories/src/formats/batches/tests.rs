@@ -127,7 +127,8 @@ const EDN_MISFITS: [&str; 5] = [
     "{:time 999000000, :process 90, :type :invoke, :f :enqueue, :value [0 3]}",
     "{:time 999000000, :process 90, :type :ok, :f :write, :value [0 3]}",
     "{:time 999000000, :process 90, :type :invoke, :f :write, :value [0 \"1\"]}",
-    "{:time 0, :process 90, :type :invoke, :f :write, :value [0 3]}",
+    "{:time 9, :process 90, :type :invoke, :f :write, :value [0 3]}
+     {:time 5, :process 90, :type :ok, :f :write, :value [0 3]}",
 ];
 const CALL_MISFITS: [&str; 8] = [
     r#"{"client":"z","op":"SET","key":0,"value":1,"start":-7,"end":9}"#,
@@ -139,6 +140,20 @@ const CALL_MISFITS: [&str; 8] = [
     r#"{"client":"z","op":"clear","start":7,"end":9}"#,
     r#"{"client":"z","op":"commit","key":0,"start":7,"end":9}"#,
 ];
+
+#[test]
+fn events_are_sorted_and_untied_as_in_a_whole_file() {
+    let mut lines = as_events(&sample(1), |[time, process, kind, f, value]| {
+        let time = time.parse::<u64>().unwrap() / 5_000_000;
+        format!("{{:process {process}, :time {time}, :type :{kind}, :f :{f}, :value {value}}}")
+    });
+    assert!(packs(&lines.join("\n"), Format::Edn));
+
+    for buffer in lines.chunks_mut(12) {
+        buffer.sort_by_key(|line| line[..line.find(',').unwrap()].to_owned());
+    }
+    assert!(packs(&lines.join("\n"), Format::Edn));
+}
 
 #[test]
 fn a_late_record_that_does_not_fit_is_noticed() {

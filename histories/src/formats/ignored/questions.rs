@@ -14,7 +14,7 @@ use crate::formats::ambiguity::{field_flag, field_flags};
 use crate::formats::fields::{Field, RecordSet, micro_name};
 use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count, may_be_results};
 use crate::formats::pairs::PairedRecords;
-use crate::formats::times::parse_time;
+use crate::formats::times::{UNIT, parse_time};
 use crate::objects::{KV, canonical_name};
 use crate::{History, OpenQuestion, Value};
 
@@ -142,7 +142,7 @@ impl<'a> FieldProfile<'a> {
     fn may_be_option(&self, pattern: FieldPattern) -> bool {
         // A deadline grows with time, and so may a priority.
         let is_later = |(op, it): (&CompletedOp, _)| {
-            parse_time(it).map(|it| it / 1_000_000) > Some(op.span[0].min(100_000_000))
+            parse_time(it).map(|it| it / UNIT) > Some(op.span[0].min(100_000_000))
         };
         let is_deadline = || !self.are_updates_writes() || self.cells().all(is_later);
         let is_true = |it: &Value| *it == Value::Bool(true);

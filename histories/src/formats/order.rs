@@ -1,0 +1,234 @@
+//! The one place that decides which call of a log precedes which.
+//!
+//! A recorded time is an interval as wide as its resolution, so equal times prove nothing. One call
+//! precedes another only if
+//!
+//! - it ended at an earlier time than the other began,
+//! - the order of the lines is known to be real ([`events`]), or
+//! - both belong to one session ([`turns`]).
+//!
+//! A history is a sequence of events, and that cannot say all of this at once. If the sessions `a` and `b`
+//! each take a *turn*, ending one call and beginning the next, in the same tick, any sequence also puts a
+//! call of one before a call of the other (Fishburn, "Intransitive Indifference with Unequal Indifference
+//! Intervals", 1970, theorem 4). So a file is read with more order than it proves, or with less: [`Ties`]
+//! chooses. The first can only show that it is valid, and the second only that it is not.
+
+pub(crate) mod events;
+mod processes;
+mod turns;
+
+use std::collections::BTreeMap;
+
+pub(super) use self::processes::{SessionMap, Sessions};
+use self::turns::Turns;
+use super::ambiguity::field_flag;
+use super::calls::CallSpan;
+use crate::{History, Kind, OpenQuestion};
+
+/// How to order the calls of a log where its times do not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Ties {
+    /// Only as the file proves. A client may become several processes. A violation is certain.
+    Proved,
+    /// Also as the client with this number, below [`OpenOrder::tied_clients`], made its calls.
+    OfClient(usize),
+    /// As every client made its calls, which also orders some calls of different clients. A valid verdict
+    /// is certain.
+    Guessed,
+}
+
+/// Which order of a log of events is real, as its user says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RealOrder {
+    /// That of its lines.
+    Lines,
+    /// That of its times, even if some have fewer digits than others.
+    Times,
+}
+
+/// What a file leaves open about the order of its calls.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OpenOrder {
+    /// Whether the history has an order that the file does not prove.
+    pub is_guessed: bool,
+    /// The number of readings with [`Ties::OfClient`] that have more order than [`Ties::Proved`].
+    pub tied_clients: usize,
+    /// Set if a violation in one of these is no verdict. It is one with the first answer.
+    pub doubt: Option<OpenQuestion>,
+    /// Set if the guess is the order of the lines, which may be real.
+    pub doubt_about_lines: Option<OpenQuestion>,
+}
+
+/// What is known about the order of a file, apart from its times.
+#[derive(Default)]
+pub(super) struct Evidence {
+    pub(super) ties: Option<Ties>,
+    pub(super) declared: Option<RealOrder>,
+    /// The field with the clients' names, unless each name is known to be one session.
+    pub(super) client_field: Option<String>,
+    pub(super) slack: Slack,
+    /// The resolution of each client whose times have fewer digits than others.
+    pub(super) coarse_clients: BTreeMap<Option<u64>, u64>,
+    /// Whether it has Jepsen's `:index`, which counts events as they happen.
+    pub(super) is_indexed: bool,
+}
+
+/// How far one end of each call was moved outwards, because it was computed from a rounded duration.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Slack {
+    #[default]
+    None,
+    OfBegins(u64),
+    OfEnds(u64),
+}
+
+impl Evidence {
+    fn ties(&self) -> Ties {
+        self.ties.unwrap_or(Ties::Proved)
+    }
+
+    fn has_mixed_resolutions(&self) -> bool {
+        !self.coarse_clients.is_empty() && self.declared.is_none()
+    }
+
+    /// Asks about the order that is likely, but not proved.
+    fn doubt(&self, turns: &Turns) -> Option<OpenQuestion> {
+        if self.has_mixed_resolutions() {
+            let topic =
+                "whether the times that have fewer digits than others are exact, and not rounded";
+            return Some(OpenQuestion::new(topic, ["--order time"]));
+        }
+
+        let name = self.client_field.as_ref()?;
+        if !turns.may_be_of_threads() {
+            return None;
+        }
+        let topic = "whether each client made its calls with equal times one after the other (session), \
+                     or threads share its name (none)";
+        Some(OpenQuestion::new(
+            topic,
+            ["session", "none"].map(|it| field_flag(name, it)),
+        ))
+    }
+}
+
+/// Sorts calls by their starts, and gives each its process.
+pub(super) fn order_calls(
+    calls: &mut [CallSpan],
+    evidence: &Evidence,
+    history: &mut History,
+) -> SessionMap {
+    for call in calls.iter_mut().filter(|it| it.outcome == Kind::Fail) {
+        // What never happened is over, whenever that was known.
+        call.end = call.end.or(Some(call.begin));
+    }
+
+    let turns = Turns::find(calls, evidence.slack);
+    let (tied, doubt) = (turns.tied_clients(), evidence.doubt(&turns));
+    match evidence.ties() {
+        Ties::Proved if evidence.has_mixed_resolutions() => widen(calls, evidence),
+        Ties::Proved if doubt.is_some() => {}
+        Ties::Proved => turns.apply(calls, |_| false),
+        Ties::OfClient(number) => turns.apply(calls, |client| tied.get(number) == Some(&client)),
+        Ties::Guessed => turns.apply(calls, |_| true),
+    }
+    if !calls.is_sorted_by_key(|it| it.begin) {
+        calls.sort_by_key(|it| it.begin);
+    }
+
+    let tied_clients = tied.len().max(usize::from(doubt.is_some()));
+    history.open_order = OpenOrder {
+        is_guessed: evidence.ties() == Ties::Guessed && tied_clients > 0,
+        tied_clients,
+        doubt,
+        doubt_about_lines: None,
+    };
+    let sessions = processes::assign(calls, history);
+    if turns.has_overlaps {
+        history.add_note(
+            "a client had several operations open at once, so it was treated as several clients, \
+                such as threads with one name",
+        );
+    }
+    sessions
+}
+
+/// A coarse time may be rounded up by half a tick, or cut by nearly a whole one.
+fn widen(calls: &mut [CallSpan], evidence: &Evidence) {
+    for call in calls {
+        if let Some(tick) = evidence.coarse_clients.get(&call.client) {
+            call.begin = call.begin.saturating_sub(tick / 2);
+            call.end = call.end.map(|end| end.saturating_add(tick - 1));
+        }
+    }
+}
+
+/// The events of ordered calls, each with the position of its call. In each tick, the starts come first,
+/// then the turns, and then the ends.
+pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
+    let mut events = Vec::with_capacity(2 * calls.len());
+    for (call, place) in calls.iter().zip(0..) {
+        let event = |time, kind| (time, call.process(), place, kind);
+        events.push(event(call.begin, Kind::Invoke));
+        events.extend(call.end.map(|end| event(end, call.outcome)));
+    }
+    events.sort_unstable();
+
+    let mut ordered = Vec::with_capacity(events.len());
+    let (mut turns, mut ends) = (Vec::new(), Vec::new());
+    for tick in events.chunk_by(|one, other| one.0 == other.0) {
+        for of_process in tick.chunk_by(|one, other| one.1 == other.1) {
+            for (at, &(_, _, place, kind)) in of_process.iter().enumerate() {
+                if kind == Kind::Invoke && at == 0 {
+                    ordered.push((place, kind));
+                } else if kind != Kind::Invoke && at + 1 == of_process.len() {
+                    ends.push((place, kind));
+                } else {
+                    turns.push((place, kind));
+                }
+            }
+        }
+        ordered.append(&mut turns);
+        ordered.append(&mut ends);
+    }
+    ordered
+}
+
+/// Warns of a clock that orders little, because most calls share their start and their end with those of
+/// another client. If it orders next to nothing, no verdict is valid. Returns whether it is such a clock.
+///
+/// Sorts the calls by their times and clients.
+pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> bool {
+    calls.sort_unstable_by_key(|it| (it.begin, it.end, it.client));
+    let ticks = calls.chunk_by(|one, other| (one.begin, one.end) == (other.begin, other.end));
+    let is_tie = |tick: &&[CallSpan]| {
+        let (first, last) = (tick[0], tick[tick.len() - 1]);
+        // Only made-up times are small.
+        (Some(first.begin) == first.end || first.begin > 10_u64.pow(15))
+            && tick.len() > 1
+            && (first.client.is_none() || first.client != last.client)
+    };
+    let tied: usize = ticks.clone().filter(is_tie).map(<[_]>::len).sum();
+    let ordered = calls
+        .windows(2)
+        .filter(|both| both[0].end < Some(both[1].begin));
+    let (all, ordered) = (calls.len(), ordered.count());
+    let text = format!(
+        "the times are so coarse that only {ordered} of {all} operations began after the previous \
+         one had ended; finer times may show a violation"
+    );
+
+    if all <= 2 || tied * 2 <= all {
+        return false;
+    }
+    if ticks.count() > 3 {
+        history.warnings.push(text);
+    } else {
+        let question = OpenQuestion::new(format!("the order of the operations: {text}"), [""; 0]);
+        history.questions.push(question.limited_to(true, true));
+    }
+    true
+}

@@ -1,0 +1,328 @@
+//! The order of a log that has one line for each start, and one for each end.
+//!
+//! The order of its lines is real if it has Jepsen's `:index`, if it has no times, or if its user says so.
+//! Any other log may have been buffered, joined or sorted, so its times decide.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::{Evidence, RealOrder, SessionMap, Ties, note_coarseness, order_calls, order_events};
+use crate::formats::calls::CallSpan;
+use crate::formats::fields::OpRecord;
+use crate::formats::source::ParseResult;
+use crate::formats::times::{RawTime, event_time};
+use crate::{History, Kind, OpenQuestion};
+
+/// All that decides the position of an event.
+#[derive(Clone, Copy)]
+pub(in crate::formats) struct Mark {
+    pub time: u64,
+    /// The nemesis is none.
+    pub client: Option<u64>,
+    pub kind: Kind,
+}
+
+impl Mark {
+    pub(in crate::formats) fn of(record: &OpRecord) -> Mark {
+        Mark {
+            time: event_time(record.begin),
+            client: record.client_number(),
+            kind: record.event_kind(),
+        }
+    }
+}
+
+/// The events of a log, in the order of its lines.
+pub(in crate::formats) struct EventLog<'a> {
+    pub count: usize,
+    pub mark_at: &'a dyn Fn(usize) -> Mark,
+    /// Whether some event of a client has no time.
+    pub lacks_times: bool,
+}
+
+#[derive(Default)]
+pub(in crate::formats) struct Arrangement {
+    /// The position in the file of each event. It is empty if the lines are in order.
+    pub positions: Vec<u32>,
+    /// The process of each event, if clients had to be split.
+    processes: Option<(Vec<u64>, SessionMap)>,
+    /// The first event that is earlier than the previous one of its client. Either the clock or the order of
+    /// the lines is wrong then, and only the user knows which.
+    pub step_back: Option<usize>,
+}
+
+impl Arrangement {
+    pub(in crate::formats) fn process_at(&self, at: usize) -> Option<u64> {
+        self.processes.as_ref().map(|(processes, _)| processes[at])
+    }
+
+    pub(in crate::formats) fn into_sessions(self) -> Option<SessionMap> {
+        self.processes.map(|(_, sessions)| sessions)
+    }
+
+    /// Moves the events to their places, without a copy of them.
+    pub(in crate::formats) fn apply<T>(&self, events: &mut [T]) {
+        let mut is_placed = vec![false; self.positions.len()];
+        for first in 0..self.positions.len() {
+            let mut at = first;
+            while !std::mem::replace(&mut is_placed[at], true)
+                && self.positions[at] as usize != first
+            {
+                events.swap(at, self.positions[at] as usize);
+                at = self.positions[at] as usize;
+            }
+        }
+    }
+}
+
+impl EventLog<'_> {
+    pub(in crate::formats) fn arrange(
+        &self,
+        evidence: &Evidence,
+        history: &mut History,
+    ) -> Arrangement {
+        let mut arrangement = Arrangement::default();
+        let is_declared = evidence.declared.is_some();
+        if evidence.declared == Some(RealOrder::Lines) || evidence.is_indexed && !is_declared {
+            return arrangement;
+        }
+
+        let times = self
+            .marks()
+            .filter(|it| it.client.is_some())
+            .map(|it| it.time);
+        if self.lacks_times || times.clone().all(|time| time == 0) {
+            if !times.filter(|time| *time > 0).is_sorted() {
+                let topic = "whether the order of the lines is real: some have no time, and other times go back";
+                let question = OpenQuestion::new(topic, ["--order file"]);
+                history.questions.push(question.limited_to(false, true));
+            }
+            return arrangement;
+        }
+
+        let is_sorted = times.is_sorted();
+        let step_back = if is_sorted {
+            None
+        } else {
+            self.find_step_back()
+        };
+        if step_back.is_some() && !is_declared {
+            arrangement.step_back = step_back;
+            return arrangement;
+        }
+        if !is_sorted {
+            self.note_sorting(is_declared, history);
+            arrangement.positions = (0..self.count as u32).collect();
+            arrangement
+                .positions
+                .sort_unstable_by_key(|at| ((self.mark_at)(*at as usize).time, *at));
+        }
+
+        // Lines that are sorted by time are the cheapest guess.
+        if step_back.is_none() {
+            let has_ties =
+                self.has_ties(&arrangement.positions) || evidence.has_mixed_resolutions();
+            if !has_ties || evidence.ties() == Ties::Guessed {
+                history.open_order.is_guessed = has_ties;
+                return arrangement;
+            }
+        }
+
+        // Events that form no calls are refused later, with their lines.
+        let arranged = self.arrange_as_calls(evidence, history);
+        if is_sorted && !is_declared {
+            let topic = "whether events with equal times happened in the order of their lines (file), \
+                                 or may have had any order (time)";
+            history.open_order.doubt_about_lines =
+                Some(OpenQuestion::new(topic, ["--order file", "--order time"]));
+        }
+        arranged.unwrap_or(arrangement)
+    }
+
+    fn marks(&self) -> impl Iterator<Item = Mark> + Clone {
+        (0..self.count).map(self.mark_at)
+    }
+
+    fn find_step_back(&self) -> Option<usize> {
+        let mut latest = FxHashMap::default();
+        self.marks()
+            .position(|it| it.client.is_some() && latest.insert(it.client, it.time) > Some(it.time))
+    }
+
+    fn note_sorting(&self, is_declared: bool, history: &mut History) {
+        let joins = count_joins(self.marks().map(|it| (it.client, RawTime::from(it.time))));
+        if joins > 0 {
+            history.add_note(format!(
+                "the file joins {} logs, each of which begins before the previous one ends; they were \
+                 sorted by time",
+                joins + 1
+            ));
+            return;
+        }
+
+        history
+            .add_note("the lines are not in the order of their times, so they were sorted by time");
+        if !is_declared {
+            let topic = "whether the clients' clocks agree (time), or the order of the lines is real (file)";
+            let question = OpenQuestion::new(topic, ["--order time", "--order file"]);
+            history.questions.push(question.limited_to(false, false));
+        }
+    }
+
+    fn has_ties(&self, positions: &[u32]) -> bool {
+        let mut ties = TieFinder::default();
+        (0..self.count).any(|at| {
+            let position = positions.get(at).map_or(at, |it| *it as usize);
+            let Mark { time, client, kind } = (self.mark_at)(position);
+            client.is_some_and(|client| ties.is_tie(time, client, kind))
+        })
+    }
+
+    fn arrange_as_calls(&self, evidence: &Evidence, history: &mut History) -> Option<Arrangement> {
+        let (mut calls, ends) = self.pair_up()?;
+        note_coarseness(&mut calls, history);
+        let sessions = order_calls(&mut calls, evidence, history);
+
+        let mut events = Vec::with_capacity(self.count);
+        for (place, kind) in order_events(&calls) {
+            let call = &calls[place as usize];
+            let position = match kind {
+                Kind::Invoke => call.place,
+                _ => ends[call.place as usize],
+            };
+            events.push((call.time_of(kind), position, call.process()));
+        }
+        let faults = self.marks().zip(0..).filter(|(it, _)| it.client.is_none());
+        events.extend(faults.map(|(it, position)| (it.time, position, 0)));
+        events.sort_by_key(|(time, ..)| *time);
+
+        let (positions, processes) = events
+            .into_iter()
+            .map(|(_, position, process)| (position, process))
+            .unzip();
+        Some(Arrangement {
+            positions,
+            processes: Some((processes, sessions)),
+            step_back: None,
+        })
+    }
+
+    /// The calls, and at the position of each start that of its end.
+    fn pair_up(&self) -> Option<(Vec<CallSpan>, Vec<u32>)> {
+        let mut calls: Vec<CallSpan> = Vec::new();
+        let mut ends = vec![0; self.count];
+        let mut open = FxHashMap::default();
+        for (Mark { time, client, kind }, place) in self.marks().zip(0..) {
+            if client.is_none() {
+                continue;
+            }
+            if kind == Kind::Invoke {
+                if open.insert(client, calls.len()).is_some() {
+                    return None;
+                }
+                calls.push(CallSpan {
+                    begin: time,
+                    end: None,
+                    client,
+                    outcome: Kind::Info,
+                    takes_turn: false,
+                    place,
+                });
+                continue;
+            }
+
+            let call = &mut calls[open.remove(&client)?];
+            if time < call.begin {
+                return None;
+            }
+            (call.end, call.outcome) = (Some(time), kind);
+            ends[call.place as usize] = place;
+        }
+        Some((calls, ends))
+    }
+}
+
+/// Finds a start that follows the end of another client in the same tick.
+#[derive(Default)]
+pub(crate) struct TieFinder {
+    time: u64,
+    /// The first client with an end in this tick.
+    ended: Option<u64>,
+    have_others_ended: bool,
+}
+
+impl TieFinder {
+    /// Takes the events in the order of their times.
+    pub(crate) fn is_tie(&mut self, time: u64, client: u64, kind: Kind) -> bool {
+        if time != self.time {
+            *self = TieFinder {
+                time,
+                ..TieFinder::default()
+            };
+        }
+        let follows_other = self.have_others_ended || self.ended.is_some_and(|it| it != client);
+        if kind == Kind::Invoke {
+            return follows_other;
+        }
+
+        self.have_others_ended = follows_other;
+        self.ended.get_or_insert(client);
+        false
+    }
+}
+
+/// Sorts records by time if the order of their lines does not even pair each start with its end.
+pub(in crate::formats) fn sort_mixed_lines(records: &mut [OpRecord]) -> ParseResult<()> {
+    let log = EventLog {
+        count: records.len(),
+        mark_at: &|at| Mark::of(&records[at]),
+        lacks_times: records.iter().any(|it| it.begin.is_none()),
+    };
+    if log.lacks_times || log.find_step_back().is_none() || log.pair_up().is_some() {
+        return Ok(());
+    }
+
+    // Viewers of logs export the newest line first.
+    if records.iter().rev().is_sorted_by_key(|it| it.begin) {
+        records.reverse();
+        return Ok(());
+    }
+
+    let mut seen = FxHashSet::default();
+    let mut of_clients = records.iter().filter(|it| !it.is_nemesis());
+    if let Some(twin) = of_clients.find(|it| !seen.insert((it.client, it.begin))) {
+        return Err(twin.place.expected(
+            "the lines of each client in their order, or finer times: this one has the time of another, so \
+             it is unclear which start belongs to which end",
+        ));
+    }
+    records.sort_by_key(|it| it.begin);
+    Ok(())
+}
+
+/// Counts the places where a new log begins, by the client and the time of each event.
+///
+/// A file of one clock has none: published ones run back by up to a millisecond here and
+/// there. Where logs were joined, every client stands in one of them, and the next log begins
+/// far before the end of the one before.
+fn count_joins(events: impl Iterator<Item = (Option<u64>, RawTime)> + Clone) -> usize {
+    let mut last = FxHashMap::default();
+    for (place, (client, _)) in events.clone().enumerate() {
+        last.insert(client, place);
+    }
+    last.remove(&None);
+
+    // The last place of the clients of the log that is read, and its times.
+    let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
+    let mut joined = 0;
+    for (place, (client, time)) in events.enumerate() {
+        let back = ended - time;
+        // Less is a clock that several threads read.
+        if place > until && back > 0 && back >= (ended - begun) / 2 {
+            joined += 1;
+            (begun, ended) = (RawTime::MAX, 0);
+        }
+        (begun, ended) = (begun.min(time), ended.max(time));
+        until = until.max(last.get(&client).copied().unwrap_or(0));
+    }
+    joined
+}

@@ -1,0 +1,140 @@
+//! The calls that only their session puts in order: one begins in the tick in which the other ends.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::Slack;
+use crate::formats::calls::CallSpan;
+
+#[derive(Default)]
+pub(super) struct Turns {
+    /// By their times and clients.
+    turns: Vec<Turn>,
+    /// Whether a client had two calls open at once.
+    pub(super) has_overlaps: bool,
+    /// Whether some calls are shorter than a tick, so that their overlaps would not show.
+    has_short_calls: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Turn {
+    time: u64,
+    client: u64,
+    /// The positions of the two calls.
+    ended: u32,
+    begun: u32,
+}
+
+impl Slack {
+    fn width(self) -> u64 {
+        match self {
+            Slack::None => 0,
+            Slack::OfBegins(width) | Slack::OfEnds(width) => width,
+        }
+    }
+
+    /// The times that show the order of a session. A computed one does not.
+    fn recorded_times(self, call: &CallSpan) -> (u64, u64) {
+        match self {
+            Slack::None => (call.begin, call.end.unwrap_or(u64::MAX)),
+            Slack::OfBegins(_) => (call.end.unwrap_or(call.begin), 0),
+            Slack::OfEnds(_) => (call.begin, 0),
+        }
+    }
+}
+
+impl Turns {
+    /// Sorts the calls by their times, and equal ones by their lines.
+    pub(super) fn find(calls: &mut [CallSpan], slack: Slack) -> Turns {
+        calls.sort_unstable_by_key(|it| (slack.recorded_times(it), it.place));
+
+        let mut found = Turns::default();
+        let mut last_calls = FxHashMap::default();
+        let mut shared_names = FxHashSet::default();
+        let mut ordered_by_lines = FxHashSet::default();
+        let mut are_lines_mixed = false;
+        for (call, begun) in calls.iter().zip(0..) {
+            let Some(client) = call.client else { continue };
+            let Some(ended) = last_calls.insert(client, begun) else {
+                continue;
+            };
+            let last = &calls[ended as usize];
+            are_lines_mixed |= last.place > call.place;
+            let Some(end) = last.end.filter(|end| *end >= call.begin) else {
+                continue;
+            };
+
+            if end - call.begin > slack.width() {
+                shared_names.insert(client);
+            } else if !last.is_open() {
+                if slack.recorded_times(last) == slack.recorded_times(call) {
+                    ordered_by_lines.insert(client);
+                }
+                found.has_short_calls |= is_short(last, slack) || is_short(call, slack);
+                let time = match slack {
+                    Slack::OfBegins(_) => end,
+                    Slack::None | Slack::OfEnds(_) => call.begin,
+                };
+                found.turns.push(Turn {
+                    time,
+                    client,
+                    ended,
+                    begun,
+                });
+            }
+        }
+
+        found.has_overlaps = !shared_names.is_empty();
+        found.turns.retain(|it| !shared_names.contains(&it.client));
+        if are_lines_mixed {
+            found
+                .turns
+                .retain(|it| !ordered_by_lines.contains(&it.client));
+        }
+        found.turns.sort_unstable();
+        found
+    }
+
+    /// Whether there are turns, and a reason to think that threads may share a name.
+    pub(super) fn may_be_of_threads(&self) -> bool {
+        !self.turns.is_empty() && (self.has_overlaps || self.has_short_calls)
+    }
+
+    /// The clients that take a turn in the same tick as another.
+    pub(super) fn tied_clients(&self) -> Vec<u64> {
+        let mut clients = BTreeSet::new();
+        for tick in self.ticks().filter(|tick| is_tied(tick)) {
+            clients.extend(tick.iter().map(|it| it.client));
+        }
+        Vec::from_iter(clients)
+    }
+
+    /// Puts the calls of each turn in order. In a tick with several clients, only those that `wins_tie`.
+    pub(super) fn apply(&self, calls: &mut [CallSpan], wins_tie: impl Fn(u64) -> bool) {
+        for tick in self.ticks() {
+            for turn in tick {
+                // The session takes the slack away.
+                let ended = &mut calls[turn.ended as usize];
+                ended.end = Some(turn.time.max(ended.begin));
+
+                let begun = &mut calls[turn.begun as usize];
+                begun.begin = turn.time;
+                begun.takes_turn = !is_tied(tick) || wins_tie(turn.client);
+            }
+        }
+    }
+
+    fn ticks(&self) -> impl Iterator<Item = &[Turn]> {
+        self.turns.chunk_by(|one, other| one.time == other.time)
+    }
+}
+
+fn is_tied(tick: &[Turn]) -> bool {
+    tick[0].client != tick[tick.len() - 1].client
+}
+
+fn is_short(call: &CallSpan, slack: Slack) -> bool {
+    call.end
+        .is_some_and(|end| end.saturating_sub(call.begin) <= slack.width())
+}
