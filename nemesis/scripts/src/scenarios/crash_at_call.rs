@@ -20,7 +20,7 @@ const TEARS_FOR: Duration = Duration::from_millis(1200);
 const AIMS_FOR: Duration = Duration::from_secs(10);
 
 /// On a slow host, a lone store still gets the most telling of these crashes.
-const LONE_TURNS: usize = 3;
+const LONE_TURNS: usize = 4;
 
 /// So many syncs after a rare call, a snapshot has replaced its log, and no later one has repaired it.
 const AFTERWARDS: Option<u64> = Some(40);
@@ -90,7 +90,9 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     }
 
     let victim = script.name("victim", "any", &[]);
-    let (call, syncs_later) = &crashes[script.turn % crashes.len()];
+    // That wait must not use up the most telling crash.
+    let turn = script.turn.saturating_sub(usize::from(is_alone));
+    let (call, syncs_later) = &crashes[turn % crashes.len()];
     let mut call = call.clone();
     if is_alone {
         call += &format!(" --within {AIMS_FOR:?}");

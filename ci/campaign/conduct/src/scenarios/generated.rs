@@ -271,9 +271,12 @@ impl AttemptTurns {
         self.time_played += self.turn_began.map_or(Duration::ZERO, |it| it.elapsed());
         self.is_over = match result {
             Err(Miss::NoTime) => true,
-            // The next turn waits for another output.
+            // The next turn waits for another output, or for a call that the first wait has shown.
             Err(Miss::NotApplicable(_)) => {
-                self.planned.attempt.kind != FaultKind::CrashAt || self.turn_began.is_none()
+                let attempt = &self.planned.attempt;
+                let has_other_aim = attempt.kind == FaultKind::CrashAt
+                    || attempt.evidence == Some(Evidence::RareCall) && self.turn == 1;
+                !has_other_aim || self.turn_began.is_none()
             }
             _ => false,
         };

@@ -63,7 +63,10 @@ pub fn dry_runs(plan: &Plan) -> Vec<Schedule> {
     let layout = plan.layout();
     let mut schedules = Vec::new();
     for PlannedAttempt { attempt, .. } in plan_pass(&layout, plan.seed, 0) {
-        for turn in 0..2 {
+        // A lone store may spend its first turn waiting for a rare call.
+        let first =
+            usize::from(attempt.evidence == Some(Evidence::RareCall) && plan.system.nodes == 1);
+        for turn in first..first + 2 {
             let steps = steps_of(&layout, &attempt, turn);
             for step in &steps {
                 assert_eq!(step.to_string().parse().as_ref(), Ok(step));
