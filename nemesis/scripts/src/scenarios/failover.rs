@@ -45,6 +45,9 @@ const INTERRUPTS_FOR: Duration = Duration::from_secs(10);
 /// A slow disk keeps the first entry from the voters in most turns, and needs no delay.
 const INTERRUPTS_WITH_SLOW_DISKS_FOR: Duration = Duration::from_millis(500);
 
+/// Only some turns catch a write whose client still waits when its leader is deposed.
+const DEAF_TURNS: usize = 3;
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.replicated_clusters(2)? {
@@ -62,6 +65,18 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempts.push(
                 Attempt::new(Rank::Further, position, Pause, wake_up_alone).for_any_leader(service),
             );
+        }
+        if layout.election_timeout.is_none()
+            && layout.has_workload
+            && layout.has_switch
+            && service.has_clients
+            && service.promises_failover()
+            && service.allows(Partition, 1)
+        {
+            attempts.push(Attempt {
+                turns: DEAF_TURNS,
+                ..Attempt::new(Rank::Further, position, Partition, depose_deaf_leader)
+            });
         }
 
         if (layout.has_switch || layout.has_slow_disks) && can_interrupt_election(service) {
@@ -134,6 +149,26 @@ fn wake_up_alone(script: &mut ScriptWriter<'_>) {
         "heal pause {old}",
         "sleep {REQUESTS_WITHIN}"
     );
+}
+
+/// A leader's last writes reach the others, but their replies are lost. Its successor commits them, so it
+/// must neither report them as failed nor submit them again.
+fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
+    let old = script.name_leader("old");
+    steps!(
+        script,
+        "await open-write at {old} --within {REQUESTS_WITHIN} --optional",
+        "partition {old} --cut in --optional",
+        "sleep {LAST_REPLIES_TIME}",
+        "partition {old} --cut reset"
+    );
+
+    // The clients of those writes must not time out first, so the successor need not write.
+    if script.service().leader.is_some() {
+        script.name_leader("new");
+    } else {
+        steps!(script, "await failover");
+    }
 }
 
 fn interrupt_election(script: &mut ScriptWriter<'_>) {
