@@ -5,8 +5,8 @@
 //! cargo bench -p tribunal --bench long_history -- [OLD_TRIBUNAL]
 //! ```
 //!
-//! `OLD_TRIBUNAL` is an absolute path to a release build of an earlier version, for one more row. The
-//! benchmark fails if a ratio is above its limit. It needs 200 MB in the folder for temporary files.
+//! `OLD_TRIBUNAL` is an absolute path to a release build of an earlier version, for more rows. The
+//! benchmark fails if a ratio is above its limit. It needs 400 MB in the folder for temporary files.
 
 #[cfg(target_os = "linux")]
 #[path = "support/histories.rs"]
@@ -41,10 +41,13 @@ mod comparison {
     /// This program, which takes `verify FILE` for the final check of a run.
     const ITSELF: &str = "/proc/self/exe";
 
-    const ROUNDS: usize = 3;
+    const ROUNDS: usize = 5;
 
     /// Equal programs differ by this factor from run to run.
     const NOISE: f64 = 1.05;
+
+    /// A valid file may cost this much more than it did in the earlier version.
+    const GROWTH_MAX: f64 = 1.1;
 
     const REGISTERS: Shape = Shape {
         object: Object::Registers,
@@ -103,52 +106,39 @@ mod comparison {
         }
     }
 
+    /// A program, and the history that it checks.
+    type Check<'a> = (&'a str, Shape);
+
     impl Table {
         fn add_registers(
             &mut self,
             name: &str,
-            shape: Shape,
+            jsonl: Shape,
             old: Option<&String>,
         ) -> anyhow::Result<()> {
-            let jsonl = measure(NEW, shape)?;
-            if let Some(old) = old {
-                self.add(
-                    &format!("{name}: now / earlier"),
-                    jsonl,
-                    measure(old, shape)?,
-                    Limit::Time(NOISE),
-                );
-            }
-            self.add(
+            self.compare(
                 &format!("{name}: run / verify"),
-                measure(ITSELF, shape)?,
-                jsonl,
+                (ITSELF, jsonl),
+                (NEW, jsonl),
                 Limit::Both(NOISE),
-            );
-            self.add(
-                &format!("{name}, JSONL: invalid / valid"),
-                measure(NEW, invalid(shape))?,
-                jsonl,
-                Limit::Both(2.0),
-            );
+            )?;
 
-            for (notation, label, limit) in
-                [(Notation::Edn, "EDN", 1.5), (Notation::Calls, "calls", 2.0)]
-            {
-                let shape = Shape { notation, ..shape };
-                let valid = measure(NEW, shape)?;
-                self.add(
-                    &format!("{name}: {label} / JSONL"),
-                    valid,
-                    jsonl,
-                    Limit::Both(limit),
-                );
-                self.add(
-                    &format!("{name}, {label}: invalid / valid"),
-                    measure(NEW, invalid(shape))?,
-                    valid,
-                    Limit::Both(2.0),
-                );
+            for (notation, label, limit) in [
+                (Notation::Jsonl, "JSONL", None),
+                (Notation::Edn, "EDN", Some(1.5)),
+                (Notation::Calls, "calls", Some(2.0)),
+            ] {
+                let shape = Shape { notation, ..jsonl };
+                if let Some(limit) = limit {
+                    let row = format!("{name}: {label} / JSONL");
+                    self.compare(&row, (NEW, shape), (NEW, jsonl), Limit::Both(limit))?;
+                }
+                if let Some(old) = old {
+                    let row = format!("{name}, {label}: now / earlier");
+                    self.compare(&row, (NEW, shape), (old, shape), Limit::Both(GROWTH_MAX))?;
+                }
+                let row = format!("{name}, {label}: invalid / valid");
+                self.compare(&row, (NEW, invalid(shape)), (NEW, shape), Limit::Both(2.0))?;
             }
             Ok(())
         }
@@ -160,21 +150,18 @@ mod comparison {
                 clients: 70,
                 ..REGISTERS
             };
-            let valid = measure(NEW, busy)?;
             for (place, after) in [("at the end", 2_000), ("amid them", 1_000)] {
-                let cost = measure(
-                    NEW,
-                    Shape {
-                        violation_after: Some(after),
-                        ..busy
-                    },
-                )?;
-                self.add(
-                    &format!("70 clients: invalid {place} / valid"),
-                    cost,
-                    valid,
+                let wrong = Shape {
+                    violation_after: Some(after),
+                    ..busy
+                };
+                let row = format!("70 clients: invalid {place} / valid");
+                self.compare(
+                    &row,
+                    (NEW, wrong),
+                    (NEW, busy),
                     Limit::TimeOrOneSecond(10.0),
-                );
+                )?;
             }
             Ok(())
         }
@@ -189,34 +176,50 @@ mod comparison {
                 notation: Notation::Edn,
                 ..shorter
             };
-            self.add(
+            self.compare(
                 "list-append: invalid / valid",
-                measure(NEW, invalid(lists))?,
-                measure(NEW, lists)?,
+                (NEW, invalid(lists)),
+                (NEW, lists),
                 Limit::Both(5.0),
-            );
+            )?;
 
             for (object, name) in [
                 (Object::Stack, "stack"),
                 (Object::PriorityQueue, "priority queue"),
             ] {
-                let [with, without] = [true, false].map(|has_peeks| {
-                    measure(
-                        NEW,
-                        Shape {
-                            object,
-                            has_peeks,
-                            ..shorter
-                        },
-                    )
+                let [with, without] = [true, false].map(|has_peeks| Shape {
+                    object,
+                    has_peeks,
+                    ..shorter
                 });
-                self.add(
-                    &format!("{name}: with peeks / without"),
-                    with?,
-                    without?,
-                    Limit::Time(3.0),
-                );
+                let row = format!("{name}: with peeks / without");
+                self.compare(&row, (NEW, with), (NEW, without), Limit::Time(3.0))?;
             }
+            Ok(())
+        }
+
+        /// The two checks take turns, because the speed of shared cores changes within a minute. The pair
+        /// with the median ratio of times counts.
+        fn compare(
+            &mut self,
+            name: &str,
+            check: Check,
+            base: Check,
+            limit: Limit,
+        ) -> anyhow::Result<()> {
+            let (file, base_file) = (histories::write(check.1)?, histories::write(base.1)?);
+            let mut pairs = Vec::new();
+            for _ in 0..ROUNDS {
+                pairs.push((
+                    measure(check, file.path())?,
+                    measure(base, base_file.path())?,
+                ));
+            }
+
+            let ratio = |(cost, base): &(Cost, Cost)| cost.seconds / base.seconds;
+            pairs.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
+            let (cost, base) = pairs[ROUNDS / 2];
+            self.add(name, cost, base, limit);
             Ok(())
         }
 
@@ -237,28 +240,18 @@ mod comparison {
         }
     }
 
-    /// The cheapest of a few checks, each of which must have the right verdict.
-    fn measure(program: &str, shape: Shape) -> anyhow::Result<Cost> {
-        let file = histories::write(shape)?;
-        let mut best = Cost {
-            seconds: f64::MAX,
-            megabytes: f64::MAX,
-        };
-        for _ in 0..ROUNDS {
-            let output = Command::new(ITSELF)
-                .args(["measure", program])
-                .arg(file.path())
-                .output()?;
-            let (code, seconds, megabytes): (i32, f64, f64) =
-                serde_json::from_slice(&output.stdout)?;
-            ensure!(
-                code == i32::from(shape.violation_after.is_some()),
-                "{program} ended with {code}"
-            );
-            best.seconds = best.seconds.min(seconds);
-            best.megabytes = best.megabytes.min(megabytes);
-        }
-        Ok(best)
+    /// The cost of one check, which must have the right verdict.
+    fn measure((program, shape): Check, file: &Path) -> anyhow::Result<Cost> {
+        let output = Command::new(ITSELF)
+            .args(["measure", program])
+            .arg(file)
+            .output()?;
+        let (code, seconds, megabytes): (i32, f64, f64) = serde_json::from_slice(&output.stdout)?;
+        ensure!(
+            code == i32::from(shape.violation_after.is_some()),
+            "{program} ended with {code}"
+        );
+        Ok(Cost { seconds, megabytes })
     }
 
     /// The system reports only the largest of a process's children, so each check has its own parent.
