@@ -81,6 +81,12 @@ fn is_entry(line: &str) -> bool {
     prefix.is_some_and(|(prefix, message)| count_levels(prefix) == 1 && !message.trim().is_empty())
 }
 
+/// The length of a prefix before its level or its thread. It grows if a torn line runs into this one.
+fn date_width(prefix: &str) -> usize {
+    let starts = LEVELS.iter().chain(&["["]).filter_map(|it| prefix.find(it));
+    starts.min().unwrap_or(0)
+}
+
 fn count_levels(text: &str) -> usize {
     LEVELS.iter().map(|level| text.matches(level).count()).sum()
 }
@@ -91,6 +97,8 @@ pub(super) struct LogReader<R> {
     remarks: Remarks,
     /// Whether the last entry may go on in the next line, as an exception does.
     is_in_entry: bool,
+    /// The [`date_width`] of the first operation.
+    date_width: Option<usize>,
 }
 
 impl<R: BufRead> LogReader<R> {
@@ -100,6 +108,7 @@ impl<R: BufRead> LogReader<R> {
             keeps_numbers: words.meanings.keeps_numbers,
             remarks: Remarks::default(),
             is_in_entry: false,
+            date_width: None,
         }
     }
 
@@ -139,6 +148,11 @@ impl<R: BufRead> LogReader<R> {
         let (line, place) = (self.lines.text()?, self.lines.place(at + 1));
         if count_levels(&line[..at]) > 1 {
             return Err(self.lines.expected(1, "one entry on each line"));
+        }
+
+        let width = date_width(&line[..at]);
+        if width > *self.date_width.get_or_insert(width) {
+            self.remarks.add(Remark::LongPrefix, place.line);
         }
 
         let text = line[at..].trim_end().as_bytes();

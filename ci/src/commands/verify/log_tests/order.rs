@@ -23,9 +23,10 @@ proptest! {
         let verdict = report.as_ref().ok().map(|it| it.verdict);
         prop_assert_ne!(verdict, Some(Invalid), "{}", log);
 
+        // Names that may be sessions, and lines that may be in their real order, can raise a question.
         let may_be_real_order = style.shape == Shape::Events
             && matches!(style.order, LineOrder::JoinedAndSorted | LineOrder::Reversed);
-        if !mixes_events(&style) && !may_be_real_order {
+        if !mixes_events(&style) && !style.shares_names && !may_be_real_order {
             prop_assert_eq!(verdict, Some(Valid), "{}{:?}", log, report);
         }
     }
