@@ -1,43 +1,92 @@
-//! The labels of processes in the text of a witness.
+//! The labels of processes and events in the text of a witness.
 
-use std::collections::BTreeMap;
-
-use tribunal_histories::History;
 use tribunal_histories::escape::in_line;
+use tribunal_histories::{History, PackedHistory};
 
 /// The maximum number of characters shown of a name. A longer one would push the lanes of a drawing
 /// off the screen.
 const NAME_MAX: usize = 24;
 
-/// The names that a file has for its clients, to show instead of process numbers.
+/// The names that a file has for its clients, and its lines, to show instead of the numbers of processes
+/// and events.
 ///
 /// Names affect only text. The fields of a witness, and its JSON, always have process numbers.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientNames<'a> {
-    by_process: &'a BTreeMap<u64, String>,
+    history: Option<&'a History>,
+    packed: Option<&'a PackedHistory>,
+    pub(crate) shows_events: bool,
 }
 
 impl<'a> ClientNames<'a> {
     /// No names: every process is shown with its number.
     pub const NONE: ClientNames<'static> = ClientNames {
-        by_process: &BTreeMap::new(),
+        history: None,
+        packed: None,
+        shows_events: true,
     };
 
     /// The names in [`History::clients`].
     pub fn of(history: &'a History) -> Self {
         ClientNames {
-            by_process: &history.clients,
+            history: Some(history),
+            packed: None,
+            shows_events: true,
         }
     }
 
-    /// The label of a process: `client b` if it has the name `b`, and otherwise `process 3`.
+    pub(crate) fn of_packed(packed: &'a PackedHistory) -> Self {
+        ClientNames {
+            history: Some(&packed.outline),
+            packed: Some(packed),
+            shows_events: true,
+        }
+    }
+
+    /// Leaves out the events of transactions, for a report that lists their lines itself.
+    #[must_use]
+    pub fn without_events(self) -> Self {
+        ClientNames {
+            shows_events: false,
+            ..self
+        }
+    }
+
+    /// The line of the event with this index.
+    pub(crate) fn line(self, event: u64) -> Option<usize> {
+        match self.packed {
+            Some(packed) => packed.line(event),
+            None => Some(self.history?.origin(event, None)?.line),
+        }
+    }
+
+    /// `line 5–8, index 4–7, time 104–107`, as far as the file has these.
+    pub(crate) fn origin(self, invoked: u64, completed: Option<u64>) -> Option<String> {
+        let origin = self.history?.origin(invoked, completed)?;
+        let mut parts = vec![origin.lines()];
+        parts.extend(origin.indices());
+        parts.extend(origin.times().map(|it| format!("time {}", in_line(&it))));
+        Some(parts.join(", "))
+    }
+
+    /// The label of a process: `client b` if it has the name `b`, and otherwise `process 3`. A number is
+    /// `client 3` if the file does not speak of processes. In a file without clients, each is `a client`.
     ///
     /// Control characters in the name are escaped, and it is cut to 24 characters. A name that
     /// begins with `client` gets no prefix.
     pub fn label(self, process: u64) -> String {
-        let Some(name) = self.by_process.get(&process) else {
-            return format!("process {process}");
-        };
+        let number = process.to_string();
+        let name = self
+            .history
+            .and_then(|it| it.clients.get(&process))
+            .unwrap_or(&number);
+        let field = self.history.and_then(History::client_field);
+        if field.is_none() && self.history.is_some_and(History::is_imported) {
+            return "a client".to_owned();
+        }
+        if name.parse::<u64>().is_ok() && field.is_none_or(|it| it == "process") {
+            return format!("process {name}");
+        }
 
         let name: String = in_line(name).chars().take(NAME_MAX).collect();
         if name.starts_with("client") {

@@ -376,8 +376,11 @@ fn a_semaphore_is_said_to_have_permits() {
 fn a_witness_names_the_object() {
     let (_folder, path) = file("h.txt", "# set\ninsert 3 1 1 2\ncontains 3 0 3 4\n");
     let done = tribunal(&["verify", &path]);
+    assert_eq!(done.stdout.matches("insert").count(), 1, "{}", done.stdout);
+
+    let done = tribunal(&["verify", &path, "--verbose"]);
     assert_eq!(done.code, 1, "{}", done.stderr);
-    let said = "process 0's contains of element 3 of the set returned false; the longest partial \
+    let said = "a client's contains of element 3 of the set returned false; the longest partial \
                 order leaves it there.";
     assert!(done.stdout.contains(said), "{}", done.stdout);
     assert!(

@@ -81,7 +81,7 @@ fn what_did_not_come_to_what_is_expected_is_shown_with_its_command() {
     );
     assert!(done.stderr.contains("tribunal verify"), "{}", done.stderr);
     // What proves it, as in the report of `verify`.
-    let proof = "a read of the key returned 2.\n               events 2–3  process 1  read -> 2\n";
+    let proof = "write 1\n               line 2  3–4  process 1  read -> 2 (wrong)\n";
     assert!(done.stderr.contains(proof), "{}", done.stderr);
     let written = fs::read_to_string(&junit).unwrap();
     assert!(

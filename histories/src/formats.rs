@@ -90,6 +90,7 @@ use self::rows::RecordReader;
 use self::source::{ByteReader, ParseError, ParseResult, Position};
 use crate::decompress::{self, ByteStream};
 use crate::limits::{ReadOptions, limit};
+use crate::origin::Source;
 use crate::transactions::{TXN, Transactions, TxnOutcome, sessions};
 use crate::{Event, History, HistoryError, Kind, Nil, Process, Truncated, Value};
 
@@ -382,6 +383,10 @@ impl Decoding {
         history.path = Some(path.to_owned());
         history.notes.extend(self.envelope_note.take());
         history.warnings.extend(self.remarks.take().warnings());
+        if path.is_dir() {
+            // The files of its clients were read as one.
+            history.sources.fill(Source::default());
+        }
         if format == Format::Knossos {
             // Whatever the file says to others.
             history.header.nil = Nil::Unknown;
@@ -435,7 +440,6 @@ fn sessions_history(all: Transactions) -> History {
 pub(crate) fn sessions_excerpt(all: &Transactions, numbers: impl Iterator<Item = u32>) -> History {
     let mut history = History::new(sessions::header(), Vec::new());
     history.because = Some("its sessions hold transactions".to_owned());
-    // No checker finds fault with the line of one: what can be wrong was seen while reading.
     for number in numbers {
         let txn = &all.txns[number as usize];
         let micros = Value::List(all.micros_of(number).map(|it| all.shown(it)).collect());
@@ -448,7 +452,10 @@ pub(crate) fn sessions_excerpt(all: &Transactions, numbers: impl Iterator<Item =
             .zip(txn.invoked..)
         {
             let event = Event::new(client, kind, TXN, value);
-            history.push(Event { index, ..event }, 1);
+            history.push(
+                Event { index, ..event },
+                Source::of_line(all.lines.get(number) as usize),
+            );
         }
     }
     history

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::formats::{self, Format, Input, OpenOrder, WriteFormat};
 use crate::limits::LimitReached;
+use crate::origin::{Source, Spellings};
 use crate::{Event, Header, Operation, Process};
 
 /// A recorded history.
@@ -53,8 +55,9 @@ pub struct History {
     pub(crate) final_reads: BTreeSet<(usize, u64)>,
     /// The path of the file, for errors.
     pub(crate) path: Option<PathBuf>,
-    /// The line of each event; empty if it was not read from a file.
-    pub(crate) lines: Vec<usize>,
+    /// The source of each event; empty if it was not read from a file.
+    pub(crate) sources: Vec<Source>,
+    pub(crate) spellings: Option<Arc<Spellings>>,
 }
 
 /// Something that a file leaves open.
@@ -182,10 +185,10 @@ impl History {
         }
     }
 
-    /// Adds an event from this line of the file.
-    pub(crate) fn push(&mut self, event: Event, line: usize) {
+    /// Adds an event from this record of the file.
+    pub(crate) fn push(&mut self, event: Event, source: Source) {
         self.events.push(event);
-        self.lines.push(line);
+        self.sources.push(source);
     }
 
     pub(crate) fn add_note(&mut self, note: impl Into<String>) {
@@ -195,9 +198,9 @@ impl History {
     /// Sorts the events by time.
     pub fn order_by_time(&mut self) {
         let events = std::mem::take(&mut self.events).into_iter();
-        let mut all: Vec<(Event, usize)> = events.zip(self.lines.drain(..)).collect();
+        let mut all: Vec<(Event, Source)> = events.zip(self.sources.drain(..)).collect();
         all.sort_by_key(|(event, _)| event.time);
-        (self.events, self.lines) = all.into_iter().unzip();
+        (self.events, self.sources) = all.into_iter().unzip();
         for (event, index) in self.events.iter_mut().zip(0..) {
             event.index = index;
         }
@@ -205,7 +208,8 @@ impl History {
 
     /// Puts events before all others.
     pub fn begin_with(&mut self, events: Vec<Event>) {
-        self.lines.splice(0..0, events.iter().map(|_| 1));
+        self.sources
+            .splice(0..0, events.iter().map(|_| Source::default()));
         let count = events.len() as u64;
         for event in &mut self.events {
             event.index += count;
@@ -307,7 +311,9 @@ impl History {
 
     /// The line of the event at `place`, or the line that it would have in a file.
     pub(crate) fn line(&self, place: usize) -> usize {
-        self.lines.get(place).copied().unwrap_or(place + 2)
+        self.sources
+            .get(place)
+            .map_or(place + 2, |it| it.line.max(1) as usize)
     }
 }
 

@@ -30,6 +30,7 @@
 //! | [`value`] | the values that operations carry |
 //! | [`history`] | a whole history, and the errors of its file |
 //! | [`operation`] | operations: each invocation with its completion |
+//! | `origin` | the [`Origin`] of an operation in its file |
 //! | [`faults`] | the faults of a history, each with its start and end |
 //! | [`objects`] | the names and signatures of operations |
 //! | [`split`] | splits operations on several elements or keys into one for each |
@@ -59,6 +60,7 @@ mod named;
 pub mod numbers;
 pub mod objects;
 pub mod operation;
+mod origin;
 pub mod packed;
 pub mod recorder;
 pub mod split;
@@ -74,6 +76,7 @@ pub use formats::{Format, Input, Meanings, WriteFormat};
 pub use history::{History, HistoryError, OpenQuestion, Truncated};
 pub use limits::{LimitReached, ReadOptions};
 pub use operation::{Operation, Outcome, Pair};
+pub use origin::Origin;
 pub use packed::PackedHistory;
 pub use recorder::{Invocation, Recorder};
 pub use value::Value;

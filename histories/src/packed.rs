@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 pub(crate) use self::packer::{EventParts, Packer};
+use crate::origin::SourceList;
 use crate::{Event, History, Kind, Operation, Pair, Process, Value};
 
 /// The events of a history, packed. Positions count the events of the nemesis too. A clone has its own
@@ -25,6 +26,7 @@ struct PackedLists {
     first_index: u64,
     events: Vec<PackedEvent>,
     pairs: Vec<Pair>,
+    sources: SourceList,
     /// The first is that of events without one. So is the first error.
     keys: Vec<Option<Value>>,
     errors: Vec<Option<String>>,
@@ -151,13 +153,24 @@ impl PackedHistory {
         places.into_iter().map(|place| self.unpack(place))
     }
 
-    /// A history of some operations and all faults. Events keep their indices, but not their lines.
+    /// A history of some operations and all faults. Events keep their indices and origins.
     pub fn excerpt(&self, pairs: impl IntoIterator<Item = Pair>) -> History {
         let mut history = self.outline.clone();
-        history.lines.clear();
         history.events.extend(self.events_of(pairs));
         history.events.sort_by_key(|event| event.index);
+
+        let places = history
+            .events
+            .iter()
+            .map(|it| (it.index - self.lists.first_index) as u32);
+        history.sources = places.map(|it| self.lists.sources.of_event(it)).collect();
         history
+    }
+
+    /// The line of the event with this index.
+    pub fn line(&self, index: u64) -> Option<usize> {
+        let place = index.checked_sub(self.lists.first_index)?.try_into().ok()?;
+        Some(self.lists.sources.of_event(place).line as usize).filter(|line| *line > 0)
     }
 
     fn unpack(&self, place: u32) -> Event {

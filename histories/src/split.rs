@@ -63,11 +63,11 @@ fn replace(
         }
     }
     let events = std::mem::take(&mut history.events);
-    let lines = std::mem::take(&mut history.lines);
-    for (at, (event, line)) in events.into_iter().zip(lines).enumerate() {
+    let sources = std::mem::take(&mut history.sources);
+    for (at, (event, source)) in events.into_iter().zip(sources).enumerate() {
         for event in replaced.remove(&at).unwrap_or_else(|| vec![event]) {
             let index = history.events.len() as u64;
-            history.push(Event { index, ..event }, line);
+            history.push(Event { index, ..event }, source);
         }
     }
     Ok(())

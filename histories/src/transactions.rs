@@ -25,6 +25,7 @@ use std::io::BufReader;
 use std::ops::Range;
 use std::path::Path;
 
+use crate::origin::NumberColumn;
 use crate::{Format, Header, History, HistoryError, Input, LimitReached, Nil, ReadOptions, Value};
 use atoms::{Atom, AtomTable};
 use builder::TxnBuilder;
@@ -94,6 +95,8 @@ pub struct Transactions {
     /// Whether only the lines of their file order some of them. A violation is then no verdict: read the
     /// file as a history.
     pub is_order_guessed: bool,
+    /// The first line of each, if they are from a file of sessions.
+    pub(crate) lines: NumberColumn,
     /// Lists that were read and are not prefixes of the longest one of their key.
     others: Vec<Box<[Atom]>>,
     atoms: AtomTable,

@@ -49,7 +49,7 @@ pub fn of_packed_with_notice(
     Some(order_report(
         judged,
         options,
-        ClientNames::of(&history.outline),
+        ClientNames::of_packed(history),
     ))
 }
 

@@ -104,6 +104,9 @@ impl InvolvedOp {
             }
             other => other.to_string(),
         };
+        if let Some(origin) = names.origin(self.invoked, self.completed) {
+            return write!(f, ": {value}, {}, {origin}", self.ending);
+        }
         write!(f, ": {value}, {}, from event {}", self.ending, self.invoked)?;
         self.completed.map_or(Ok(()), |at| write!(f, " to {at}"))
     }

@@ -87,7 +87,12 @@ impl WitnessTxn {
             "fail" => ", aborted",
             _ => ", outcome unknown",
         };
-        *text += &format!("{first}T{number}  {client}, event {index}{ended}\n");
+        let event = if names.shows_events {
+            format!(", event {index}")
+        } else {
+            String::new()
+        };
+        *text += &format!("{first}T{number}  {client}{event}{ended}\n");
 
         let shown = self.value.iter().take(MICROS_SHOWN);
         let mut did: Vec<String> = shown.filter_map(show_micro).collect();

@@ -1,14 +1,14 @@
 //! One example for each kind of anomaly in a history, as data and for the terminal.
 
-use serde::{Deserialize, Serialize};
-use tribunal_terminal::output::{plain, wrap_beside};
+mod steps;
+
+use serde::Serialize;
+use tribunal_terminal::output::{Detail, wrap_beside};
 use tribunal_terminal::units::plural;
 
+pub use self::steps::{Landmark, Step, list_steps};
 use super::anomaly::Anomaly;
 use super::failure::FailureKind;
-
-/// Shorter times are no real ones: the history only counts its events.
-const TIME_MIN_NS: u64 = 1_000_000;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Anomalies {
@@ -23,9 +23,12 @@ pub struct Anomalies {
     pub undecided: Option<&'static str>,
     #[serde(skip)]
     pub has_tried_models: bool,
-    /// Whether the examples convince without the checker's own drawing.
+    /// Whether the examples convince without the checker's own drawing, which is then only for `--verbose`.
     #[serde(skip)]
     pub are_complete: bool,
+    /// Whether that drawing says all that the steps of the first example do.
+    #[serde(skip)]
+    pub are_steps_drawn: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -40,20 +43,6 @@ pub struct Counterexample {
     pub remarks: Vec<String>,
 }
 
-/// An operation or a fault.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Step {
-    /// The indexes of the events of an operation.
-    pub invoked: Option<u64>,
-    pub completed: Option<u64>,
-    pub from_ns: u64,
-    pub until_ns: Option<u64>,
-    pub client: Option<String>,
-    pub node: Option<String>,
-    pub role: Option<String>,
-    pub text: String,
-}
-
 impl Anomalies {
     pub fn has_only_stale_reads(&self) -> bool {
         use Anomaly::{StaleRead, StaleReadAtDeposedLeader, StaleReadAtFollower};
@@ -61,6 +50,7 @@ impl Anomalies {
         // The worst kind comes first, and these are the mildest.
         let worst = self.examples.first().map(|it| &it.kind);
         self.are_complete
+            && self.examples.iter().all(|it| it.keys.is_some())
             && matches!(
                 worst,
                 Some(FailureKind::Anomaly(
@@ -71,14 +61,17 @@ impl Anomalies {
 
     /// The text below the headline, which is the sentence of the first example. `drawing` is the checker's
     /// own evidence.
-    pub fn show(&self, drawing: &str, width: usize) -> String {
+    pub fn show(&self, drawing: &str, detail: Detail, width: usize) -> String {
         let mut paragraphs = Vec::new();
         for (place, example) in self.examples.iter().enumerate() {
             let mut lines = Vec::new();
             if place > 0 {
                 lines.extend(wrap_beside("", &example.says, width));
             }
-            lines.extend(example.lines(width));
+            if place > 0 || !self.are_steps_drawn {
+                lines.extend(list_steps(&example.steps, detail, width));
+            }
+            lines.extend(example.remark_lines(width));
             paragraphs.push(lines.join("\n"));
         }
         if let Some(sentence) = self.describe_models() {
@@ -86,12 +79,12 @@ impl Anomalies {
         }
 
         // The evidence for the headline comes first.
-        let place = if self.are_complete {
-            paragraphs.len()
-        } else {
-            0
-        };
-        paragraphs.insert(place, drawing.trim_end().to_owned());
+        let drawing = drawing.trim_end().to_owned();
+        if !self.are_complete {
+            paragraphs.insert(0, drawing);
+        } else if detail == Detail::Full {
+            paragraphs.push(drawing);
+        }
         paragraphs.retain(|it| !it.is_empty());
         paragraphs.join("\n\n")
     }
@@ -124,65 +117,14 @@ impl Anomalies {
 }
 
 impl Counterexample {
-    fn lines(&self, width: usize) -> Vec<String> {
-        let mut lines = list_steps(&self.steps, width);
-
+    fn remark_lines(&self, width: usize) -> Vec<String> {
         let count = self
             .keys
             .map(|keys| format!("Seen on {}.", plural(keys as u64, "key")));
         let remarks = Vec::from_iter(count.into_iter().chain(self.remarks.iter().cloned()));
-        if !remarks.is_empty() {
-            lines.extend(wrap_beside("  ", &remarks.join(" "), width));
+        if remarks.is_empty() {
+            return Vec::new();
         }
-        lines
-    }
-}
-
-pub fn list_steps(steps: &[Step], width: usize) -> Vec<String> {
-    let has_times = steps.iter().any(|it| it.from_ns >= TIME_MIN_NS);
-    let cells = Vec::from_iter(steps.iter().map(|it| [it.when(has_times), it.who()]));
-    let [when_width, who_width] = [0, 1].map(|column| {
-        cells
-            .iter()
-            .map(|it| it[column].chars().count())
-            .max()
-            .unwrap_or(0)
-    });
-
-    let mut lines = Vec::new();
-    for (step, [when, who]) in steps.iter().zip(cells) {
-        let label = match step.client {
-            Some(_) => format!("  {when:>when_width$}  {who:who_width$}  "),
-            None => format!("  {when:>when_width$}  fault: "),
-        };
-        lines.extend(wrap_beside(&label, &step.text, width));
-    }
-    lines
-}
-
-impl Step {
-    fn when(&self, has_times: bool) -> String {
-        if has_times {
-            let seconds = |ns: u64| format!("{:.4}", ns as f64 / 1e9);
-            let until = self.until_ns.map_or_else(|| "…".to_owned(), seconds);
-            return format!("{}–{until} s", seconds(self.from_ns));
-        }
-        match (self.invoked, self.completed) {
-            (Some(invoked), Some(completed)) => format!("events {invoked}–{completed}"),
-            (Some(invoked), None) => format!("events {invoked}–…"),
-            (None, _) => String::new(),
-        }
-    }
-
-    /// `process 3 at n1 (leader)`.
-    fn who(&self) -> String {
-        let mut who = self.client.clone().unwrap_or_default();
-        who.extend(
-            self.node
-                .as_ref()
-                .map(|node| format!(" at {}", plain(node))),
-        );
-        who.extend(self.role.as_ref().map(|role| format!(" ({role})")));
-        who
+        wrap_beside("  ", &remarks.join(" "), width)
     }
 }

@@ -9,7 +9,7 @@
 //! | `scene`, `timeline` | the operations with their nodes, roles and faults; those of one example |
 //! | `register`, `kinds`, `sentences` | the wrong reads of a register, their kinds, and their words |
 //! | `misses` | the causes for which reads may lack a write |
-//! | `examples` | chooses the example of each kind |
+//! | `examples`, `story` | chooses the example of each kind, and adds what else happened to its key |
 //! | `durability` | the lost writes that no weaker model excuses |
 //! | `jobs` | the faults that a job has met |
 //! | `lists` | the appends of transactions that were lost or applied twice |
@@ -30,6 +30,7 @@ mod objects;
 mod register;
 mod scene;
 mod sentences;
+mod story;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -95,8 +96,6 @@ pub struct Diagnosis {
     pub trail: Option<Trail>,
     /// The index of the invocation of its wrong operation, if one is to blame.
     pub wrong_operation: Option<u64>,
-    /// The sentence about the checker's own witness, if the headline may be about other operations.
-    pub about_witness: Option<String>,
 }
 
 /// `None` unless the checker has refuted the history.
@@ -119,16 +118,14 @@ pub fn diagnose(
 
 fn describe(scene: &Scene<'_>, proof: Proof<'_>, failing_keys: &[Value]) -> Diagnosis {
     let findings = classify_keys(scene, proof, failing_keys);
-    let first = explain(scene, proof, &findings, failing_keys);
-
     let Some(mut diagnosis) = examples::of_findings(scene, &findings) else {
+        let first = explain(scene, proof, &findings, failing_keys);
         let mut diagnosis = examples::of_proof(scene, proof, first, failing_keys);
         lists::add_to(&mut diagnosis, scene);
         jobs::add_to(&mut diagnosis, scene, proof);
         return diagnosis;
     };
     examples::add_unclassified(&mut diagnosis.anomalies, &findings, failing_keys);
-    diagnosis.about_witness = Some(first.text);
     diagnosis
 }
 

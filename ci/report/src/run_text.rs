@@ -122,10 +122,10 @@ pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = Stri
             shown = keys.filter(|_| changes.failing_keys > 1).unwrap_or("");
         }
         let is_in_headline = check.says.as_ref().is_some_and(|says| says.contains(shown));
-        if is_in_headline || check.anomalies.are_complete && detail == Detail::Summary {
+        if is_in_headline {
             shown = "";
         }
-        let shown = check.anomalies.show(shown, output::width());
+        let shown = check.anomalies.show(shown, detail, output::width());
 
         let says = check.says.as_ref().map(|says| report.hosts.label_in(says));
         let says = says.map(|says| format!("{says}\n"));

@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use tribunal_nemesis::Outcome;
 use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::Detail;
 
 use super::circumstances::Circumstances;
 use super::counterexample::{Step, list_steps};
@@ -357,7 +358,7 @@ impl SavedCheck {
         Some(match self.worst_anomaly() {
             Some(worst) => format!(
                 "{says}\n{}",
-                list_steps(&worst.steps, usize::MAX).join("\n")
+                list_steps(&worst.steps, Detail::Summary, usize::MAX).join("\n")
             ),
             None => self.witness.with_evidence(says),
         })

@@ -317,7 +317,11 @@ impl InputFile {
 }
 
 /// Judges the histories and prints what was concluded.
-pub fn run(mut args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn run(
+    mut args: VerifyArgs,
+    format: output::OutputFormat,
+    detail: output::Detail,
+) -> anyhow::Result<Conclusion> {
     if args.trace {
         return trace::run(&args.files, format);
     }
@@ -359,7 +363,7 @@ pub fn run(mut args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result
     });
 
     let judged: fn(&FileReport) -> (_, &_) = |it| (it.verdict, &it.reason);
-    let text = show::report(&files, html.is_some());
+    let text = show::report(&files, html.is_some(), detail);
     joint::print_report(format, begun, &set_aside, &files, judged, text)
 }
 
@@ -802,7 +806,7 @@ fn judge_history(
         memory: Some(args.memory()),
         ..Limits::default()
     };
-    let names = ClientNames::of(&case.history);
+    let names = ClientNames::of(&case.history).without_events();
     let notice = EarlyNotice::new(case, checker, args);
     let mut judged = if let Some(streamed) = &case.streamed
         && let Some(judged) =
@@ -849,8 +853,7 @@ fn judge_history(
 
     let excerpt = case.excerpt(&judged, &limits);
     let saved = SavedReport::of_run(&case.file).unwrap_or_default();
-    let diagnose = |names| {
-        let excerpt = excerpt.as_ref()?;
+    let found = excerpt.as_ref().and_then(|excerpt| {
         let context = diagnosis::Context {
             names,
             nil,
@@ -860,22 +863,21 @@ fn judge_history(
         };
         let mut found = diagnosis::diagnose(&excerpt.history, &judged, context)?;
         found.headline.text = recorded::full_sentence(&case.file, found.headline.text);
-        Some(found)
-    };
-    if let (Some(excerpt), Some(mut found)) = (&excerpt, diagnose(names)) {
         // Other readings of a file are only compared by their verdicts.
         if args.tried == 0 {
             weaker_model::add_strongest(&mut found.anomalies, excerpt, nil, &limits);
         }
+        Some(found)
+    });
+
+    // The verdict is reported even if its page cannot be written.
+    let page = pages::write(case, &judged, excerpt.as_ref().zip(found.as_ref()), args);
+    let page = page.inspect_err(|error| eprintln!("error: {error:#}"));
+    if let Some(found) = found {
         report.kind = Some(found.headline.kind);
         report.says = Some(found.headline.text);
         report.anomalies = found.anomalies;
     }
-
-    // A page has the clients' numbers. The verdict is reported even if it cannot be written.
-    let on_page = case.page.as_ref().and_then(|_| diagnose(ClientNames::NONE));
-    let page = pages::write(case, &judged, excerpt.as_ref().zip(on_page), args);
-    let page = page.inspect_err(|error| eprintln!("error: {error:#}"));
     transactions::write_certificate(case, checker, &judged, args, &limits)?;
     let (witness, shown) = judged.witness.unzip();
     let report = FileReport {

@@ -25,6 +25,7 @@ use super::source::ParseResult;
 use super::stream::Stream;
 use super::times::RawTime;
 use super::{ignored, import, workload};
+use crate::origin::Source;
 use crate::packed::Packer;
 use crate::{Event, History, Kind, OpenQuestion, Process, Value, split};
 
@@ -303,7 +304,7 @@ impl Batches {
             if self.has_keys? {
                 event.key = Some(Value::Int(0));
             }
-            guessed.push(event, 1);
+            guessed.push(event, Source::default());
         }
 
         split::split_whole_store(&mut guessed).ok()?;
@@ -341,6 +342,7 @@ impl Batches {
             *f = event.f;
         }
         let outline = &mut packer.outline;
+        outline.spellings = Some(self.parsed.take_spellings());
         outline.header = guessed.header;
         outline.because = guessed.because;
         outline.notes.extend(guessed.notes);

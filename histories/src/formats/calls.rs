@@ -74,7 +74,7 @@ pub(super) fn add_operations(
         let process = Process::Client(span.process());
         let mut event = with_event(call, kind, |parts| parts.to_event(index, process));
         event.time = span.time_of(kind);
-        history.push(event, call.place.line);
+        history.push(event, call.source_of(kind));
         if kind == Kind::Invoke && call.extras().is_final {
             history.mark_final(history.events.len() - 1);
         }

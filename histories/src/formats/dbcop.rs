@@ -64,7 +64,7 @@ fn parse_sessions(sessions: &Value) -> Option<Transactions> {
             else {
                 return None;
             };
-            all.begin(session, is_committed);
+            all.begin(session, is_committed, None);
             let events = txn.field("events")?.as_list()?;
             for event in events.iter().filter(|event| !is_failed(event)) {
                 let (writes, variable, version) = parse_event(event)?;

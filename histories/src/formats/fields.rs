@@ -10,7 +10,7 @@ mod own_values;
 mod record;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
@@ -28,6 +28,7 @@ use super::rows::{Invalid, RawField, RawRow};
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, Clock, RawDuration, RawTime};
 use crate::objects::{canonical_name, is_known, is_query};
+use crate::origin::{Source, Spellings};
 use crate::synonyms::normalize;
 use crate::{Kind, Process, Value, synonyms};
 
@@ -173,6 +174,8 @@ pub(super) enum RecordPart {
 #[derive(Clone, Debug, Default)]
 pub(super) struct OpRecord {
     pub(super) place: Position,
+    /// Its number in the [`Spellings`] of its file.
+    pub(super) number: u32,
     pub(super) client: Option<Process>,
     pub(super) part: RecordPart,
     /// How it ended, if `type` says more than that it did.
@@ -203,6 +206,8 @@ pub(super) struct RecordExtras {
     /// The id of the transaction of which this is a step.
     pub(super) transaction: Option<Value>,
     pub(super) is_final: bool,
+    /// The record with its end, if several were merged.
+    pub(super) last_part: Option<Source>,
     pub(super) ignored: IgnoredFields,
 }
 
@@ -210,6 +215,21 @@ pub(super) struct RecordExtras {
 pub(super) type IgnoredFields = Vec<(String, Value)>;
 
 impl OpRecord {
+    pub(super) fn source(&self) -> Source {
+        Source {
+            record: self.number,
+            ..Source::of_line(self.place.line)
+        }
+    }
+
+    /// The source of one of its events.
+    pub(super) fn source_of(&self, kind: Kind) -> Source {
+        match self.extras().last_part {
+            Some(last) if kind != Kind::Invoke => last,
+            _ => self.source(),
+        }
+    }
+
     pub(super) fn is_nemesis(&self) -> bool {
         self.client == Some(Process::Nemesis)
     }
@@ -269,6 +289,7 @@ pub(super) struct RecordSet {
     /// The numbers of clients that have names.
     pub(super) clients: HashMap<String, u64>,
     pub(super) clock: Clock,
+    spellings: Spellings,
     pub(super) style: AnswerStyle,
     pub(super) decisions: Decisions,
     /// Set if `records` is only one batch of the file.
@@ -619,6 +640,7 @@ impl RecordSet {
             self.last_index = row.index;
         }
 
+        record.number = self.spellings.add_record(row.index);
         self.fill_times(&mut record, &mut row.fields)?;
         let ignored = row.fields.take_ignored();
         if !ignored.is_empty() && !record.is_nemesis() {
@@ -852,6 +874,7 @@ impl RecordSet {
         };
         let duration = RawDuration::new(value, name, scale).ok_or_else(expected)?;
         record.extras_mut().duration = Some(duration);
+        self.spellings.durations.set(record.number, value);
         Ok(())
     }
 
@@ -867,7 +890,23 @@ impl RecordSet {
                 .resolution
                 .note(record.client_number(), is_end, written);
         }
+
+        // The event itself keeps such a number.
+        if record.part == Whole || !matches!(written, Value::Int(1..)) {
+            self.spellings.add_time(record.number, is_end, written);
+        }
         Ok(time)
+    }
+
+    pub(super) fn take_spellings(&mut self) -> Arc<Spellings> {
+        let mut spellings = std::mem::take(&mut self.spellings);
+        spellings.client_field = self.client_field.clone();
+        if !self.decisions.are_whole {
+            let (zero, divisor) = self.decisions.time_scale;
+            spellings.scale_of_events =
+                Some(((-zero / divisor) as u64, (times::UNIT / divisor) as u64));
+        }
+        Arc::new(spellings)
     }
 
     /// What the records and the user say about the order of the file.

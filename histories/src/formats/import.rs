@@ -116,9 +116,8 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
             &evidence,
         )
     };
-    if !parsed.clients.is_empty() {
-        number_names(&mut history, &parsed.clients, &sessions);
-    }
+    name_processes(&mut history, &parsed.clients, &sessions);
+    history.spellings = Some(parsed.take_spellings());
     if has_own_operations {
         own_operations::unmask(&mut history);
         return Ok(history);
@@ -186,12 +185,12 @@ fn add_timed(
     history.notes.extend(note);
 
     // Merging has sorted them by time, but their order also depends on their lines.
-    records.sort_by_cached_key(|it| (it.place.line, it.place.column));
+    records.sort_unstable_by_key(|it| it.number);
     let sessions = calls::add_operations(history, records, evidence);
     if !faults.is_empty() {
         for fault in faults {
-            let line = fault.place.line;
-            history.push(to_event(fault), line);
+            let source = fault.source();
+            history.push(to_event(fault), source);
         }
         history.order_by_time();
     }
@@ -222,7 +221,7 @@ fn add_events(
 
     let mut sessions = Sessions::new(records.iter().filter_map(OpRecord::client_number));
     for (at, record) in records.into_iter().enumerate() {
-        let line = record.place.line;
+        let source = record.source();
         let mut event = to_event(record);
         if let Process::Client(client) = &mut event.process {
             *client = arrangement
@@ -230,7 +229,7 @@ fn add_events(
                 .unwrap_or_else(|| sessions.process_of(*client, event.kind));
         }
         event.index = at as u64;
-        history.push(event, line);
+        history.push(event, source);
     }
     arrangement
         .into_sessions()
@@ -254,13 +253,23 @@ pub(super) fn to_event(record: OpRecord) -> Event {
     }
 }
 
-/// Keeps what clients are called. Each with a name gets a small number, where none has a number of
+/// Keeps what the file calls the client of each process. Each with a name gets a small number, where none has a number of
 /// its own.
-pub(super) fn number_names(
+pub(super) fn name_processes(
     history: &mut History,
     names: &HashMap<String, u64>,
     sessions: &SessionMap,
 ) {
+    for (process, client) in sessions
+        .iter()
+        .filter(|(_, client)| **client < FIRST_NAMED || names.is_empty())
+    {
+        history.clients.insert(*process, client.to_string());
+    }
+    if names.is_empty() {
+        return;
+    }
+
     let named: BTreeMap<u64, String> = names.iter().map(|(name, at)| (*at, name.clone())).collect();
     let has_number = |event: &Event| matches!(event.process, Process::Client(..FIRST_NAMED));
     let has_numbers = history.events.iter().any(has_number);
@@ -298,7 +307,7 @@ fn ask_for_rows(history: &History) -> ParseResult<()> {
     if keys.len() < 2 || keys.len() < begins.count() {
         return Ok(());
     }
-    let place = Position::of_line(history.lines[0]);
+    let place = Position::of_line(history.line(0));
     let question = "no two operations have the same id; is it their key, or only the number of the \
                     record (none)?";
     ambiguity::ask_meaning(place, question, "id", &["key", "none"])

@@ -14,6 +14,7 @@ use super::edn::{EdnReader, quote, to_edn, to_keyword, to_vector};
 use super::outcome::Vocabulary;
 use super::rows::{RawRow, RecordReader, RowReader};
 use super::source::{ByteReader, ParseResult, Position};
+use crate::origin::Source;
 use crate::{Event, Header, History, Kind, Process, Value};
 
 #[derive(Serialize, Deserialize)]
@@ -63,7 +64,7 @@ impl<R: Read> NativeReader<R> {
     pub(super) fn into_history(mut self) -> ParseResult<History> {
         let mut history = History::new(self.header.clone(), Vec::new());
         while let Some((event, line)) = self.next()? {
-            history.push(event, line);
+            history.push(event, Source::of_line(line));
         }
         Ok(history)
     }

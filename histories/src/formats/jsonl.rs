@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use super::lines::LineReader;
 use super::source::ParseResult;
 use crate::event::FinalRead;
+use crate::origin::Source;
 use crate::{Event, Header, History, Kind, Truncated, Value, numbers};
 
 /// After this many events, mistakes in them are reported before the rest is read.
@@ -24,7 +25,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     while let Some(event) = read_event(&mut lines, &mut history.truncated)? {
         // Few lines have this field, so only those are parsed again.
         let may_be_final = event.kind == Kind::Invoke && final_field.find(&lines.line).is_some();
-        history.push(event, lines.number);
+        history.push(event, Source::of_line(lines.number));
         if may_be_final && is_final(&lines.line) {
             history.mark_final(history.events.len() - 1);
         }

@@ -97,7 +97,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     };
     let settled = import::build_history(parsed)?;
     let mut history = History::new(Header::new(workload), settled.events);
-    history.lines = settled.lines;
+    history.sources = settled.sources;
     history.warnings = settled.warnings;
     for event in &mut history.events {
         objects::canonicalize(event, object);

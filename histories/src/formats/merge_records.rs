@@ -110,7 +110,9 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
         None if steps.iter().any(|it| it.end.is_none()) => None,
         None => steps.iter().filter_map(|it| it.end).max(),
     };
-    let first = steps.into_iter().next().expect("it has a first step");
+    let last_part = end.or(steps.last()).map(OpRecord::source);
+    let mut first = steps.into_iter().next().expect("it has a first step");
+    first.extras_mut().last_part = last_part;
     Ok(OpRecord {
         f: "txn".to_owned(),
         key: None,
@@ -165,6 +167,7 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
                 begun.kind = record.kind;
                 begun.answer = record.answer.take();
                 begun.end = record.end;
+                begun.extras_mut().last_part = Some(record.source());
             }
             _ => begun.end = begun.end.max(record.end),
         }

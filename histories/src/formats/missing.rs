@@ -163,6 +163,7 @@ fn begin_all(records: &mut Vec<OpRecord>) {
 fn begin_of(end: &OpRecord, time: Option<RawTime>) -> OpRecord {
     OpRecord {
         place: end.place,
+        number: end.number,
         client: end.client,
         part: Begin,
         f: end.f.clone(),

@@ -39,9 +39,14 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
             current = id;
             let known = begun.entry(session).or_default();
             match known.number(transaction) {
-                _ if transaction == ABORTED => drop(sessions.begin(session, false)),
+                _ if transaction == ABORTED => {
+                    sessions.begin(session, false, Some(lines.number));
+                }
                 Some(number) => sessions.resume(number),
-                None => known.add(transaction, sessions.begin(session, true)),
+                None => known.add(
+                    transaction,
+                    sessions.begin(session, true, Some(lines.number)),
+                ),
             }
         }
         let key = intern_number(&mut sessions, operation.key);

@@ -17,14 +17,17 @@
 //! Tribunal treats them as concurrent, because the times do not prove an order (`order`). So the
 //! other tools can report more violations.
 
+use std::collections::HashMap;
 use std::io::BufRead;
+use std::sync::Arc;
 
-use super::calls;
 use super::fields::OpRecord;
 use super::lines::LineReader;
 use super::order::{Evidence, Ties};
 use super::remarks::{Remark, Remarks};
 use super::source::ParseResult;
+use super::{calls, import};
+use crate::origin::Spellings;
 use crate::{Header, History, Process, Value};
 
 const OBJECTS: &[(&str, &str)] = &[
@@ -55,12 +58,13 @@ pub(super) fn read(source: impl BufRead, ties: Option<Ties>) -> ParseResult<Hist
         return Err(lines.expected(1, expected));
     };
     let mut operations: Vec<OpRecord> = Vec::new();
+    let mut spellings = Spellings::default();
     let mut remarks = Remarks::default();
     while lines.next()? {
         if lines.text()?.trim_start().starts_with('#') {
             continue;
         }
-        let operation = parse_line(&lines, workload)?;
+        let operation = parse_line(&lines, workload, &mut spellings)?;
         if operations.first().unwrap_or(&operation).client.is_some() != operation.client.is_some() {
             return Err(lines.expected(1, "a process on every line, or on none"));
         }
@@ -75,14 +79,23 @@ pub(super) fn read(source: impl BufRead, ties: Option<Ties>) -> ParseResult<Hist
         ties,
         ..Evidence::default()
     };
-    calls::add_operations(&mut history, operations, &evidence);
+    if operations.iter().any(|it| it.client.is_some()) {
+        spellings.client_field = Some("process".to_owned());
+    }
+    history.spellings = Some(Arc::new(spellings));
+    let sessions = calls::add_operations(&mut history, operations, &evidence);
+    import::name_processes(&mut history, &HashMap::new(), &sessions);
     if matches!(workload, "register" | "semaphore") {
         history.header.initial = Value::Int(0);
     }
     Ok(history)
 }
 
-fn parse_line(line: &LineReader<impl BufRead>, workload: &str) -> ParseResult<OpRecord> {
+fn parse_line(
+    line: &LineReader<impl BufRead>,
+    workload: &str,
+    spellings: &mut Spellings,
+) -> ParseResult<OpRecord> {
     let words: Vec<&str> = line.text()?.split_ascii_whitespace().take(8).collect();
     let is_number = |at: usize| words.get(at).is_some_and(|it| it.parse::<i128>().is_ok());
     let shown = || {
@@ -149,7 +162,12 @@ fn parse_line(line: &LineReader<impl BufRead>, workload: &str) -> ParseResult<Op
     if end < begin {
         return Err(line.expected(1, "an end that is not before the start"));
     }
+
+    let number = spellings.add_record(None);
+    spellings.starts.set(number, &words[begin_at].into());
+    spellings.ends.set(number, &words[begin_at + 1].into());
     Ok(OpRecord {
+        number,
         place: line.place(1),
         client: process.map(Process::Client),
         f: f.to_owned(),

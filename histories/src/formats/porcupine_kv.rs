@@ -21,7 +21,7 @@ pub(super) fn is_line(line: &str) -> bool {
 pub(super) fn read(source: impl Read, words: Vocabulary) -> ParseResult<History> {
     let edn = EdnReader::new(ByteReader::new(source));
     let mut history = import::read(edn, words)?;
-    for (event, &line) in history.events.iter_mut().zip(&history.lines) {
+    for (event, source) in history.events.iter_mut().zip(&history.sources) {
         // Here, an empty text is a value and not nil.
         if event.f == "get" && event.kind == Kind::Ok && event.value == Value::Null {
             event.value = Value::Text(String::new());
@@ -30,7 +30,7 @@ pub(super) fn read(source: impl Read, words: Vocabulary) -> ParseResult<History>
         let is_text = matches!(event.value, Value::Null | Value::Text(_));
         if !is_known || !is_text || event.key.is_none() {
             let expected = "get, put or append with a :key and a text as its :value";
-            return Err(Position::of_line(line).expected(expected));
+            return Err(Position::of_line(source.line as usize).expected(expected));
         }
     }
     history.header = Header {

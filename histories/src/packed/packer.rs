@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::{PackedEvent, PackedHistory, PackedLists, ValueForm};
 use crate::operation::Pairing;
+use crate::origin::{Source, SourceList};
 use crate::{Event, History, Kind, Pair, Process, Value};
 
 /// Its methods return `None` if the history cannot be packed, which includes all whose events do not
@@ -98,9 +99,12 @@ impl Packer {
             return None;
         }
 
+        let source = Source::of_line(line);
+        self.lists.sources.push(source);
+
         let process = event.process;
         let packed = match process {
-            Process::Nemesis => self.pack_fault(event, line),
+            Process::Nemesis => self.pack_fault(event, source),
             Process::Client(_) => self.pack(&EventParts {
                 time: event.time,
                 kind: event.kind,
@@ -154,7 +158,7 @@ impl Packer {
     }
 
     /// Puts an event of the nemesis into the outline. The result only keeps its place.
-    pub(crate) fn pack_fault(&mut self, event: Event, line: usize) -> PackedEvent {
+    pub(crate) fn pack_fault(&mut self, event: Event, source: Source) -> PackedEvent {
         let placeholder = PackedEvent {
             time: event.time,
             process: 0,
@@ -167,7 +171,7 @@ impl Packer {
             node: 0,
         };
         self.listed_bytes += size_of::<Event>() + memory_of(&event.value);
-        self.outline.push(event, line);
+        self.outline.push(event, source);
         placeholder
     }
 
@@ -237,6 +241,10 @@ impl Packer {
                 (ValueForm::Listed, [values.len() as u32 - 1, 0])
             }
         }
+    }
+
+    pub(crate) fn sources_mut(&mut self) -> &mut SourceList {
+        &mut self.lists.sources
     }
 
     /// The names of the operations so far, which may still be changed.

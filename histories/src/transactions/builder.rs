@@ -4,6 +4,7 @@ use rustc_hash::FxHashMap;
 
 use super::atoms::{Atom, AtomTable};
 use super::{Key, KeyType, Micro, MicroTag, TXN, Transactions, Txn, TxnOutcome};
+use crate::origin::NumberColumn;
 use crate::{Event, Header, Kind, Order, Process, Value};
 
 const EXPECTED: &str = "`txn` with a list of [\"r\", key, null or value], [\"w\", key, value] and \
@@ -38,6 +39,7 @@ impl TxnBuilder {
                 nil: header.nil,
                 clients: Vec::new(),
                 is_order_guessed: false,
+                lines: NumberColumn::default(),
                 others: Vec::new(),
                 atoms,
             },

@@ -13,7 +13,7 @@ use crate::{Format, History, HistoryError, Input, Meanings};
 
 impl TransactionFile {
     /// A history of the transactions with these numbers, and of all faults. Only their lines of the file at
-    /// `path` are parsed. Events keep their indices, but not their lines.
+    /// `path` are parsed. Events keep their indices and origins.
     ///
     /// # Errors
     ///
@@ -35,8 +35,8 @@ impl TransactionFile {
         let mut meanings = Meanings::default();
         meanings.order = Some(RealOrder::Lines);
         let mut history = formats::read_with(&*lines.text, path, self.format, meanings)?;
-        for (event, line) in history.events.iter_mut().zip(history.lines.drain(..)) {
-            event.index = lines.indices[line - 1];
+        for (event, source) in history.events.iter_mut().zip(&mut history.sources) {
+            (event.index, source.line) = lines.places[source.line as usize - 1];
         }
         history.header = self.header.clone();
         Ok(history)
@@ -46,8 +46,8 @@ impl TransactionFile {
 #[derive(Default)]
 struct SelectedLines {
     text: Vec<u8>,
-    /// The index of the event on each line.
-    indices: Vec<u64>,
+    /// The index of the event on each line, and the number of that line in the file.
+    places: Vec<(u64, u32)>,
 }
 
 fn select_lines(
@@ -58,13 +58,15 @@ fn select_lines(
     let mut selected = SelectedLines::default();
     if has_header {
         source.read_until(b'\n', &mut selected.text)?;
-        selected.indices.push(0);
+        selected.places.push((0, 1));
     }
 
     let mut position = if has_header { None } else { Some(0) };
     let mut waiting = FxHashSet::default();
     let mut line = Vec::new();
+    let mut number = u32::from(has_header);
     while source.read_until(b'\n', &mut line)? > 0 {
+        number += 1;
         if let Some((client, index)) = fast_reader::identify(&line, position) {
             position = position.map(|it| it + 1);
             let is_selected = match client {
@@ -74,7 +76,7 @@ fn select_lines(
             };
             if is_selected {
                 selected.text.extend_from_slice(&line);
-                selected.indices.push(index);
+                selected.places.push((index, number));
             }
         }
         line.clear();

@@ -40,7 +40,8 @@ impl SessionBuilder {
     }
 
     /// Begins the next transaction of a session. Later reads and writes belong to it.
-    pub(crate) fn begin(&mut self, session: u64, is_committed: bool) -> u32 {
+    pub(crate) fn begin(&mut self, session: u64, is_committed: bool, line: Option<usize>) -> u32 {
+        self.builder.all.lines.push(line.unwrap_or(0) as u64);
         let index = 2 * self.builder.all.txns.len() as u64;
         let txn = self.builder.begin(session, index);
         let kind = if is_committed { Kind::Ok } else { Kind::Fail };

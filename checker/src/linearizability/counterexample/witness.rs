@@ -269,11 +269,16 @@ impl Witness {
     pub fn drawn_with_names(&self, names: ClientNames<'_>) -> impl fmt::Display {
         fmt::from_fn(move |f| {
             let (last, completed) = (self.prefix.last, self.prefix.completed);
-            if self.prefix.shortest {
-                write!(f, "Event {last} is the first that no order can explain")?;
-            } else {
-                write!(f, "No order can explain the events up to {last}")?;
-            }
+            match (self.prefix.shortest, names.line(last)) {
+                (true, Some(line)) => {
+                    write!(f, "Line {line} is the first that no order can explain")
+                }
+                (true, None) => write!(f, "Event {last} is the first that no order can explain"),
+                (false, Some(line)) => {
+                    write!(f, "No order can explain the events up to line {line}")
+                }
+                (false, None) => write!(f, "No order can explain the events up to {last}"),
+            }?;
             let (object, each) = (self.object_name(), if completed == 1 { "" } else { "s" });
             let operations = format!("{completed} operation{each} on {object}");
             writeln!(f, "; {operations} had completed by then.")?;

@@ -187,7 +187,7 @@ pub fn check_durability(history: &History, roles: Roles<'_>) -> Check {
     };
 
     let steps = &found.anomalies.examples[0].steps;
-    let witness = json!({ "operations": Vec::from_iter(steps.iter().filter_map(|it| it.invoked)) });
+    let witness = json!({ "operations": Vec::from_iter(steps.iter().filter(|it| !it.is_context).filter_map(|it| it.invoked)) });
     let about = "acknowledged writes are missing at every node in the end";
     let check = Check::invalid(DURABILITY, about, witness, String::new(), Waited::Never);
     Check {

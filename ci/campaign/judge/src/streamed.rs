@@ -56,7 +56,7 @@ impl Streamed {
                     level,
                     nil,
                     limits,
-                    ClientNames::NONE,
+                    ClientNames::NONE.without_events(),
                     on_violation,
                 )
                 .ok()

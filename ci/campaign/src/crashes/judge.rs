@@ -209,7 +209,7 @@ impl CrashReport {
             witness: Some(witness),
             broken_keys: judged.broken,
             shown: if anomalies.are_complete {
-                anomalies.show("", output::width())
+                anomalies.show("", output::Detail::Summary, output::width())
             } else {
                 shown
             },

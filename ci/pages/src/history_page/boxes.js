@@ -31,10 +31,10 @@ const boxName = place => `${witness.transactions ? 'T' : 'O'}${place + 1}`;
 
 const boxes = operations.map((operation, place) => {
   const seconds = ns => `${(ns / 1e9).toFixed(6)} s`;
-  const { process, node, invoked, invoked_ns: from, completed_ns: until, ending } = operation;
+  const { client, node, invoked, invoked_ns: from, completed_ns: until, ending } = operation;
   const ended = { fail: 'aborted', info: 'outcome unknown' }[ending];
-  const about = [`process ${process}`, node, ended, `event ${invoked}`,
-    until > 0 && `${seconds(from)} to ${seconds(until)}`].filter(Boolean).join(', ');
+  const about = [client, node, ended, operation.place_in_file ?? `event ${invoked}`,
+    operation.times_in_file ?? (until > 0 && `${seconds(from)} to ${seconds(until)}`)].filter(Boolean).join(', ');
   const micros = witness.transactions?.[place]?.value;
   const lines = micros ? micros.map(micro) : [single(operation, witness.operations[place].key ?? witness.key)];
   const used = at => links.some(({ from, to, micros }) =>

@@ -6,10 +6,12 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 use tribunal_checker::checkers::Proof;
 
+use tribunal_checker::ClientNames;
 use tribunal_checker::model::ModelSpec;
-use tribunal_histories::{FailedCas, History, HistoryError, Operation, Outcome};
+use tribunal_histories::{FailedCas, History, HistoryError, Operation, Origin, Outcome};
 use tribunal_report::excerpt::Excerpt;
 use tribunal_report::witness::{WitnessFields, named_by};
+use tribunal_terminal::output::joined;
 
 use super::faults::{FaultBar, faults, faults_between};
 use super::labels::{full_text, label, returned, truncate};
@@ -77,6 +79,15 @@ struct LeftOut {
 #[derive(Clone, Debug, Serialize)]
 struct OperationBar {
     process: u64,
+    /// The process as its file calls it.
+    client: String,
+    #[serde(flatten)]
+    origin: Option<Origin>,
+    /// The lines and the indices of that origin, and its times.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    place_in_file: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    times_in_file: Option<String>,
     label: String,
     f: String,
     value: String,
@@ -158,7 +169,11 @@ impl HistoryPage {
             page.left_out.after += scope.missing_after;
         }
         page.faults = faults(history, last);
-        page.text = Some(witness.drawn().to_string());
+        page.text = Some(
+            witness
+                .drawn_with_names(ClientNames::of(history))
+                .to_string(),
+        );
         page.witness = json!(witness);
         Ok(page)
     }
@@ -239,8 +254,16 @@ impl OperationBar {
         if !in_prefix {
             known.outcome = Outcome::Info;
         }
+
+        let origin = history.origin(operation.invoked, operation.completed);
+        let place_of =
+            |origin: &Origin| joined([origin.lines()].into_iter().chain(origin.indices()), ", ");
         OperationBar {
             process: operation.process,
+            client: ClientNames::of(history).label(operation.process),
+            place_in_file: origin.as_ref().map(place_of),
+            times_in_file: origin.as_ref().and_then(Origin::times),
+            origin,
             label: label(&known),
             f: operation.f.clone(),
             value: full_text(&operation.argument),

@@ -3,6 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | [`data`], [`faults`], [`labels`] | the data: operations, faults as spans, short texts |
+//! | [`subject`] | the violation that is drawn |
 //! | `boxes.*` | transactions, and the cycle that they form |
 //! | `sequence.js` | the same in the order of time, with the faults between them |
 //! | `page.*` | a register or another object without a valid order |
@@ -15,6 +16,7 @@
 mod data;
 mod faults;
 mod labels;
+mod subject;
 
 use std::io;
 use std::path::Path;
@@ -76,10 +78,8 @@ pub fn render(page: &HistoryPage) -> String {
     let mut anomalies = String::new();
     if !page.anomalies.is_empty() {
         let text = escape(&page.anomalies);
-        anomalies = format!(
-            "<details id=\"anomalies\" open><summary>Every kind of violation, the worst first</summary>\
-             <pre>{text}</pre></details>"
-        );
+        anomalies =
+            format!("<section id=\"anomalies\"><h2>What happened</h2><pre>{text}</pre></section>");
     }
     let parts = [
         ("title", &*escape(&page.title)),

@@ -46,6 +46,11 @@ const inOneLine = label => quoted(label, text => `\u2068${text}\u2069`).join('')
 
 const all = page.operations.map((operation, number) => ({ ...operation, label: inOneLine(operation.label), number }));
 
+// The line of each event of an operation, if it is from a file.
+const lineOf = new Map(all.flatMap(({ invoked, completed, line, end_line: endLine }) => [[invoked, line], [completed, endLine ?? line]]));
+const hasLines = all.some(({ line }) => line !== undefined);
+const showPlace = index => (lineOf.get(index) === undefined ? `event ${index}` : `line ${lineOf.get(index)}`);
+
 const needed = new Set(page.needed);
 
 const orders = page.orders.map((order, number) => {

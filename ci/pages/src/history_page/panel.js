@@ -16,7 +16,7 @@ function row(list, name, value, kind) {
 }
 
 // An event with the time that it has, if times mean anything here.
-const showEvent = (index, ns) => `event ${index}${hasTimes ? `, ${showTime(ns, 6)}` : ''}`;
+const showEvent = (index, ns) => `${showPlace(index)}${hasTimes ? `, ${showTime(ns, 6)}` : ''}`;
 
 // Where none is followed, the refuted one.
 function tellOperation() {
@@ -28,7 +28,7 @@ function tellOperation() {
     return;
   }
   const list = html('dl');
-  row(list, 'process', operation.process);
+  row(list, 'by', operation.client);
   row(list, 'operation', operation.f);
   if (operation.value !== 'nil') row(list, 'value', operation.value, 'value');
   row(list, operation.ending === 'ok' ? 'returned' : 'returned later', operation.seen, 'value');
@@ -41,6 +41,8 @@ function tellOperation() {
     row(list, operation.later ? 'later' : 'completed', later + showEvent(operation.completed, operation.completed_ns));
     if (hasTimes) row(list, 'took', showDuration(operation.completed_ns - operation.invoked_ns));
   }
+  if (operation.index !== undefined) row(list, 'in the file', operation.place_in_file);
+  row(list, 'time', operation.times_in_file);
   row(list, 'error', operation.error, 'error');
   if (operation.number === page.failed_writer) row(list, 'note', 'the only write of the value that was read, and it failed');
   const isRefuted = operation.number === page.refuted;
@@ -56,7 +58,7 @@ function tellContaining() {
     section.replaceChildren(html('p', { class: 'muted' }, whyNone(operation)));
     return;
   }
-  const title = orders.length > 1 ? `Order ${order.number + 1} of ${orders.length}` : 'The longest partial order';
+  const title = orders.length > 1 ? `Order ${order.number + 1} of ${orders.length}` : 'The numbered steps';
   // Its steps stand below the picture.
   section.replaceChildren(html('h2', {}, title), html('p', { class: 'muted' }, whyShown(operation, order)));
 }
@@ -91,15 +93,15 @@ function stepList(order) {
   line('muted', '', '', before, order.before);
   for (const step of order.steps) {
     const operation = all[step.operation];
-    const drawn = line(undefined, step.place, operation.process, operation.label, step.state);
+    const drawn = line(undefined, step.place, operation.client, operation.label, step.state);
     if (step.whole !== step.state) drawn.lastChild.title = step.whole;
     follows(drawn, operation);
   }
   for (const number of order.missing) {
     const operation = all[number];
-    follows(line('refuted', '✕', operation.process, operation.label, 'does not fit'), operation);
+    follows(line('refuted', '✕', operation.client, operation.label, 'does not fit'), operation);
   }
-  const head = html('tr', {}, ...['#', 'process', 'operation', 'value after it'].map(name => html('th', { scope: 'col' }, name)));
+  const head = html('tr', {}, ...['#', 'by', 'operation', 'value after it'].map(name => html('th', { scope: 'col' }, name)));
   return html('table', { class: 'steps', 'data-order': order.number }, html('thead', {}, head), body);
 }
 
@@ -149,7 +151,7 @@ function tellLegend() {
 function tellAround() {
   const { last, completed, shortest } = page.prefix;
   byId('why').replaceChildren(...quoting(page.explanation));
-  byId('prefix').textContent = `${shortest ? `Event ${last} is the first that no order can explain` : `No order can explain the events up to ${last}`}; `
+  byId('prefix').textContent = `${shortest ? `The first event that no order can explain is at ${showPlace(last)}` : `No order can explain the events up to ${showPlace(last)}`}; `
     + `${count(completed, 'operation', 'operations')} on the key had completed by then.`;
   const facts = byId('facts');
   facts.hidden = page.facts.length === 0;

@@ -119,7 +119,7 @@ function ticks() {
   const marks = [];
   for (let rank = Math.max(Math.ceil(view.from / step) * step, 0); rank < drawing.end && rank <= view.until; rank += step) {
     const { index, ns } = drawing.events[rank];
-    marks.push({ x: x(rank), label: `event ${index}`, ns });
+    if (!hasLines || lineOf.get(index) !== undefined) marks.push({ x: x(rank), label: showPlace(index), ns });
   }
   if (!hasTimes) return marks;
   // As many digits as tell the ticks apart.
@@ -183,9 +183,9 @@ function drawBehind(seen, height) {
     svg('g', { class: `span ${kind}` },
       svg('rect', { x: left, y: 0, width: Math.max(right - left, 2), height }),
       ...edges.map(edge => svg('line', { x1: edge, x2: edge, y1: 0, y2: height }))));
-  for (const { process, y } of seen) {
+  for (const { operations, y } of seen) {
     drawn.push(svg('line', { class: 'lane', x1: 0, x2: view.width, y1: y + LANE, y2: y + LANE }));
-    drawn.push(svg('text', { class: 'process', x: 8, y: y + BAR_TOP + BAR - 2 }, `process ${process}`));
+    drawn.push(svg('text', { class: 'process', x: 8, y: y + BAR_TOP + BAR - 2 }, operations[0].client));
   }
   layers.behind.replaceChildren(...drawn);
 }
@@ -218,7 +218,7 @@ function makeBar(operation) {
     role: 'button',
     tabindex: -1,
     'data-operation': operation.number,
-    'aria-label': `process ${operation.process}, ${operation.label}, ${ends[operation.ending]}`,
+    'aria-label': `${operation.client}, ${operation.label}, ${ends[operation.ending]}`,
   }, svg('rect', { class: 'hit' }), svg('path', { class: 'bar' }), svg('text'));
   layers.bars.append(group);
   drawnBars.set(operation.number, group);

@@ -21,7 +21,7 @@ const widthOf = (() => {
 })();
 
 // Left of the lanes stand their names.
-const GUTTER = Math.max(64, ...all.map(({ process }) => widthOf(`process ${process}`) + 16));
+const GUTTER = Math.max(64, ...all.map(({ client }) => widthOf(client) + 16));
 
 const ruler = document.getElementById('ruler');
 const lanesSvg = document.getElementById('lanes');
@@ -47,8 +47,11 @@ function html(name, attributes = {}, ...children) {
   return element;
 }
 
+// Only our own times and Jepsen's are known to be nanoseconds since the start.
+const hasForeignUnit = all.some(operation => operation.times_in_file !== undefined && operation.index === undefined);
+
 // Times are shown as distances only where they are those of a clock.
-const hasTimes = drawing.events.length > 1 && drawing.events.at(-1).ns > drawing.events[0].ns
+const hasTimes = !hasForeignUnit && drawing.events.length > 1 && drawing.events.at(-1).ns > drawing.events[0].ns
   && drawing.events.every(({ ns }, rank) => rank === 0 || ns >= drawing.events[rank - 1].ns);
 
 // The first time of what is drawn, and how much of it goes by in a position.

@@ -57,24 +57,34 @@ function showMergedLines({ faults, close_times: times }) {
   byId('leads').append(merged);
 }
 
-function showAnomaly({ kind, keys, says, steps, remarks }) {
+function showAnomaly({ kind, keys, says, steps, remarks }, isHeadline) {
   const into = byId('anomalies');
   const count = keys === undefined ? '' : ` (${keys} ${keys === 1 ? 'key' : 'keys'})`;
-  into.append(element('h2', quoting(asHeading(kind) + count)), element('p', quoting(says)));
+  into.append(element('h2', quoting(asHeading(kind) + count)));
+  if (!isHeadline) into.append(element('p', quoting(says)));
 
   const exactly = ns => (ns === null ? '' : `${(ns / 1e9).toFixed(4)} s`);
-  table(into, '', ['from', 'until', 'client', 'node', 'role', 'operation or fault'], steps.map(step => ({
+  table(into, '', ['line', 'from', 'until', 'client', 'node', 'role', 'operation or fault'], steps.map(step => ({
     from: step.from_ns / 1e6,
     until: (step.until_ns ?? step.from_ns) / 1e6,
     kind: step.client === null ? 'fault' : undefined,
-    cells: [exactly(step.from_ns), exactly(step.until_ns), step.client ?? '', withHost(step.node ?? ''), step.role ?? '', step.text],
+    cells: [
+      [step.line, step.end_line].filter(Boolean).join('–'),
+      exactly(step.from_ns),
+      exactly(step.until_ns),
+      step.client ?? '',
+      withHost(step.node ?? ''),
+      step.role ?? '',
+      step.landmark ? `${step.text} (${step.landmark})` : step.text,
+    ],
   })));
   if (remarks.length > 0) into.append(element('p', quoting(remarks.join(' ')), { className: 'muted' }));
 }
 
 for (const { anomalies = [], holds } of broken) {
-  anomalies.filter(({ keys, steps }) => keys || steps.length > 0).forEach(showAnomaly);
-  if (anomalies[0]?.keys) byId('drawing')?.before(element('h2', 'The first violation that the checker found'));
+  anomalies.forEach((anomaly, place) => {
+    if (anomaly.keys || anomaly.steps.length > 0) showAnomaly(anomaly, place === 0);
+  });
   if (holds) byId('anomalies').append(element('p', `Nothing worse than stale reads is proved; the strongest model that is known to hold is ${holds}.`));
 }
 for (const { broken_keys: keys = [], anomalies = [] } of broken) {

@@ -84,7 +84,7 @@ for (const check of broken) {
   if ((check.page || check.checker === 'linearizability') && byId('drawing')) continue;
   if (check.anomalies?.[0].keys) continue;
   const whole = check.witness?.lines?.join('\n') ?? transactions(check.witness) ?? JSON.stringify(check.witness, null, 2) ?? '';
-  byId('witnesses').append(element('h2', quoting(sentence(check))), element('pre', whole.slice(0, 20000)));
+  byId('witnesses').append(element('h2', `The evidence of ${check.checker}`), element('pre', whole.slice(0, 20000)));
 }
 
 function options(id, names, change) {

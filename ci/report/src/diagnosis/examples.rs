@@ -1,18 +1,18 @@
 //! Chooses the example of each kind of anomaly.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_checker::checkers::Proof;
-use tribunal_checker::linearizability::witness::Witness;
+use tribunal_checker::linearizability::witness::{Witness, WitnessOp};
 use tribunal_histories::{Operation, Value};
 use tribunal_nemesis::FaultKind;
 use tribunal_terminal::output::joined;
 
 use super::kinds::{Cause, Fate, Finding};
 use super::scene::Scene;
-use super::{Diagnosis, NO_ORDER, sentences, timeline};
+use super::{Diagnosis, NO_ORDER, sentences, story, timeline};
 use crate::anomaly::Anomaly;
-use crate::counterexample::{Anomalies, Counterexample};
+use crate::counterexample::{Anomalies, Counterexample, Step};
 use crate::failure::{Failure, FailureKind};
 use crate::trail::Trail;
 use crate::witness::WitnessFields;
@@ -60,7 +60,6 @@ pub fn of_findings(scene: &Scene<'_>, findings: &[Finding<'_>]) -> Option<Diagno
         },
         trail: trail_of(scene, worst),
         wrong_operation: Some(worst.read.operation.invoked),
-        about_witness: None,
     })
 }
 
@@ -109,11 +108,24 @@ fn example(scene: &Scene<'_>, finding: &Finding<'_>, of_kind: &[&Finding<'_>]) -
     if finding.anomaly == Anomaly::LostWrite {
         remarks.extend(sentences::describe_losses(scene, of_kind));
     }
+
+    let keys = keys_of(of_kind.iter().copied());
+    let shown = finding.read.operation.key.as_ref();
+    let others = Vec::from_iter(keys.iter().copied().filter(|key| *key != shown));
+    if !others.is_empty() {
+        remarks.push(format!("See also {}.", list_keys(&others)));
+    }
+
     Counterexample {
         kind: FailureKind::Anomaly(finding.anomaly.clone()),
-        keys: Some(keys_of(of_kind.iter().copied()).len()),
+        keys: Some(keys.len()),
         says: sentences::describe(scene, finding),
-        steps: timeline::steps(scene, &finding.evidence, trail_of(scene, finding).as_ref()),
+        steps: story::steps(
+            scene,
+            &finding.evidence,
+            finding.read.operation,
+            trail_of(scene, finding).as_ref(),
+        ),
         remarks,
     }
 }
@@ -149,83 +161,141 @@ pub fn add_unclassified(
         return;
     }
 
-    let named = joined(
-        others
-            .iter()
-            .take(KEYS_NAMED)
-            .map(|key| sentences::name_key(*key)),
-        ", ",
-    );
-    let more = if others.len() > KEYS_NAMED {
-        " and others"
-    } else {
-        ""
-    };
+    let named = list_keys(&others);
     anomalies.examples.push(Counterexample {
         kind: FailureKind::Anomaly(Anomaly::NoOrder(None)),
         keys: Some(others.len()),
-        says: format!("{NO_ORDER} {named}{more} either, but the history does not prove a kind."),
+        says: format!("{NO_ORDER} {named} either, but the history does not prove a kind."),
         steps: Vec::new(),
         remarks: Vec::new(),
     });
 }
 
-/// Adds the nodes, the times and the faults to the checker's own evidence.
+/// Adds the lines, the nodes, the times and the faults to the checker's own evidence.
 pub fn of_proof(
     scene: &Scene<'_>,
     proof: Proof<'_>,
     headline: Failure,
     failing_keys: &[Value],
 ) -> Diagnosis {
-    let (mut operations, trail, wrong_operation) = match proof {
-        Proof::Order(witness) => (
-            operations_of(scene, witness),
-            Trail::of_key(scene.history, witness, failing_keys),
-            witness.refuted.as_ref().map(|it| it.invoked),
-        ),
-        Proof::Operations(witness) => {
-            let invoked = BTreeSet::from_iter(WitnessFields::of(witness).invocations());
-            let operations = Vec::from_iter(invoked.iter().filter_map(|it| scene.operation(*it)));
-            let trail = Trail::of_operations(scene.history, &operations);
-            (operations, trail, None)
-        }
-    };
-    if operations.len() > OPERATIONS_MAX {
-        operations.retain(|it| Some(it.invoked) == wrong_operation);
-    }
-
-    // The evidence of missing work in the background is a final read, which points to no cause.
-    let is_in_background = trail.as_ref().is_some_and(|it| it.changes.is_some());
-    let has_nodes = operations.iter().any(|it| scene.node_of(it).is_some());
-    let adds_writes = match proof {
-        Proof::Order(witness) => {
-            witness.spec.is_register() && operations.len() > witness.needed.len()
-        }
-        _ => false,
-    };
-
-    let mut steps = Vec::new();
-    if (has_nodes || adds_writes) && !is_in_background {
-        steps = timeline::steps(scene, &operations, trail.as_ref());
-    }
-    let example = Counterexample {
+    let mut example = Counterexample {
         kind: headline.kind.clone(),
         keys: None,
         says: headline.text.clone(),
-        steps,
+        steps: Vec::new(),
         remarks: Vec::new(),
     };
-    let anomalies = Anomalies {
-        examples: vec![example],
-        ..Anomalies::default()
+    let mut anomalies = Anomalies::default();
+    let mut wrong_operation = None;
+
+    let trail = match proof {
+        Proof::Order(witness) => {
+            let trail = Trail::of_key(scene.history, witness, failing_keys);
+            wrong_operation = witness.refuted.as_ref().map(|it| it.invoked);
+
+            // The evidence of missing work in the background is a final read, which points to no cause.
+            let is_in_background = trail.as_ref().is_some_and(|it| it.changes.is_some());
+            if !is_in_background || scene.history.is_imported() {
+                example.steps = steps_of_order(scene, witness, trail.as_ref());
+            }
+
+            // Only the drawing has the states of a user's model.
+            anomalies.are_complete = (1..=OPERATIONS_MAX).contains(&witness.needed.len())
+                && !example.steps.is_empty()
+                && witness.spec.model().is_none();
+            if anomalies.are_complete {
+                example
+                    .remarks
+                    .extend(name_other_keys(witness, failing_keys));
+            }
+            trail
+        }
+        Proof::Operations(witness) => {
+            let invoked = Vec::from_iter(WitnessFields::of(witness).invocations());
+            let mut operations =
+                Vec::from_iter(invoked.iter().filter_map(|it| scene.operation(*it)));
+            let drawn = Vec::from_iter(operations.iter().copied().take(OPERATIONS_MAX));
+            operations.sort_by_key(|it| it.invoked);
+            operations.dedup_by_key(|it| it.invoked);
+
+            let trail = Trail::of_operations(scene.history, &operations);
+            example.steps =
+                timeline::steps_with_context(scene, &drawn, &operations, trail.as_ref());
+            if witness.get("transactions").is_some() {
+                number_transactions(&mut example.steps, &invoked);
+            } else {
+                let has_nodes = example.steps.iter().any(|it| it.node.is_some());
+                anomalies.are_steps_drawn = !has_nodes || operations.len() > OPERATIONS_MAX;
+            }
+            trail
+        }
     };
+
+    anomalies.examples.push(example);
     Diagnosis {
         headline,
         anomalies,
         trail,
         wrong_operation,
-        about_witness: None,
     }
+}
+
+fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -> Vec<Step> {
+    let find = |shown: &WitnessOp| scene.operation(shown.invoked);
+    let wrong = witness.refuted.as_ref().and_then(find);
+    let mut proof = operations_of(scene, witness);
+    let mut context = Vec::new();
+    if witness.needed.len() > OPERATIONS_MAX {
+        context = std::mem::replace(&mut proof, Vec::from_iter(wrong));
+    }
+    proof.extend(witness.failed_writer.as_ref().and_then(find));
+
+    match wrong {
+        Some(wrong) if witness.spec.is_register() => story::steps(scene, &proof, wrong, trail),
+        _ => {
+            // Nearly all operations of a model are optional.
+            if witness.spec.model().is_none() {
+                context.extend(witness.optional.iter().filter_map(find));
+            }
+            timeline::steps_with_context(scene, &proof, &context, trail)
+        }
+    }
+}
+
+/// Gives each transaction the name that it has in the drawing.
+fn number_transactions(steps: &mut [Step], invoked: &[u64]) {
+    let numbers = BTreeMap::from_iter(invoked.iter().zip(1..));
+    for step in steps {
+        if let Some(number) = step.invoked.and_then(|it| numbers.get(&it).copied()) {
+            step.text = format!("T{number}: {}", step.text);
+        }
+    }
+}
+
+fn name_other_keys(witness: &Witness, failing_keys: &[Value]) -> Option<String> {
+    let others = Vec::from_iter(
+        failing_keys
+            .iter()
+            .map(Some)
+            .filter(|key| *key != witness.key.as_ref()),
+    );
+    if others.is_empty() {
+        return None;
+    }
+    Some(format!("Also without an order: {}.", list_keys(&others)))
+}
+
+fn list_keys(keys: &[Option<&Value>]) -> String {
+    let named = joined(
+        keys.iter()
+            .take(KEYS_NAMED)
+            .map(|key| sentences::name_key(*key)),
+        ", ",
+    );
+    if keys.len() > KEYS_NAMED {
+        return named + " and others";
+    }
+    named
 }
 
 /// The operations that a witness needs; for a register, with the writes of the values that they read.

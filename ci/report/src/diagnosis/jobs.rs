@@ -57,6 +57,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
 
     let example = &mut diagnosis.anomalies.examples[0];
     example.says.clone_from(&diagnosis.headline.text);
+    diagnosis.anomalies.are_steps_drawn = false;
     example.steps = timeline::steps(scene, &operations, Some(&trail));
     diagnosis.trail = Some(trail);
 }

@@ -193,12 +193,17 @@ fn an_example_has_both_writes_with_their_nodes_and_roles() {
     let expected = [
         "    1.0000–1.0010 s  process 0 at n1 (leader)          write 5",
         "    9.8000–9.8010 s  process 1 at n2 (role unknown)    write 7, outcome unknown",
-        "  11.0000–11.0010 s  process 2 at n2 (leader)          read -> 7",
-        "  11.1000–11.1010 s  process 3 at n1 (deposed leader)  read -> 5",
+        "  11.0000–11.0010 s  process 2 at n2 (leader)          read -> 7 (right)",
+        "  11.1000–11.1010 s  process 3 at n1 (deposed leader)  read -> 5 (wrong)",
         "  Seen on 1 key. No other write of 5 came in between, or was pending.",
     ];
     assert_eq!(
-        Vec::from_iter(found.show("", 100).lines().take(5)),
+        Vec::from_iter(
+            found
+                .show("", tribunal_terminal::output::Detail::Summary, 100)
+                .lines()
+                .take(5)
+        ),
         expected
     );
     assert_eq!(found.holds, Some("sequential"));

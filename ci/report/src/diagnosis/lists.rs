@@ -60,11 +60,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
         diagnosis.headline.kind,
         FailureKind::Anomaly(Anomaly::NoOrder(_) | Anomaly::DirtyWrite | Anomaly::DuplicateElement)
     ) {
-        let of_checker = std::mem::replace(
-            &mut diagnosis.headline,
-            worst.kind.clone().because(&worst.says),
-        );
-        diagnosis.about_witness = Some(of_checker.text);
+        diagnosis.headline = worst.kind.clone().because(&worst.says);
         diagnosis.trail = trails.into_iter().next();
         diagnosis.anomalies.examples.clear();
         diagnosis.anomalies.are_complete = true;

@@ -128,6 +128,19 @@ impl<'a> Scene<'a> {
         self.scope.is_none_or(|scope| scope.keys.contains(key))
     }
 
+    /// Whether a read has returned a value that can be right or wrong.
+    pub fn is_telling(&self, read: &Operation) -> bool {
+        let Outcome::Ok(value) = &read.outcome else {
+            return false;
+        };
+        (*value != Value::Null || self.nil == Nil::Initial) && self.examines(read)
+    }
+
+    fn examines(&self, read: &Operation) -> bool {
+        self.scope
+            .is_none_or(|it| !it.background.contains(&read.invoked))
+    }
+
     /// Those of these keys that are plain registers.
     pub fn registers(&self, keys: &BTreeSet<Option<&Value>>) -> Vec<Register<'_>> {
         let mut by_key: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
@@ -139,13 +152,9 @@ impl<'a> Scene<'a> {
             by_key.entry(&operation.key).or_default().push(operation);
         }
         let initial = &self.history.header.initial;
-        let is_examined = |read: &Operation| {
-            self.scope
-                .is_none_or(|it| !it.background.contains(&read.invoked))
-        };
         by_key
             .values()
-            .filter_map(|it| Register::new(it, initial, self.nil, &is_examined))
+            .filter_map(|it| Register::new(it, initial, self.nil, &|read| self.examines(read)))
             .collect()
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tribunal_checker::brief;
 use tribunal_checker::transactions::TXN;
-use tribunal_histories::{Operation, Outcome, Value};
+use tribunal_histories::{History, Operation, Origin, Outcome, Value};
 
 use super::scene::Scene;
 use crate::circumstances::cut;
@@ -22,13 +22,25 @@ const LIST_LENGTH_MAX: usize = 60;
 const LONG_WAIT_NS: u64 = 1_000_000_000;
 
 pub fn steps(scene: &Scene<'_>, operations: &[&Operation], trail: Option<&Trail>) -> Vec<Step> {
-    let invoked = BTreeSet::from_iter(operations.iter().map(|it| it.invoked));
+    steps_with_context(scene, operations, &[], trail)
+}
+
+/// The operations of a proof, among others that the terminal may fold.
+pub fn steps_with_context(
+    scene: &Scene<'_>,
+    proof: &[&Operation],
+    context: &[&Operation],
+    trail: Option<&Trail>,
+) -> Vec<Step> {
+    let in_proof = BTreeSet::from_iter(proof.iter().map(|it| it.invoked));
+    let invoked = BTreeSet::from_iter(proof.iter().chain(context).map(|it| it.invoked));
     let operations = invoked.iter().filter_map(|it| scene.operation(*it));
     let has_several_keys = BTreeSet::from_iter(operations.clone().map(|it| &it.key)).len() > 1;
 
     let mut steps = Vec::new();
     for operation in operations {
         let mut step = operation_step(scene, operation);
+        step.is_context = !in_proof.contains(&operation.invoked);
         if let Some(key) = &operation.key
             && has_several_keys
         {
@@ -40,7 +52,7 @@ pub fn steps(scene: &Scene<'_>, operations: &[&Operation], trail: Option<&Trail>
     let faults = trail
         .map(|it| choose_faults(scene, it, &steps))
         .unwrap_or_default();
-    for step in faults.iter().map(fault_step) {
+    for step in faults.iter().map(|it| fault_step(scene, it)) {
         let place = steps.partition_point(|it| it.from_ns <= step.from_ns);
         steps.insert(place, step);
     }
@@ -65,7 +77,11 @@ fn choose_faults(scene: &Scene<'_>, trail: &Trail, operations: &[Step]) -> Vec<T
         let until = operation.until_ns.unwrap_or(0).min(fault.time.end);
         until.saturating_sub(operation.from_ns.max(fault.time.start)) >= LONG_WAIT_NS
     };
-    faults.sort_by_key(|fault| !operations.iter().any(|it| has_held_up(fault, it)));
+    faults.sort_by_key(|fault| {
+        !operations
+            .iter()
+            .any(|it| !it.is_context && has_held_up(fault, it))
+    });
     faults.truncate(FAULTS_SHOWN);
     faults
 }
@@ -81,15 +97,39 @@ fn operation_step(scene: &Scene<'_>, operation: &Operation) -> Step {
         node: scene.node_of(operation).map(str::to_owned),
         role: scene.role_of(operation).map(|role| role.to_string()),
         text: describe_operation(scene, operation),
+        origin: scene.history.origin(operation.invoked, operation.completed),
+        is_unknown: operation.outcome == Outcome::Info,
+        ..Step::default()
     }
 }
 
-fn fault_step(fault: &TimedFault) -> Step {
+/// The records of another tool's fault, by their times.
+fn fault_origin(history: &History, fault: &TimedFault) -> Option<Origin> {
+    if !history.is_imported() || fault.time.start == 0 {
+        return None;
+    }
+    let origin_at = |time| {
+        let index = history.nemesis().find(|it| it.time == time)?.index;
+        history.origin(index, Some(index))
+    };
+
+    let mut origin = origin_at(fault.struck)?;
+    origin.start = origin.start.or(origin.end.take());
+    if let Some(end) = origin_at(fault.time.end).filter(|it| it.line != origin.line) {
+        origin.end_line = Some(end.line);
+        origin.end_index = end.index;
+        origin.end = end.start.or(end.end);
+    }
+    Some(origin)
+}
+
+fn fault_step(scene: &Scene<'_>, fault: &TimedFault) -> Step {
     let end = fault.time.end;
     Step {
         from_ns: fault.struck,
         until_ns: if end == u64::MAX { None } else { Some(end) },
         text: fault.outline.describe_with_losses(),
+        origin: fault_origin(scene.history, fault),
         ..Step::default()
     }
 }

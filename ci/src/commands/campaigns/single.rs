@@ -82,14 +82,13 @@ fn add_history_page(
         return;
     };
 
-    let sentence = refutation
-        .diagnosis
-        .about_witness
-        .as_ref()
-        .or(check.says.as_ref());
-    let sentence = report.hosts.label_in(sentence.map_or("", String::as_str));
+    let mut diagnosis = refutation.diagnosis;
+    diagnosis.headline.text = report
+        .hosts
+        .label_in(check.says.as_deref().unwrap_or_default());
     let about = history_page::page_info(plan, folder.shown());
-    let Ok(page) = HistoryPage::new(&refutation.excerpt, proof, sentence, about) else {
+    let Ok(page) = HistoryPage::of_headline(&refutation.excerpt, proof, &diagnosis, None, about)
+    else {
         return;
     };
 

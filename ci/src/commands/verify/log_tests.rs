@@ -3,6 +3,7 @@
 mod damage;
 mod logging;
 mod order;
+mod story;
 
 use clap::Parser;
 use proptest::test_runner::{Config, RngSeed};

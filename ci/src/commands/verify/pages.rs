@@ -9,9 +9,12 @@ use tribunal_pages::history_page::{self, HistoryPage, NextCommand, PageFact, Pag
 use tribunal_report::diagnosis::Diagnosis;
 use tribunal_report::excerpt::Excerpt;
 use tribunal_terminal::exit::{page_error, read_error};
-use tribunal_terminal::output::can_write;
+use tribunal_terminal::output::{Detail, can_write};
 
 use super::{InputFile, VerifyArgs};
+
+/// The characters that fit below the drawing in a window of 1,200 pixels.
+const STORY_WIDTH: usize = 94;
 
 /// A single history gets the page `html`; several get pages in that folder. Refuses unwritable
 /// paths before the search, which may take minutes.
@@ -62,24 +65,21 @@ fn file_names(inputs: &[PathBuf]) -> Vec<String> {
 pub fn write(
     case: &InputFile,
     judged: &CheckerReport,
-    explained: Option<(&Excerpt<'_>, Diagnosis)>,
+    explained: Option<(&Excerpt<'_>, &Diagnosis)>,
     args: &VerifyArgs,
 ) -> anyhow::Result<Option<PathBuf>> {
     let refuted = judged.proof().zip(explained);
     let Some((target, (proof, (excerpt, diagnosis)))) = case.page.as_ref().zip(refuted) else {
         return Ok(None);
     };
-    let headline = &diagnosis.headline.text;
-    let says = match &diagnosis.about_witness {
-        Some(drawn) if drawn != headline => {
-            format!("{headline} The drawing shows another example. {drawn}")
-        }
-        _ => headline.clone(),
-    };
-    let mut page =
-        HistoryPage::new(excerpt, proof, says, page_info(case, args)).map_err(read_error)?;
-    if diagnosis.anomalies.are_complete {
-        page.anomalies = format!("{headline}\n{}", diagnosis.anomalies.show("", usize::MAX));
+    let page =
+        HistoryPage::of_headline(excerpt, proof, diagnosis, args.nil(), page_info(case, args));
+    let mut page = page.map_err(read_error)?;
+    if diagnosis.anomalies.are_complete
+        || page.text.is_some()
+        || diagnosis.anomalies.examples.len() > 1
+    {
+        page.anomalies = diagnosis.anomalies.show("", Detail::Full, STORY_WIDTH);
     }
 
     let folder = target.parent().filter(|_| args.files.len() > 1);

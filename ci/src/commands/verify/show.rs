@@ -9,17 +9,17 @@ use tribunal_histories::Format;
 use tribunal_judge::detection;
 use tribunal_report::run::{DURABILITY, OWN_CHECK};
 use tribunal_terminal::exit::Conclusion;
-use tribunal_terminal::output::{self, joined, shell_path};
+use tribunal_terminal::output::{self, Detail, joined, shell_path};
 use tribunal_terminal::program;
 use tribunal_terminal::units::HumanTime;
 
 use super::FileReport;
 use super::joint::ReportText;
 
-pub fn report(files: &[FileReport], has_pages: bool) -> ReportText {
+pub fn report(files: &[FileReport], has_pages: bool, detail: Detail) -> ReportText {
     let invalid = files.iter().filter(|it| it.verdict == Conclusion::Invalid);
     ReportText {
-        rows: rows(files),
+        rows: rows(files, detail),
         caveat: caveat(files),
         pages: String::from_iter(has_pages.then(|| pages(files))),
         again: invalid.chain(files).find_map(|file| file.again.clone()),
@@ -65,7 +65,7 @@ fn pages(files: &[FileReport]) -> String {
     text.unwrap_or("page:    none, because nothing was refuted\n".to_owned())
 }
 
-fn rows(files: &[FileReport]) -> String {
+fn rows(files: &[FileReport], detail: Detail) -> String {
     let mut rows = Builder::default();
     let mut titles = vec!["file", "operations", "keys", "spec", "time", "verdict"];
     let are_foreign = files.iter().any(|file| file.format != Format::Jsonl.name());
@@ -104,7 +104,7 @@ fn rows(files: &[FileReport]) -> String {
                 _ => format!("fails the check {}", file.spec),
             };
             let says = file.says.as_deref().unwrap_or_default();
-            let evidence = file.anomalies.show(witness, output::width());
+            let evidence = file.anomalies.show(witness, detail, output::width());
             let _ = writeln!(text, "\n{name} {broken}:\n{says}\n{evidence}");
             text.extend(file.levels.as_ref().map(levels_text));
         }

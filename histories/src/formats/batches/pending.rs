@@ -37,10 +37,11 @@ impl PendingEvents {
     }
 
     pub(super) fn add_fault(&mut self, record: OpRecord, packer: &mut Packer) {
-        let line = record.place.line;
+        let source = record.source();
+        packer.sources_mut().push(source);
         let mut event = import::to_event(record);
         event.index = self.events.len() as u64;
-        let mut placeholder = packer.pack_fault(event, line);
+        let mut placeholder = packer.pack_fault(event, source);
         placeholder.process = NEMESIS;
         self.events.push(placeholder);
     }
@@ -49,6 +50,7 @@ impl PendingEvents {
         let client = record.client_number().unwrap_or(0);
         self.has_numbered_client |= client < FIRST_NAMED;
         self.has_named_client |= client >= FIRST_NAMED;
+        packer.sources_mut().push(record.source());
         if record.part == RecordPart::Whole {
             self.calls
                 .push(CallSpan::new(record, self.calls.len().try_into().ok()?));
@@ -94,9 +96,7 @@ impl PendingEvents {
         } else {
             self.order_events(first, parsed, packer)?
         };
-        if !parsed.clients.is_empty() {
-            import::number_names(&mut packer.outline, &parsed.clients, &sessions);
-        }
+        import::name_processes(&mut packer.outline, &parsed.clients, &sessions);
         Some(())
     }
 
@@ -116,7 +116,7 @@ impl PendingEvents {
             mark_at: &|at| mark_of(&self.events[at]),
             lacks_times: self.lacks_times,
         };
-        let arrangement = log.arrange(&parsed.evidence(), &mut packer.outline);
+        let mut arrangement = log.arrange(&parsed.evidence(), &mut packer.outline);
         if arrangement.step_back.is_some() {
             return None;
         }
@@ -134,6 +134,8 @@ impl PendingEvents {
                 fault.index = index;
             }
         }
+
+        packer.sources_mut().order = std::mem::take(&mut arrangement.positions);
 
         let mut sessions = Sessions::new(self.events.iter().filter_map(|it| mark_of(it).client));
         packer.add_all(self.events, |at, event| {
@@ -168,6 +170,7 @@ impl PendingEvents {
             let call = &self.calls[place as usize];
             let mut event = self.events_of(call)[usize::from(kind != Kind::Invoke)];
             event.time = call.time_of(kind);
+            packer.sources_mut().order.push(call.place);
             packer.add(event, Process::Client(call.process() - first))?;
         }
         Some(sessions)

@@ -24,8 +24,7 @@ fn packs(text: &str, format: Format) -> bool {
         return false;
     };
 
-    let mut whole = formats::read(text.as_bytes(), path, format).unwrap();
-    whole.lines.clear();
+    let whole = formats::read(text.as_bytes(), path, format).unwrap();
     let unpacked = packed.excerpt(packed.pairs().to_vec());
     assert_eq!(unpacked, whole, "{text}");
     true

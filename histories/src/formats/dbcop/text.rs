@@ -39,7 +39,7 @@ pub(super) fn read_text(source: impl BufRead) -> ParseResult<Transactions> {
                 return Err(lines.expected_at(rest, "a transaction such as [x:=1 y==2 z==?]"));
             };
             let open = after.strip_prefix('!');
-            all.begin(session, open.is_none());
+            all.begin(session, open.is_none(), Some(lines.number));
             for event in events.split_ascii_whitespace() {
                 let expected = "an event: x:=1, x==1 or x==?";
                 let (writes, variable, version) =

@@ -1,0 +1,209 @@
+//! The operations and faults of a counterexample, and their table in the terminal.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use tribunal_histories::Origin;
+use tribunal_terminal::output::{Detail, plain, wrap_beside};
+use tribunal_terminal::units::plural;
+
+/// Shorter times are no real ones: the history only counts its events.
+const TIME_MIN_NS: u64 = 1_000_000;
+
+/// With this many steps of context, an example still fits on one screen.
+const CONTEXT_SHOWN: usize = 5;
+
+/// The room for `cas [1001,1002]`. With less, the times of a step get their own line.
+const TEXT_WIDTH_MIN: usize = 16;
+
+/// An operation or a fault.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Step {
+    /// The indexes of the events of an operation.
+    pub invoked: Option<u64>,
+    pub completed: Option<u64>,
+    pub from_ns: u64,
+    pub until_ns: Option<u64>,
+    pub client: Option<String>,
+    pub node: Option<String>,
+    pub role: Option<String>,
+    pub text: String,
+    #[serde(flatten)]
+    pub origin: Option<Origin>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub landmark: Option<Landmark>,
+    /// Whether it only completes the story, and is no part of the proof.
+    #[serde(
+        rename = "context",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub is_context: bool,
+    #[serde(
+        rename = "outcome_unknown",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub is_unknown: bool,
+}
+
+/// An end of the story of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Landmark {
+    #[serde(rename = "last right read")]
+    LastRightRead,
+    #[serde(rename = "first wrong read")]
+    FirstWrongRead,
+}
+
+pub fn list_steps(steps: &[Step], detail: Detail, width: usize) -> Vec<String> {
+    let folded = match detail {
+        Detail::Summary => choose_folded(steps),
+        Detail::Full => BTreeSet::new(),
+    };
+    let shown = (0..steps.len()).filter(|at| !folded.contains(at));
+    let layout = Layout::of(&Vec::from_iter(shown.map(|at| &steps[at])));
+
+    // One line stands for all folded steps, in the place of the first.
+    let mut lines = Vec::new();
+    for (at, step) in steps.iter().enumerate() {
+        if !folded.contains(&at) {
+            lines.extend(layout.lines(step, width));
+        } else if folded.first() == Some(&at) {
+            let unknown = folded.iter().filter(|at| steps[**at].is_unknown).count();
+            lines.extend(wrap_beside(
+                "  … ",
+                &describe_fold(folded.len(), unknown),
+                width,
+            ));
+        }
+    }
+    lines
+}
+
+/// Unknown outcomes explain the most, and after them the latest steps.
+fn choose_folded(steps: &[Step]) -> BTreeSet<usize> {
+    let is_foldable = |at: &usize| steps[*at].is_context && steps[*at].landmark.is_none();
+    let mut context = Vec::from_iter((0..steps.len()).filter(is_foldable));
+    if context.len() <= CONTEXT_SHOWN {
+        return BTreeSet::new();
+    }
+
+    context.sort_by_key(|at| steps[*at].is_unknown);
+    context.truncate(context.len() + 1 - CONTEXT_SHOWN);
+    BTreeSet::from_iter(context)
+}
+
+fn describe_fold(count: usize, unknown: usize) -> String {
+    let mut text = format!("{} from here on", plural(count as u64, "more operation"));
+    if unknown > 0 {
+        text += &format!(", {unknown} with an unknown outcome");
+    }
+    text + "; --verbose has all"
+}
+
+struct Layout {
+    /// Whether times are shown in seconds, as those of a run are everywhere.
+    has_seconds: bool,
+    /// Those of [`Layout::cells`].
+    widths: [usize; 4],
+}
+
+impl Layout {
+    fn of(steps: &[&Step]) -> Layout {
+        let are_spelled = steps
+            .iter()
+            .flat_map(|it| &it.origin)
+            .any(|it| it.times().is_some());
+        let mut layout = Layout {
+            has_seconds: !are_spelled && steps.iter().any(|it| it.from_ns >= TIME_MIN_NS),
+            widths: [0; 4],
+        };
+        for step in steps {
+            for (column, cell) in layout.cells(step).iter().enumerate() {
+                layout.widths[column] = layout.widths[column].max(cell.chars().count());
+            }
+        }
+        layout
+    }
+
+    /// The lines, the indices, the times and the client.
+    fn cells(&self, step: &Step) -> [String; 4] {
+        let origin = step.origin.as_ref();
+        let when = match origin {
+            _ if self.has_seconds => step.seconds(),
+            Some(origin) => plain(&origin.times().unwrap_or_default()).to_string(),
+            None => step.events(),
+        };
+        [
+            origin.map(Origin::lines).unwrap_or_default(),
+            origin.and_then(Origin::indices).unwrap_or_default(),
+            when,
+            step.who(),
+        ]
+    }
+
+    fn lines(&self, step: &Step, width: usize) -> Vec<String> {
+        let mut cells = self.cells(step);
+        if self.has_seconds {
+            cells[2] = format!("{:>1$}", cells[2], self.widths[2]);
+        }
+        for (cell, width) in cells.iter_mut().zip(self.widths) {
+            if width > 0 {
+                *cell = format!("{cell:width$}  ");
+            }
+        }
+        let needed = format!("  {}", cells.concat()).chars().count() + TEXT_WIDTH_MIN;
+
+        let [place, index, when, mut who] = cells;
+        if step.client.is_none() {
+            who = "fault: ".to_owned();
+        }
+        let text = step.text_with_landmark();
+        if needed <= width {
+            return wrap_beside(&format!("  {place}{index}{when}{who}"), &text, width);
+        }
+
+        let mut lines = wrap_beside(&format!("  {place}{who}"), &text, width);
+        if !index.trim().is_empty() || !when.trim().is_empty() {
+            lines.push(format!("      {index}{when}").trim_end().to_owned());
+        }
+        lines
+    }
+}
+
+impl Step {
+    fn seconds(&self) -> String {
+        let seconds = |ns: u64| format!("{:.4}", ns as f64 / 1e9);
+        let until = self.until_ns.map_or_else(|| "…".to_owned(), seconds);
+        format!("{}–{until} s", seconds(self.from_ns))
+    }
+
+    fn events(&self) -> String {
+        match (self.invoked, self.completed) {
+            (Some(invoked), Some(completed)) => format!("events {invoked}–{completed}"),
+            (Some(invoked), None) => format!("events {invoked}–…"),
+            (None, _) => String::new(),
+        }
+    }
+
+    /// `process 3 at n1 (leader)`.
+    fn who(&self) -> String {
+        let mut who = self.client.clone().unwrap_or_default();
+        who.extend(
+            self.node
+                .as_ref()
+                .map(|node| format!(" at {}", plain(node))),
+        );
+        who.extend(self.role.as_ref().map(|role| format!(" ({role})")));
+        who
+    }
+
+    fn text_with_landmark(&self) -> String {
+        match self.landmark {
+            Some(Landmark::LastRightRead) => format!("{} (right)", self.text),
+            Some(Landmark::FirstWrongRead) => format!("{} (wrong)", self.text),
+            None => self.text.clone(),
+        }
+    }
+}

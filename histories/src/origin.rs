@@ -1,0 +1,217 @@
+//! Where an operation stands in its file, and how the file spells it.
+//!
+//! Events are sorted and renumbered, and their times get one unit. A counterexample is read next to the
+//! file, so it needs the file's own words.
+
+mod columns;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::columns::NumberColumn;
+use self::columns::TextColumn;
+use crate::{History, Value};
+
+/// The place of an operation in its file.
+///
+/// The events of Tribunal's own format keep their indices and times, so these only have their lines here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Origin {
+    /// The line on which its record begins, from 1.
+    pub line: usize,
+    /// The line of its completion, if that is another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end_line: Option<usize>,
+    /// The field `index` of its record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub index: Option<u64>,
+    /// The same of its completion, if that is another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end_index: Option<u64>,
+    /// The time of its start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start: Option<String>,
+    /// The time of its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<String>,
+    /// Its duration, if the file has that in place of one of its times.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub duration: Option<String>,
+}
+
+impl Origin {
+    /// `line 5`, or `line 5–8` if it completes on another.
+    pub fn lines(&self) -> String {
+        match self.end_line {
+            Some(end) => format!("line {}–{end}", self.line),
+            None => format!("line {}", self.line),
+        }
+    }
+
+    /// `index 4`, or `index 4–7`.
+    pub fn indices(&self) -> Option<String> {
+        let index = self.index?;
+        Some(match self.end_index {
+            Some(end) => format!("index {index}–{end}"),
+            None => format!("index {index}"),
+        })
+    }
+
+    /// `104–107`, or `104, took 2`.
+    pub fn times(&self) -> Option<String> {
+        Some(match (&self.start, &self.end, &self.duration) {
+            (None, None, _) => return None,
+            (Some(start), Some(end), _) => format!("{start}–{end}"),
+            (Some(start), None, Some(took)) => format!("{start}, took {took}"),
+            (None, Some(end), Some(took)) => format!("…–{end}, took {took}"),
+            (Some(start), None, None) => format!("{start}–…"),
+            (None, Some(end), None) => format!("…–{end}"),
+        })
+    }
+}
+
+/// The record from which an event was made.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Source {
+    /// 0 if no line has it.
+    pub(crate) line: u32,
+    /// Its number in the [`Spellings`].
+    pub(crate) record: u32,
+}
+
+impl Source {
+    pub(crate) fn of_line(line: usize) -> Source {
+        Source {
+            line: line.try_into().unwrap_or(0),
+            record: 0,
+        }
+    }
+}
+
+/// The sources of many events, in a few bytes if their lines follow each other.
+#[derive(Debug, Default)]
+pub(crate) struct SourceList {
+    lines: NumberColumn,
+    records: NumberColumn,
+    /// Which of them each event has. It is empty if the events are in the order of the file.
+    pub(crate) order: Vec<u32>,
+}
+
+impl SourceList {
+    pub(crate) fn push(&mut self, source: Source) {
+        self.lines.push(source.line.into());
+        self.records.push(source.record.into());
+    }
+
+    pub(crate) fn of_event(&self, place: u32) -> Source {
+        let row = self.order.get(place as usize).copied().unwrap_or(place);
+        Source {
+            line: self.lines.get(row) as u32,
+            record: self.records.get(row) as u32,
+        }
+    }
+}
+
+/// The indices and times of the records of another tool's file, as they are written.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Spellings {
+    /// Each is one more than its index, and 0 stands for none.
+    indices: NumberColumn,
+    pub(crate) starts: TextColumn,
+    pub(crate) ends: TextColumn,
+    pub(crate) durations: TextColumn,
+    /// Whole numbers of events are not kept twice. An event's time is this offset plus the number times
+    /// this factor.
+    pub(crate) scale_of_events: Option<(u64, u64)>,
+    pub(crate) client_field: Option<String>,
+}
+
+impl Spellings {
+    /// Returns the number of the new record.
+    pub(crate) fn add_record(&mut self, index: Option<u64>) -> u32 {
+        self.indices
+            .push(index.map_or(0, |it| it.saturating_add(1)))
+    }
+
+    pub(crate) fn add_time(&mut self, record: u32, is_end: bool, time: &Value) {
+        let column = if is_end {
+            &mut self.ends
+        } else {
+            &mut self.starts
+        };
+        column.set(record, time.field("$date").unwrap_or(time));
+    }
+
+    fn index_of(&self, source: Source) -> Option<u64> {
+        self.indices.get(source.record).checked_sub(1)
+    }
+
+    fn number_of(&self, time: u64) -> Option<String> {
+        let (offset, factor) = self.scale_of_events?;
+        let number = time.checked_sub(offset)? / factor;
+        (number > 0).then(|| number.to_string())
+    }
+}
+
+impl History {
+    /// The origin of the operation whose events have these indices. `None` if no line of a file has it.
+    pub fn origin(&self, invoked: u64, completed: Option<u64>) -> Option<Origin> {
+        let (first, began) = self.source_of(invoked)?;
+        let last = completed.and_then(|index| self.source_of(index));
+        let other = last.map(|(source, _)| source).filter(|it| *it != first);
+
+        let mut origin = Origin {
+            line: first.line as usize,
+            end_line: other
+                .filter(|it| it.line != first.line)
+                .map(|it| it.line as usize),
+            ..Origin::default()
+        };
+        let Some(spellings) = &self.spellings else {
+            return Some(origin);
+        };
+
+        origin.index = spellings.index_of(first);
+        origin.end_index = other.and_then(|it| spellings.index_of(it));
+        origin.start = spellings.starts.get(first.record);
+        if let Some((last, ended)) = last {
+            origin.end = spellings
+                .ends
+                .get(last.record)
+                .or_else(|| spellings.number_of(ended));
+        }
+        if last.is_some() && other.is_none() {
+            origin.duration = spellings.durations.get(first.record);
+        } else if origin.start.is_none() {
+            origin.start = spellings.number_of(began);
+        }
+        Some(origin)
+    }
+
+    /// Whether the file is another tool's, so that its events may have other indices and times there.
+    pub fn is_imported(&self) -> bool {
+        self.spellings.is_some()
+    }
+
+    /// The field that names the clients in another tool's file.
+    pub fn client_field(&self) -> Option<&str> {
+        self.spellings.as_ref()?.client_field.as_deref()
+    }
+
+    /// Keeps only some events, with their origins.
+    pub fn retain_events(&mut self, is_kept: impl Fn(&crate::Event) -> bool) {
+        let mut events = self.events.iter();
+        self.sources.retain(|_| events.next().is_some_and(&is_kept));
+        self.events.retain(is_kept);
+    }
+
+    /// The source and the time of an event.
+    fn source_of(&self, index: u64) -> Option<(Source, u64)> {
+        let place = self
+            .events
+            .binary_search_by_key(&index, |it| it.index)
+            .ok()?;
+        let source = self.sources.get(place).filter(|it| it.line > 0)?;
+        Some((*source, self.events[place].time))
+    }
+}
