@@ -43,6 +43,7 @@ struct DryRun<'a> {
     steps: &'a [Step],
     node_count: Node,
     has_only_timed_faults: bool,
+    is_load_on: bool,
     names: RoundNames,
     /// The nodes that have a name, or that a step mentions.
     used: Vec<Node>,
@@ -61,6 +62,7 @@ impl Outline {
             has_only_timed_faults: faults().all(|it| it.at.is_some()),
             names: RoundNames::new(node_count),
             used: mentioned.collect(),
+            is_load_on: true,
             held: Vec::new(),
             outline: Outline::default(),
         };
@@ -83,12 +85,31 @@ impl<'a> DryRun<'a> {
             Step::Start(step) => self.start(position, step),
             Step::Heal(filter) => self.heal(position, filter),
             Step::Await(wait) => self.check_wait(position, wait),
+            Step::LoadOff => self.switch_load(false),
+            Step::LoadOn => self.switch_load(true),
             Step::Sleep(_) => Ok(()),
             Step::SleepShare(_, filter) => self.find_latest(position, filter).map(drop),
             Step::Hold(_) => self
                 .find_latest(position, &FaultFilter::default())
                 .map(drop),
         }
+    }
+
+    fn switch_load(&mut self, is_on: bool) -> Result<(), String> {
+        if std::mem::replace(&mut self.is_load_on, is_on) == is_on {
+            return Err(
+                "expected `load off` and `load on` in turn; each round begins with the load on"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+
+    fn require_load(&self) -> Result<(), String> {
+        if !self.is_load_on {
+            return Err("this needs the clients; put `load on` before it".to_owned());
+        }
+        Ok(())
     }
 
     fn choose(&mut self, position: usize, naming: &Naming) -> Result<Vec<Node>, String> {
@@ -114,6 +135,9 @@ impl<'a> DryRun<'a> {
             names.bind(&naming.name, self.choose(position, &naming)?)?;
         }
         let mut fault = names.fault(step)?;
+        if fault.quiet {
+            self.require_load()?;
+        }
 
         // A later step may free the nodes of a timed fault. Slow links or a wrong clock leave a node free.
         let is_in_the_way = |(_, other): &&(usize, ScheduledFault)| {
@@ -159,6 +183,10 @@ impl<'a> DryRun<'a> {
     }
 
     fn check_wait(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
+        if wait.condition != Condition::Effect {
+            self.require_load()?;
+        }
+
         let asked = match (&wait.at, wait.condition) {
             (Some(at), Condition::Writes(_)) => self.names.nodes(at)?,
             (Some(at), Condition::WriteTraffic) => {
@@ -257,6 +285,8 @@ mod tests {
             ),
             ("kill n4", 0, "n1 to n3"),
             ("pause n1 --cut reset", 0, "partition"),
+            ("load on", 0, "in turn"),
+            ("load off; kill n1; await failover", 2, "`load on`"),
             ("hold 1s", 0, "earlier step"),
             ("a = all; await 1 request at a", 1, "one node"),
             ("kill n1; await effect --escalate 5%", 1, "strength"),

@@ -36,12 +36,13 @@ pub struct MissedStep {
     pub miss: Miss,
 }
 
-struct Round<'a, S> {
+struct Round<'a, S: Stage> {
     stage: &'a mut S,
     steps: &'a [Step],
     order: &'a NodeOrder,
     names: RoundNames,
     faults: Vec<StartedFault<'a>>,
+    load_pause: Option<S::LoadPause>,
 }
 
 struct StartedFault<'a> {
@@ -66,8 +67,10 @@ pub async fn play(
         order,
         names: RoundNames::new(order.nodes.len() as Node),
         faults: Vec::new(),
+        load_pause: None,
     };
     let result = round.take_steps().await;
+    round.load_pause = None;
 
     // A node may get ready only when the other faults are healed, too.
     round.heal(&FaultFilter::default());
@@ -130,6 +133,8 @@ impl<'a, S: Stage> Round<'a, S> {
                 Err(miss) if !wait.is_optional => return Err(miss),
                 _ => {}
             },
+            Step::LoadOff => self.load_pause = Some(self.stage.pause_load().await?),
+            Step::LoadOn => self.load_pause = None,
             Step::Sleep(time) => sleep(*time).await,
             Step::SleepShare(percent, filter) => {
                 let age = self.latest(filter).began.elapsed();

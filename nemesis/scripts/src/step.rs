@@ -1,4 +1,4 @@
-//! A step of a script: it names some nodes, starts a fault, heals one, or waits.
+//! A step of a script: it names some nodes, starts a fault, heals one, waits, or switches the load.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,7 +16,7 @@ use crate::wait::Wait;
 
 /// The first words of the steps that start no fault. A system's own fault may have one of these names,
 /// and is then written with `fault` before it.
-const VERBS: [&str; 5] = ["heal", "await", "sleep", "hold", "fault"];
+const VERBS: [&str; 6] = ["heal", "await", "sleep", "hold", "load", "fault"];
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
@@ -30,6 +30,9 @@ pub enum Step {
     SleepShare(u8, FaultFilter),
     /// Sleeps until the latest fault is so old.
     Hold(Duration),
+    /// Holds the clients back until [`Step::LoadOn`], or the end of the round.
+    LoadOff,
+    LoadOn,
 }
 
 /// Selects earlier faults by the words with which they were started. Without any, it selects all.
@@ -90,6 +93,11 @@ impl FromStr for Step {
                 Ok(Step::SleepShare(percent, FaultFilter::parse(filter)?))
             }
             [verb @ ("hold" | "sleep"), ..] => Err(format!("expected a time, as in `{verb} 2s`")),
+            ["load", "off"] => Ok(Step::LoadOff),
+            ["load", "on"] => Ok(Step::LoadOn),
+            ["load", ..] if parse_kind("load").is_err() => {
+                Err("expected `load off` or `load on`".to_owned())
+            }
             ["wait", ..] if parse_kind("wait").is_err() => {
                 Err("did you mean `await`, as in `await 25 writes`, or `sleep 2s`?".to_owned())
             }
@@ -98,7 +106,7 @@ impl FromStr for Step {
             [first, ..] => Err(match did_you_mean(first, &VERBS) {
                 Some(verb) => format!("no step begins with `{first}`; did you mean `{verb}`?"),
                 None => format!(
-                    "`{first}` is not `heal`, `await`, `hold`, `sleep` or `NAME = …`; {}",
+                    "`{first}` is not `heal`, `await`, `hold`, `sleep`, `load` or `NAME = …`; {}",
                     parse_kind(first).err().unwrap_or_default()
                 ),
             }),
@@ -125,6 +133,8 @@ impl fmt::Display for Step {
             Step::Sleep(time) => write!(f, "sleep {}", Seconds(*time)),
             Step::SleepShare(percent, filter) => write!(f, "sleep {percent}% of{filter}"),
             Step::Hold(time) => write!(f, "hold {}", Seconds(*time)),
+            Step::LoadOff => f.write_str("load off"),
+            Step::LoadOn => f.write_str("load on"),
         }
     }
 }

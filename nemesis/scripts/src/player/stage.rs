@@ -34,6 +34,12 @@ impl Miss {
 /// A fault is known by its id. `away` are the nodes that are down, paused or cut off.
 #[allow(async_fn_in_trait, reason = "a round stays in the task of its caller")]
 pub trait Stage {
+    /// The load is off until this is dropped.
+    type LoadPause;
+
+    /// Holds the clients back, and waits for their open requests.
+    async fn pause_load(&mut self) -> Result<Self::LoadPause, Miss>;
+
     /// Learns that the step at this position begins.
     fn note_step(&mut self, position: usize);
 

@@ -1,6 +1,7 @@
 //! The player on the paused clock, against a cluster without processes.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use serde_json::json;
 use tribunal_nemesis::{FaultKind, FaultReport, Strength};
@@ -19,6 +20,8 @@ struct FakeStage {
     /// Each fault with the time at which its heal begins.
     faults: Vec<(ScheduledFault, Option<Instant>)>,
     faults_max: usize,
+    /// Each pause of the load has a clone.
+    load: Rc<()>,
     events: Vec<String>,
 }
 
@@ -32,12 +35,23 @@ impl FakeStage {
 
     fn log(&mut self, at: Instant, verb: &str, fault: &ScheduledFault) {
         let seconds = (at - self.began).as_secs();
+        let idle = if Rc::strong_count(&self.load) > 1 {
+            " idle"
+        } else {
+            ""
+        };
         self.events
-            .push(format!("{seconds}s {verb} {}", fault.targets));
+            .push(format!("{seconds}s {verb} {}{idle}", fault.targets));
     }
 }
 
 impl Stage for FakeStage {
+    type LoadPause = Rc<()>;
+
+    async fn pause_load(&mut self) -> Result<Rc<()>, Miss> {
+        Ok(Rc::clone(&self.load))
+    }
+
     fn note_step(&mut self, _: usize) {}
 
     fn is_broken(&self) -> bool {
@@ -158,6 +172,7 @@ async fn played_with(script: &str, turn: usize, faults_max: usize) -> String {
         faults: Vec::new(),
         faults_max,
         events: Vec::new(),
+        load: Rc::default(),
     };
     let nodes = vec![2, 3, 1];
 
@@ -281,5 +296,13 @@ async fn no_fault_follows_a_breakdown() {
     assert_eq!(
         played("terminate n1; kill n2").await,
         "0s terminate n1; 0s heal n1"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_load_is_off_until_a_step_or_the_end_of_the_round() {
+    assert_eq!(
+        played("load off; kill n1; load on; heal n1; load off; pause n2").await,
+        "0s kill n1 idle; 0s heal n1; 0s pause n2 idle; 0s heal n2"
     );
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tribunal_nemesis::FaultKind::{Kill, Partition, Pause, PowerLoss};
 
 use super::writer::MORE_WRITES;
-use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario::new("deposed-leader", attempts);
 
@@ -45,9 +45,23 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
                 attempts.push(attempt(rank, restart_voters_during_pause));
             }
             attempts.push(attempt(Rank::Further, with_restart));
+
+            if layout.election_timeout.is_none() && can_steer_elections(service) {
+                for script in [make_old_leader_lead, restart_voters_without_writes] {
+                    attempts.push(attempt(Rank::Basic, script));
+                }
+            }
         }
     }
     layout.require_any(attempts, Partition)
+}
+
+fn can_steer_elections(service: &ServiceLayout) -> bool {
+    service.leader.is_some()
+        && service.promises_failover()
+        && [Kill, Partition, Pause]
+            .iter()
+            .all(|kind| service.allows_on_all(*kind))
 }
 
 fn without_restart(script: &mut ScriptWriter<'_>) {
@@ -82,6 +96,41 @@ fn restart_old_leader(script: &mut ScriptWriter<'_>) {
 fn let_restarted_leader_lead(script: &mut ScriptWriter<'_>) {
     let old = depose_and_restart(script);
     take_successor_away(script, &old);
+}
+
+/// Where any node may win an election, as in Paxos, the one that has tried for longest does. The old leader
+/// must then prefer the others' entries to its own (Lamport, "Paxos Made Simple", §2.2).
+fn make_old_leader_lead(script: &mut ScriptWriter<'_>) {
+    let old = depose_and_restart(script);
+    let new = script.name_leader("new");
+    let voters = script.name("voters", "all", &[&old, &new]);
+    steps!(script, "kill {new}", "kill {voters}", "heal {old}");
+    bring_back(script, &voters);
+}
+
+/// Any write would also save the successor's term at its voters, so there is none until they have
+/// restarted. Then each of the two leaders gets them for itself.
+fn restart_voters_without_writes(script: &mut ScriptWriter<'_>) {
+    let old = script.name_leader("old");
+    steps!(
+        script,
+        "load off",
+        "partition {old} --cut reset --optional",
+        "pause {old}"
+    );
+    let new = script.name_leader("new");
+    let voters = script.name("voters", "all", &[&old, &new]);
+    steps!(
+        script,
+        "partition {new} --cut reset --optional",
+        "pause {new}",
+        "kill {voters}",
+        "load on",
+    );
+    bring_back(script, &format!("{voters},{old}"));
+
+    steps!(script, "kill {old}");
+    bring_back(script, &new);
 }
 
 fn depose_and_restart(script: &mut ScriptWriter<'_>) -> String {

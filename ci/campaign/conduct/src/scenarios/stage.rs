@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tokio::time::timeout;
+use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduledFault};
 use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome};
@@ -24,6 +25,17 @@ const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
 impl Stage for LiveStage<'_> {
+    type LoadPause = PauseGuard;
+
+    async fn pause_load(&mut self) -> Result<PauseGuard, Miss> {
+        let (pause, is_idle) = self.load.run().gate.close(self.request_limit()).await;
+        self.load.run().meter().note_pause();
+        if !is_idle {
+            return Err(Miss::Goal("some requests stayed open".to_owned()));
+        }
+        Ok(pause)
+    }
+
     fn note_step(&mut self, position: usize) {
         self.journal.note_step(position);
     }

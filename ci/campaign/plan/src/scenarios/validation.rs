@@ -61,6 +61,13 @@ impl Plan {
         check_all(&outline.asked_nodes, |node| self.require_clients(*node))?;
         check_all(&outline.faults, |fault| self.check_fault(fault))?;
         check_all(&outline.survived, |fault| self.require_promise(fault))?;
+        if let Some(position) = steps.iter().position(|it| *it == Step::LoadOff)
+            && self.load.workload.has_only_tests()
+        {
+            let why =
+                "only the clients of a workload can be held back, and this run has none".to_owned();
+            return Err(WrongStep { position, why });
+        }
 
         let mut schedule = Schedule::default();
         for (position, fault) in &outline.faults {

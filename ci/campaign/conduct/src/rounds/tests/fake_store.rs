@@ -190,6 +190,12 @@ impl RoundStage for FakeStage {
 }
 
 impl Stage for FakeStage {
+    type LoadPause = ();
+
+    async fn pause_load(&mut self) -> Result<(), Miss> {
+        unreachable!("no script of these tests switches the load")
+    }
+
     fn note_step(&mut self, _: usize) {}
 
     fn is_broken(&self) -> bool {
