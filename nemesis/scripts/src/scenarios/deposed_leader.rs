@@ -15,6 +15,9 @@ pub const SCENARIO: Scenario = Scenario::new("deposed-leader", attempts);
 /// A restart, and then a few requests.
 const RESTART_TIME: Duration = Duration::from_millis(1500);
 
+/// The node that is meant to win an election does so about every second time.
+const FURTHER_ELECTIONS: usize = 2;
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let clusters = layout.replicated_clusters(3)?;
     layout.require_workload()?;
@@ -49,6 +52,10 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             if layout.election_timeout.is_none() && can_steer_elections(service) {
                 for script in [make_old_leader_lead, restart_voters_without_writes] {
                     attempts.push(attempt(Rank::Basic, script));
+                    attempts.push(Attempt {
+                        turns: FURTHER_ELECTIONS,
+                        ..attempt(Rank::Further, script)
+                    });
                 }
             }
         }
@@ -101,10 +108,18 @@ fn let_restarted_leader_lead(script: &mut ScriptWriter<'_>) {
 /// Where any node may win an election, as in Paxos, the one that has tried for longest does. The old leader
 /// must then prefer the others' entries to its own (Lamport, "Paxos Made Simple", §2.2).
 fn make_old_leader_lead(script: &mut ScriptWriter<'_>) {
-    let old = depose_and_restart(script);
+    let old = depose(script);
+    steps!(script, "await failover", "await {MORE_WRITES}");
     let new = script.name_leader("new");
     let voters = script.name("voters", "all", &[&old, &new]);
-    steps!(script, "kill {new}", "kill {voters}", "heal {old}");
+    steps!(
+        script,
+        "kill {new}",
+        "kill {voters}",
+        "kill {old}",
+        "heal {old}"
+    );
+    script.outlast_timeouts(RESTART_TIME);
     bring_back(script, &voters);
 }
 
