@@ -54,6 +54,9 @@ pub enum Landmark {
     LastRightRead,
     #[serde(rename = "first wrong read")]
     FirstWrongRead,
+    /// The operation on another kind of object that no order explains.
+    #[serde(rename = "does not fit")]
+    Unexplained,
 }
 
 pub fn list_steps(steps: &[Step], detail: Detail, width: usize) -> Vec<String> {
@@ -203,6 +206,7 @@ impl Step {
         match self.landmark {
             Some(Landmark::LastRightRead) => format!("{} (right)", self.text),
             Some(Landmark::FirstWrongRead) => format!("{} (wrong)", self.text),
+            Some(Landmark::Unexplained) => format!("{} (does not fit)", self.text),
             None => self.text.clone(),
         }
     }

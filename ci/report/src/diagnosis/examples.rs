@@ -12,7 +12,7 @@ use super::kinds::{Cause, Fate, Finding};
 use super::scene::Scene;
 use super::{Diagnosis, NO_ORDER, sentences, story, timeline};
 use crate::anomaly::Anomaly;
-use crate::counterexample::{Anomalies, Counterexample, Step};
+use crate::counterexample::{Anomalies, Counterexample, Landmark, Step};
 use crate::failure::{Failure, FailureKind};
 use crate::trail::Trail;
 use crate::witness::WitnessFields;
@@ -253,11 +253,27 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
     match wrong {
         Some(wrong) if witness.spec.is_register() => story::steps(scene, &proof, wrong, trail),
         _ => {
-            // Nearly all operations of a model are optional.
-            if witness.spec.model().is_none() {
-                context.extend(witness.optional.iter().filter_map(find));
+            // Nearly all operations of a model are optional. Those of a lock are its releases, without
+            // which the others make no sense.
+            let optional = witness.optional.iter().filter_map(find);
+            match witness.spec.model() {
+                Some(_) => {}
+                None if witness.optional.len() <= OPERATIONS_MAX => proof.extend(optional),
+                None => context.extend(optional),
             }
-            timeline::steps_with_context(scene, &proof, &context, trail)
+            if witness.needed.is_empty() {
+                context.extend(witness.steps.iter().filter_map(|it| find(&it.operation)));
+            }
+
+            let mut steps = timeline::steps_with_context(scene, &proof, &context, trail);
+            if let Some(step) = wrong.and_then(|wrong| {
+                steps
+                    .iter_mut()
+                    .find(|it| it.invoked == Some(wrong.invoked))
+            }) {
+                step.landmark = Some(Landmark::Unexplained);
+            }
+            steps
         }
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use tribunal_checker::brief;
 use tribunal_checker::transactions::TXN;
-use tribunal_histories::{History, Operation, Origin, Outcome, Value};
+use tribunal_histories::{History, Operation, Origin, Outcome, Value, objects};
 
-use super::scene::Scene;
+use super::scene::{Scene, is_read};
 use crate::circumstances::cut;
 use crate::counterexample::Step;
 use crate::trail::{TimedFault, Trail};
@@ -152,6 +152,9 @@ fn describe_operation(scene: &Scene<'_>, operation: &Operation) -> String {
         Outcome::Fail => format!("{call} failed{error}"),
         Outcome::Info => format!("{call}, outcome unknown{error}"),
         Outcome::Ok(_) if f == TXN => call,
+        Outcome::Ok(Value::Null) if objects::LEASE.contains(&f.as_str()) && !is_read(operation) => {
+            call
+        }
         Outcome::Ok(response)
             if *argument != Value::Null && [argument, &Value::Null].contains(&response) =>
         {
