@@ -13,12 +13,9 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 use self::EdnContainer::{Ended, Row, Unknown, Until};
-use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name};
+use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name, refuse_repeated_field};
 use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, utf8};
 use crate::Value;
-
-/// Jepsen's own fields are among the first of a record, so only these are compared with later ones.
-const COMPARED_MAX: usize = 16;
 
 pub(super) struct EdnReader<R> {
     source: ByteReader<R>,
@@ -379,21 +376,14 @@ impl<R: Read> EdnReader<R> {
             return Err(self.source.expected(shown));
         }
 
-        let mut is_in_order = true;
         while let Some(name) = self.read_name(names, fields.len(), place)? {
-            // Two lines that have lost the text between them look like one record.
-            is_in_order &= name == fields.len();
-            if !is_in_order
-                && !names[name].is_empty()
-                && fields.iter().take(COMPARED_MAX).any(|it| it.name == name)
-            {
-                let expected = format!("each field once, found :{} again", names[name]);
-                return Err(self.source.expected(expected));
-            }
             fields.push(self.read_field(name)?);
         }
         self.drop_odd_answer(&mut fields, names);
-        Ok(RawRow { place, fields })
+
+        let row = RawRow { place, fields };
+        refuse_repeated_field(&row, names)?;
+        Ok(row)
     }
 
     /// Skips the brackets around the operations. Returns whether an operation follows.

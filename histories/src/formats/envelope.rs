@@ -40,14 +40,16 @@ fn after_prefix(line: &str) -> Option<&str> {
     // Before an object, a prefix may be anything but JSON or EDN: a time and a level, say.
     let (before, object) = line.split_at(line.find(" {").unwrap_or(line.len()));
     let is_data = before.trim_start().starts_with([';', '#', '('])
-        || before.contains(['{', '"'])
+        || before.contains(['{', '"', '\0'])
         || before.contains(" :")
         || before.contains("\t:")
         || before.matches('[').count() != before.matches(']').count();
     if object.ends_with('}') && object.contains(':') && !is_data && !before.trim().is_empty() {
         return Some(&object[1..]);
     }
-    let (name, rest) = line.split_once(' ').filter(|_| !line.starts_with('{'))?;
+    let (name, rest) = line
+        .split_once(' ')
+        .filter(|_| !line.starts_with(['{', '\0']))?;
     let is_pod = name.starts_with('[') && name.ends_with(']') && name.contains('/');
     match rest.trim_start().strip_prefix("| ") {
         Some(after_bar) if !after_bar.contains('|') => Some(after_bar),

@@ -87,6 +87,15 @@ fn date_width(prefix: &str) -> usize {
     starts.min().unwrap_or(0)
 }
 
+/// Jepsen separates the parts of an operation by tabs, and those of a value by spaces.
+fn count_type_columns(line: &str) -> usize {
+    let columns = line.split('\t');
+    let pairs = columns.clone().zip(columns.skip(1));
+    pairs
+        .filter(|(kind, f)| TYPES.contains(kind) && f.starts_with(':'))
+        .count()
+}
+
 fn count_levels(text: &str) -> usize {
     LEVELS.iter().map(|level| text.matches(level).count()).sum()
 }
@@ -120,6 +129,10 @@ impl<R: BufRead> LogReader<R> {
             return self.read_operation(at).map(Some);
         }
 
+        if count_type_columns(&line) > 0 && !is_entry(&line) {
+            return Err(self.lines.expected(1, EXAMPLE));
+        }
+
         // An entry begins with a date or a level, and its further lines hardly ever do.
         let first_word = line
             .split([' ', '\t', '\r', '\n'])
@@ -146,7 +159,7 @@ impl<R: BufRead> LogReader<R> {
 
     fn read_operation(&mut self, at: usize) -> ParseResult<RawRow> {
         let (line, place) = (self.lines.text()?, self.lines.place(at + 1));
-        if count_levels(&line[..at]) > 1 {
+        if count_levels(&line[..at]) > 1 || count_type_columns(line) > 1 {
             return Err(self.lines.expected(1, "one entry on each line"));
         }
 
@@ -160,9 +173,9 @@ impl<R: BufRead> LogReader<R> {
             EdnReader::new(ByteReader::of_line(text, place)).keep_numbers(self.keeps_numbers);
         let row = parse_row(&mut edn, place, line.contains(ERROR_TAG))?;
 
-        // Only a reason may follow the value, or go on in further lines.
-        self.is_in_entry = is_unanswered(&row.fields);
-        if !self.is_in_entry {
+        // Only a reason may follow the value, and only an exception goes on in further lines.
+        self.is_in_entry = line.contains(ERROR_TAG);
+        if !is_unanswered(&row.fields) {
             if row.fields.len() < 4 {
                 self.remarks.add(Remark::NoValue, place.line);
             } else if !edn.has_ended()? {

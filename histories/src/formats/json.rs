@@ -12,7 +12,9 @@ use std::io::Read;
 use self::JsonContainer::{Array, Begun, Ended, Inside, Row, Unknown};
 use super::fields::Field::{self, Client, End, Input, Key, Op, Start, Time, Type};
 use super::fields::has_role;
-use super::rows::{Invalid, RawField, RawRow, RecordReader, are_records, intern_name};
+use super::rows::{
+    Invalid, RawField, RawRow, RecordReader, are_records, intern_name, refuse_repeated_field,
+};
 use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, TOKEN_MAX, utf8};
 use crate::{Value, synonyms};
 
@@ -345,8 +347,13 @@ impl<R: Read> JsonReader<R> {
         may_hold: bool,
     ) -> ParseResult<Option<RawRow>> {
         self.source.begin_record();
-        self.scan_object(names, 1, may_hold)
-            .map_err(|error| self.source.blame_record(error, self.outer == Row))
+        let row = self
+            .scan_object(names, 1, may_hold)
+            .map_err(|error| self.source.blame_record(error, self.outer == Row))?;
+        if let Some(row) = &row {
+            refuse_repeated_field(row, names)?;
+        }
+        Ok(row)
     }
 
     fn read_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {

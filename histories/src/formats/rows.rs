@@ -186,3 +186,34 @@ pub(super) fn are_records(list: &Value) -> bool {
         |one: &Value| matches!(one, Value::Map(it) if has_role(it, &[Start, End, Time]));
     matches!(list, Value::List(all) if !all.is_empty() && all.iter().all(is_record))
 }
+
+/// Two lines that have lost the text between them look like one record. Loggers only repeat their own
+/// fields, such as the time.
+pub(super) fn refuse_repeated_field(row: &RawRow, names: &[String]) -> ParseResult<()> {
+    // The fields of an operation are among the first names of a file.
+    let mut seen = 0_u64;
+    for field in row.fields.iter().filter(|it| it.name < u64::BITS as usize) {
+        let is_repeat = seen & (1 << field.name) != 0;
+        seen |= 1 << field.name;
+
+        let name = &names[field.name];
+        let is_of_operation = |role| {
+            [
+                Op,
+                Start,
+                End,
+                Field::Type,
+                Field::Key,
+                Field::Value,
+                Field::Result,
+            ]
+            .contains(&role)
+        };
+        if is_repeat && Field::named(name).is_some_and(is_of_operation) {
+            return Err(field
+                .place
+                .expected(format!("each field once, found `{name}` again")));
+        }
+    }
+    Ok(())
+}

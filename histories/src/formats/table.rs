@@ -13,8 +13,10 @@ use super::outcome::{Vocabulary, is_nothing};
 use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name};
 use super::source::{ByteReader, ParseError, ParseResult, Position, utf8};
+use super::times::parse_time;
 use crate::Value;
 use crate::limits::LimitReached;
+use crate::objects::is_known;
 
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
@@ -29,6 +31,8 @@ pub(super) struct TableReader<'a> {
     /// The meaning of each column, up to the last one that has a name.
     roles: Vec<Field>,
     remarks: Remarks,
+    /// The length of the longest first cell so far.
+    first_cell_max: usize,
     row: csv::StringRecord,
     /// Lines that the CSV reader does not count, because they are above the first record.
     above: usize,
@@ -125,6 +129,7 @@ impl<'a> TableReader<'a> {
             roles: roles.map(|role| role.unwrap_or(Field::Unknown)).collect(),
             names,
             remarks,
+            first_cell_max: 0,
             row: csv::StringRecord::new(),
             above: at + 1,
             nothing: None,
@@ -140,10 +145,29 @@ impl<'a> TableReader<'a> {
         self.row.iter().all(|cell| cell.trim().is_empty())
             || count != 2 && self.row.iter().all(is_rule)
             // A full row may begin with a spreadsheet's `#VALUE!`, or with `#1`.
-            || first.starts_with('#') && (count != self.names.len() || first.contains(' '))
+            || first.starts_with('#') && (first.contains(' ') || count != self.names.len() && !first[1..].starts_with(|it: char| it.is_ascii_digit()))
             || first.starts_with("```")
-            || count == 1 && first.contains(" row")
+            || count == 1 && is_row_count(first)
             || count == self.names.len() && self.row.iter().zip(&self.names).all(|(cell, name)| cell.trim().eq_ignore_ascii_case(name))
+    }
+
+    /// Whether the row is a single text, and too long for the beginning of a torn row.
+    fn is_message(&self) -> bool {
+        self.row.len() == 1
+            && self.row[0].len() > self.first_cell_max
+            && !self.row[0].contains('\0')
+    }
+
+    /// Whether the row ends with an end that cannot follow its start.
+    fn has_cut_end(&self) -> bool {
+        let cell = |role| self.row.get(self.roles.iter().position(|it| *it == role)?);
+        let (Some(start), Some(end)) = (cell(Field::Start), cell(Field::End)) else {
+            return false;
+        };
+        self.roles.last() == Some(&Field::End)
+            && end.trim_start().starts_with(|it: char| it.is_ascii_digit())
+            && end.len() < start.len()
+            && parse_time(&end.into()) < parse_time(&start.into())
     }
 
     /// Reads the next row, and returns its first line.
@@ -174,8 +198,10 @@ impl<'a> TableReader<'a> {
     fn has_swallowed_rows(&self) -> bool {
         use Field::{Client, Key, Op, Type};
 
-        let is_row =
-            |line: &str| line.split(char::from(self.separator)).count() == self.names.len();
+        let is_row = |line: &str| {
+            split_names(line, self.separator).count() == self.names.len()
+                && split_names(line, self.separator).any(is_known)
+        };
         let cells = self.row.iter().zip(&self.roles);
         let mut long_cells = cells.filter(|(cell, _)| cell.contains('\n'));
         self.row.len() != self.names.len()
@@ -209,6 +235,8 @@ impl<'a> TableReader<'a> {
                 Remark::ManyCells,
                 !ends_with_text || cells + 1 >= 2 * columns,
             )
+        } else if is_unfinished && self.has_cut_end() {
+            return Err(self.torn(line, "the rest of its end".to_owned()));
         } else if is_unfinished {
             (Remark::NoLineBreak, false)
         } else {
@@ -235,6 +263,12 @@ impl<'a> TableReader<'a> {
     fn source(&self) -> &LineEnds<'a> {
         self.reader.get_ref().get_ref().1.get_ref()
     }
+}
+
+/// `(3 rows)`, or `3 rows in set`.
+fn is_row_count(text: &str) -> bool {
+    let parts = text.trim_start_matches([' ', '(']).split_once(" row");
+    parts.is_some_and(|(count, _)| count.parse::<u64>().is_ok())
 }
 
 fn csv_error(error: csv::Error, above: usize) -> ParseError {
@@ -282,10 +316,18 @@ impl RecordReader for TableReader<'_> {
             match self.read_row()? {
                 None => return Ok(None),
                 Some(_) if self.is_decoration() => {}
+                Some(line) if self.is_message() => self.remarks.add(Remark::NoOperation, line),
                 Some(line) => break line,
             }
         };
+        if self.row.as_slice().contains('\0') {
+            return Err(self.torn(
+                line,
+                "text, found zero bytes as a crash leaves them".to_owned(),
+            ));
+        }
         self.check_length(line)?;
+        self.first_cell_max = self.first_cell_max.max(self.row[0].len());
 
         let (place, mut fields) = (Position::of_line(line), Vec::with_capacity(names.len()));
         for (name, column) in self.names.iter().zip(1..) {

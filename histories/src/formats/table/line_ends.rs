@@ -37,7 +37,7 @@ impl<'a> LineEnds<'a> {
         self.has_ended
     }
 
-    /// Turns `\r\n` and `\r` into `\n`. Returns the new length.
+    /// Turns `\r\n`, `\r`, and the `\r\r\n` of Python on Windows into `\n`. Returns the new length.
     fn replace_returns(&mut self, bytes: &mut [u8]) -> usize {
         if !self.is_after_return && memchr::memchr(b'\r', bytes).is_none() {
             return bytes.len();
@@ -46,7 +46,7 @@ impl<'a> LineEnds<'a> {
         let mut kept = 0;
         for at in 0..bytes.len() {
             let byte = bytes[at];
-            if byte != b'\n' || !self.is_after_return {
+            if !matches!(byte, b'\n' | b'\r') || !self.is_after_return {
                 bytes[kept] = if byte == b'\r' { b'\n' } else { byte };
                 kept += 1;
             }

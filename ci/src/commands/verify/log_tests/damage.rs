@@ -166,7 +166,10 @@ impl Damage {
                 return 2;
             }
             Damage::LosesItsStart => lines[at] = end.to_owned(),
-            Damage::IsZeroed => lines[at] = "\0".repeat(line.len()),
+            Damage::IsZeroed if has_next => {
+                lines[at] = "\0".repeat(line.len()) + &lines.remove(at + 1);
+                return 2;
+            }
             _ => lines[at] = start.to_owned(),
         }
         1
@@ -227,6 +230,7 @@ proptest! {
 /// Whether two lines together have the form of one, which no reader can tell from a whole line.
 fn is_only_a_name(line: &str, sample: &Sample) -> bool {
     match sample.format {
+        _ if line.contains('\0') => false,
         "csv" => line.matches(',').count() == 4,
         "json" => line.starts_with('l') && line.matches('{').count() == 1,
         _ => false,
