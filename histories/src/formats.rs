@@ -79,6 +79,7 @@ use std::cell::{Cell, RefCell};
 use std::ffi::OsStr;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Instant;
 
 use self::jepsen_edn::{EdnFile, NativeReader};
@@ -88,7 +89,7 @@ use self::outcome::Vocabulary;
 use self::remarks::Remarks;
 use self::rows::RecordReader;
 use self::source::{ByteReader, ParseError, ParseResult, Position};
-use crate::decompress::{self, ByteStream};
+use crate::decompress::{self, ByteStream, FnReader};
 use crate::limits::{ReadOptions, limit};
 use crate::origin::Source;
 use crate::transactions::{TXN, Transactions, TxnOutcome, sessions};
@@ -269,6 +270,19 @@ impl Input {
         })
     }
 
+    /// Opens the text that an earlier reading of `path` has kept.
+    pub fn of_text(path: &Path, text: Arc<[u8]>, reading: ReadOptions) -> Self {
+        let prefix = text[..text.len().min(SNIFF_BYTES as usize)].to_vec();
+        let mut rest = Cursor::new(text);
+        rest.set_position(prefix.len() as u64);
+        Input {
+            path: path.to_owned(),
+            prefix,
+            bytes: Box::new(rest),
+            reading,
+        }
+    }
+
     /// The probable format.
     pub fn guess(&self) -> Format {
         Format::guess(&self.prefix, &self.path)
@@ -281,8 +295,25 @@ impl Input {
 
     /// Reads the history.
     pub fn read(self, format: Format) -> Result<History, HistoryError> {
-        let whole = Cursor::new(self.prefix).chain(self.bytes);
-        read_with(whole, &self.path, format, self.reading.meanings)
+        let mut whole = Cursor::new(self.prefix).chain(self.bytes);
+        let may_guess =
+            format != Format::Jsonl && self.reading.meanings.ties == Some(Ties::Guessed);
+        if !may_guess || self.path.is_file() {
+            return read_with(whole, &self.path, format, self.reading.meanings);
+        }
+
+        // A violation in a guessed order takes a second reading, and a pipe is gone by then.
+        let mut text = Vec::new();
+        let copying = FnReader(|into: &mut [u8]| {
+            let count = whole.read(into)?;
+            text.extend_from_slice(&into[..count]);
+            Ok(count)
+        });
+        let mut history = read_with(copying, &self.path, format, self.reading.meanings)?;
+        if history.open_order.is_guessed {
+            history.open_order.piped_text = Some(text.into());
+        }
+        Ok(history)
     }
 }
 

@@ -6,6 +6,7 @@
 
 use rustc_hash::FxHashMap;
 
+use crate::escape::in_line;
 use crate::{Event, History, HistoryError, Kind, Process, Value};
 
 /// One operation of a client.
@@ -91,6 +92,8 @@ impl History {
 
     /// What a process in this state should have done in place of an event of `f`.
     fn expected_of(&self, process: u64, state: WrongState, f: &str) -> String {
+        let name = self.clients.get(&process);
+        let process = name.map_or(process.to_string(), |it| in_line(it).to_string());
         match state {
             WrongState::Open(invoked) => {
                 let (f, line) = (

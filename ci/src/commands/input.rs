@@ -181,6 +181,14 @@ pub fn read(
     again: &str,
 ) -> anyhow::Result<(History, Format)> {
     let input = Input::open_within(path, reading).map_err(read_error)?;
+    read_opened(input, from, again)
+}
+
+pub fn read_opened(
+    input: Input,
+    from: Option<Format>,
+    again: &str,
+) -> anyhow::Result<(History, Format)> {
     let format = from.unwrap_or_else(|| input.guess());
     let history = input.read(format).map_err(|error| match &error {
         // A valid header shows that the format is Tribunal's own.

@@ -61,7 +61,7 @@ use tribunal_checker::transactions::Levels;
 use tribunal_checker::{Engine, Limits, Resource, Spec, interrupt};
 use tribunal_histories::formats::{RealOrder, Ties};
 use tribunal_histories::{
-    FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, ReadOptions, Value,
+    FailedCas, Format, History, HistoryError, Input, Kind, LimitReached, Nil, ReadOptions, Value,
 };
 use tribunal_judge::detection;
 use tribunal_judge::streamed::Streamed;
@@ -154,7 +154,7 @@ pub struct VerifyArgs {
     pub engine: Option<String>,
     #[command(flatten)]
     pub meanings: input::MeaningArgs,
-    /// Give up on a file after this time, once for reading it and once for checking it [default: 5m]
+    /// Give up on a file after this time, for each reading of it and for each check [default: 5m]
     #[arg(long = "check-timeout", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
     /// Give up on a file if reading or checking it takes more memory than this [default: 4GiB]
@@ -186,6 +186,9 @@ pub struct VerifyArgs {
     /// Set if the file is read again, because a violation may rest on a guessed order.
     #[arg(skip)]
     pub ties: Option<Ties>,
+    /// What the first reading has kept of a pipe.
+    #[arg(skip)]
+    pub piped_text: Option<Arc<[u8]>>,
 }
 
 /// What was concluded about one.
@@ -426,7 +429,10 @@ fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
 fn read_history(prompt: &FilePrompt, options: ReadOptions) -> anyhow::Result<(History, Format)> {
     let FilePrompt { file, path, args } = *prompt;
     let again = args.to_command(file);
-    let (mut history, format) = input::read(path, args.from, options, &again)?;
+    let (mut history, format) = match args.piped_text.clone() {
+        Some(text) => input::read_opened(Input::of_text(path, text, options), args.from, &again)?,
+        None => input::read(path, args.from, options, &again)?,
+    };
     if args.is_first_reading() {
         input::print_notes(&history, path);
     }
@@ -756,7 +762,7 @@ fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport>
     let is_refuted = report.verdict == Conclusion::Invalid;
     own::add_check(case, args, &mut report)?;
     if !is_refuted && report.verdict == Conclusion::Invalid && ties::is_guessed(case) {
-        return ties::judge_again(case, args, report);
+        return ties::judge_again(case, args);
     }
     if case.judge == Judge::OwnCheck {
         own::doubt_lost_fields(case, args, &mut report);
@@ -826,9 +832,7 @@ fn judge_history(
         judged.map_err(read_error)?
     };
     if judged.verdict == Conclusion::Invalid && ties::is_guessed(case) {
-        (report.operations, report.keys) = (judged.operations, judged.keys);
-        report.checker = checker.checker();
-        return ties::judge_again(case, args, report);
+        return ties::judge_again(case, args);
     }
     if judged.verdict == Conclusion::Valid
         && let Some(reason) = untested_reason(case, checker, &judged)
@@ -969,6 +973,7 @@ mod tests {
             tried: 0,
             budget: None,
             ties: None,
+            piped_text: None,
         }
     }
 

@@ -16,6 +16,8 @@ pub(super) struct CallSpan {
     pub(super) outcome: Kind,
     /// Whether it follows the previous call of its client, although their times do not prove that.
     pub(super) takes_turn: bool,
+    /// The place of that turn among those of its tick.
+    pub(super) turn_rank: u16,
     /// The position of the operation in its file.
     pub(super) place: u32,
 }
@@ -28,6 +30,7 @@ impl CallSpan {
             client: call.client_number(),
             outcome: call.kind.unwrap_or(Kind::Ok),
             takes_turn: false,
+            turn_rank: 0,
             place,
         }
     }

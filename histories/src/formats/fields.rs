@@ -21,7 +21,7 @@ use self::record::{RowField, RowFields};
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
 use super::ambiguity;
 use super::batches::{Decisions, EarlierBatches};
-use super::order::Evidence;
+use super::order::{Evidence, RealOrder};
 use super::outcome::{AnswerStyle, Meaning, Meanings, StatusField, StatusKind, Vocabulary};
 use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow};
@@ -826,14 +826,8 @@ impl RecordSet {
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
         let place = record.place;
         if record.part != Whole {
-            // Events also have the order of their lines, so they need no times. Jepsen writes -1 then.
             fields.take(Field::Index);
-            if let Some(time) = fields.take(Field::Time).filter(|it| *it != Value::Int(-1)) {
-                record.begin = self
-                    .read_time(record, record.part == End, &time)
-                    .ok()
-                    .flatten();
-            }
+            self.fill_event_time(record, fields.take_some(Field::Time))?;
             return Ok(());
         }
         let named_time = fields.get(Field::Start).or(fields.get(Field::End));
@@ -878,6 +872,32 @@ impl RecordSet {
         Ok(())
     }
 
+    /// Events also have the order of their lines, so they need no times. Jepsen writes -1 then.
+    fn fill_event_time(
+        &mut self,
+        record: &mut OpRecord,
+        written: Option<Value>,
+    ) -> ParseResult<()> {
+        let Some(written) = written.filter(|it| *it != Value::Int(-1)) else {
+            return Ok(());
+        };
+
+        let time = self.read_time(record, record.part == End, &written);
+        if self.is_indexed()
+            || record.is_nemesis()
+            || self.words.meanings.order == Some(RealOrder::Lines)
+        {
+            record.begin = time.ok().flatten();
+            return Ok(());
+        }
+
+        record.begin = time?;
+        if record.begin.is_none() {
+            self.remarks.add(Remark::NoTime, record.place.line);
+        }
+        Ok(())
+    }
+
     fn read_time(
         &mut self,
         record: &OpRecord,
@@ -885,7 +905,7 @@ impl RecordSet {
         written: &Value,
     ) -> ParseResult<Option<RawTime>> {
         let time = self.clock.read(written, record.place)?;
-        if time.is_some() && !record.is_nemesis() && (self.has_odd_index || !self.is_jepsens) {
+        if time.is_some() && !record.is_nemesis() && !self.is_indexed() {
             self.clock
                 .resolution
                 .note(record.client_number(), is_end, written);
@@ -909,24 +929,34 @@ impl RecordSet {
         Arc::new(spellings)
     }
 
+    /// The field with the clients' names, unless the user has said that each is one session.
+    pub(super) fn undeclared_client_field(&self) -> Option<&str> {
+        self.client_field
+            .as_deref()
+            .filter(|name| self.words.meanings.field(name) != Some("session"))
+    }
+
+    fn is_indexed(&self) -> bool {
+        self.is_jepsens && !self.has_odd_index
+    }
+
     /// What the records and the user say about the order of the file.
     pub(super) fn evidence(&self) -> Evidence {
         let meanings = &self.words.meanings;
         let (_, divisor) = self.decisions.time_scale;
 
         // Starts and ends that pair up by their client show a session. Filling them in has assumed one.
-        let may_be_threads = |name: &String| {
-            self.decisions.are_whole
-                && !self.decisions.lacks_ends
-                && meanings.field(name) != Some("session")
-        };
+        let mut client_field = None;
+        if self.decisions.are_whole && !self.decisions.lacks_ends {
+            client_field = self.undeclared_client_field().map(str::to_owned);
+        }
         Evidence {
             ties: meanings.ties,
             declared: meanings.order,
-            client_field: self.client_field.clone().filter(may_be_threads),
+            client_field,
             slack: self.decisions.slack,
             coarse_clients: self.clock.resolution.coarse_clients(divisor),
-            is_indexed: self.is_jepsens && !self.has_odd_index,
+            is_indexed: self.is_indexed(),
         }
     }
 

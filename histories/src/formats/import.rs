@@ -161,6 +161,7 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
         let mut question =
             OpenQuestion::new(topic, ["--repeated-lines keep", "--repeated-lines drop"]);
         // With a coarse clock, equal lines are common.
+        let is_coarse = is_coarse || records[first].begin == records[first].end;
         question.if_valid = is_coarse.then_some(false);
         history.questions.push(question);
     }

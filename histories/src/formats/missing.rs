@@ -8,7 +8,7 @@ use super::ambiguity;
 use super::calls::argument_of;
 use super::fields::RecordPart::Begin;
 use super::fields::{OpRecord, RecordSet};
-use super::order::RealOrder;
+use super::order::{self, RealOrder, events};
 use super::source::ParseResult;
 use super::times::RawTime;
 use crate::{History, Process};
@@ -30,6 +30,14 @@ pub(super) fn complete_calls(
     let lack_ends = records.len() > 1 && records.iter().all(|it| it.end.is_none());
     let missing = records.iter().filter(|it| it.begin.is_none()).count();
     parsed.decisions.lacks_ends = lack_ends || missing > 0;
+    if parsed.decisions.lacks_ends
+        && are_mixed(records, |it| it.end.or(it.begin))
+        && let Some(name) = parsed.undeclared_client_field()
+    {
+        history
+            .questions
+            .push(order::ask_about_threads(name).limited_to(false, false));
+    }
 
     if missing > 0 {
         fill_begins(records);
@@ -82,6 +90,15 @@ fn fill_ends(records: &mut [OpRecord]) {
     }
 }
 
+/// Whether the time of some client goes back: the lines are out of order, or threads share its name.
+fn are_mixed(records: &[OpRecord], time_of: fn(&OpRecord) -> Option<RawTime>) -> bool {
+    let mut latest = HashMap::new();
+    let mut calls = records
+        .iter()
+        .filter_map(|it| it.client_number().zip(time_of(it)));
+    calls.any(|(client, time)| latest.insert(client, time) > Some(time))
+}
+
 /// The positions of each client's calls, step by step. If the lines are mixed, the calls of one tick are
 /// one step, because nothing shows their order.
 fn sessions(
@@ -98,7 +115,7 @@ fn sessions(
     }
 
     let time_at = |at: &usize| time_of(&records[*at]);
-    let are_mixed = by_client.values().any(|it| !it.is_sorted_by_key(time_at));
+    let are_mixed = are_mixed(records, time_of);
     for mut calls in by_client.into_values() {
         calls.sort_by_key(time_at);
         let steps = calls.chunk_by(|one, other| are_mixed && time_at(one) == time_at(other));
@@ -129,6 +146,7 @@ pub(super) fn complete_events(
         parsed.decisions.lacks_ends = true;
         let is_by_lines = parsed.words.meanings.order == Some(RealOrder::Lines);
         if !is_by_lines && records.iter().all(|it| it.begin.is_some()) {
+            events::sort_mixed_lines(records)?;
             records.sort_by_key(|it| it.begin);
         }
         begin_all(records);

@@ -18,6 +18,7 @@ mod processes;
 mod turns;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 pub(super) use self::processes::{SessionMap, Sessions};
 use self::turns::Turns;
@@ -36,6 +37,8 @@ pub enum Ties {
     /// As every client made its calls, which also orders some calls of different clients. A valid verdict
     /// is certain.
     Guessed,
+    /// The guess with this number, below [`OpenOrder::guesses`]. A violation is certain if each has one.
+    Guess(usize),
 }
 
 /// Which order of a log of events is real, as its user says.
@@ -56,10 +59,14 @@ pub struct OpenOrder {
     pub is_guessed: bool,
     /// The number of readings with [`Ties::OfClient`] that have more order than [`Ties::Proved`].
     pub tied_clients: usize,
-    /// Set if a violation in one of these is no verdict. It is one with the first answer.
+    /// The number of readings with [`Ties::Guess`], among which is the real order.
+    pub guesses: usize,
+    /// Set if a violation in these readings is no verdict. It is one with the first answer.
     pub doubt: Option<OpenQuestion>,
     /// Set if the guess is the order of the lines, which may be real.
     pub doubt_about_lines: Option<OpenQuestion>,
+    /// The text of a pipe whose order was guessed, for [`Input::of_text`](super::Input::of_text).
+    pub piped_text: Option<Arc<[u8]>>,
 }
 
 /// What is known about the order of a file, apart from its times.
@@ -106,13 +113,17 @@ impl Evidence {
         if !turns.may_be_of_threads() {
             return None;
         }
-        let topic = "whether each client made its calls with equal times one after the other (session), \
-                     or threads share its name (none)";
-        Some(OpenQuestion::new(
-            topic,
-            ["session", "none"].map(|it| field_flag(name, it)),
-        ))
+        Some(ask_about_threads(name))
     }
+}
+
+pub(super) fn ask_about_threads(client_field: &str) -> OpenQuestion {
+    let topic = "whether each client made its calls one after the other (session), or threads share its \
+                 name (none)";
+    OpenQuestion::new(
+        topic,
+        ["session", "none"].map(|it| field_flag(client_field, it)),
+    )
 }
 
 /// Sorts calls by their starts, and gives each its process.
@@ -134,6 +145,10 @@ pub(super) fn order_calls(
         Ties::Proved => turns.apply(calls, |_| false),
         Ties::OfClient(number) => turns.apply(calls, |client| tied.get(number) == Some(&client)),
         Ties::Guessed => turns.apply(calls, |_| true),
+        Ties::Guess(number) => {
+            turns.apply(calls, |_| true);
+            turns.interleave(calls, number);
+        }
     }
     if !calls.is_sorted_by_key(|it| it.begin) {
         calls.sort_by_key(|it| it.begin);
@@ -144,7 +159,8 @@ pub(super) fn order_calls(
         is_guessed: evidence.ties() == Ties::Guessed && tied_clients > 0,
         tied_clients,
         doubt,
-        doubt_about_lines: None,
+        guesses: turns.count_guesses(),
+        ..OpenOrder::default()
     };
     let sessions = processes::assign(calls, history);
     if turns.has_overlaps {
@@ -191,6 +207,8 @@ pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
                 }
             }
         }
+        let (pairs, _) = turns.as_chunks_mut();
+        pairs.sort_by_key(|[_, (begun, _)]| calls[*begun as usize].turn_rank);
         ordered.append(&mut turns);
         ordered.append(&mut ends);
     }

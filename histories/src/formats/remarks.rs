@@ -19,6 +19,7 @@ pub(super) enum Remark {
     LongPrefix,
     NoValue,
     TextAfterValue,
+    NoTime,
     NoEnd,
     NoLineBreak,
 }
@@ -33,6 +34,7 @@ impl Remark {
             Remark::LongPrefix => "more text before the operation than in other lines",
             Remark::NoValue => "no value, so it counts as nil",
             Remark::TextAfterValue => "the text after the value was ignored",
+            Remark::NoTime => "its time cannot be read, so the order of the lines counts",
             Remark::NoEnd => "no end, so the outcome is unknown",
             Remark::NoLineBreak => "no line break at its end, so its last value may be cut off",
         }

@@ -243,7 +243,7 @@ fn report_reach(report: &FileReport) -> Option<i64> {
     proof_reach(report.witness.as_ref(), report.operations)
 }
 
-pub fn can_reread(file: &Path) -> bool {
+fn can_reread(file: &Path) -> bool {
     file.is_file() || file.is_dir()
 }
 

@@ -1,86 +1,161 @@
 //! Files whose times leave the order of some calls open.
 //!
 //! Such a file is first read with more order than it proves. If it is valid even so, that is the verdict.
-//! If not, it is read with only the proved order, and then with that of one client at a time.
+//! If not, it is read with only the proved order, and then with that of one client at a time. If
+//! few orders are possible, each of them is tried in the end.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::consistency::Property;
 use tribunal_checker::transactions::level::ExtraOrder;
-use tribunal_histories::OpenQuestion;
 use tribunal_histories::formats::{OpenOrder, Ties};
+use tribunal_histories::{HistoryError, OpenQuestion};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
 
-use super::interpretations::{FlagVerdict, can_reread, command_lines};
+use super::interpretations::{FlagVerdict, command_lines};
 use super::{FileReport, InputFile, VerifyArgs, judge_file, load_file};
 
-/// The readings for single clients check about this many operations together, which takes a few seconds.
+/// The readings after the one with the proved order only add to a verdict. Together they get this many
+/// operations, which take a few seconds, and this time if their searches are hard.
 const OPERATIONS_MAX: usize = 1_000_000;
+const TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Each of them only adds to a verdict that is known, so it gets less time.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Enough for six ticks in which two sessions take a turn.
+const GUESSES_MAX: usize = 64;
 
 /// Whether a violation may rest on an order that the file does not prove.
 pub fn is_guessed(case: &InputFile) -> bool {
+    let open = &case.history.open_order;
+    open.is_guessed && (needs_times(case.judge) || open.doubt.is_some())
+}
+
+fn needs_times(judge: Judge) -> bool {
     use Property::{KAtomicity, Regular, Safe};
 
-    let needs_times = match case.judge {
+    match judge {
         Judge::History(Checker::Level(level)) => level.keeps_to == ExtraOrder::Time,
         Judge::History(Checker::Weaker { property, .. }) => {
             matches!(property, KAtomicity | Regular | Safe)
         }
         _ => true,
-    };
-    needs_times && case.history.open_order.is_guessed
+    }
 }
 
-/// Judges a file that is invalid in a guessed order. `guessed` has its counts.
-pub fn judge_again(
-    case: &InputFile,
-    args: &VerifyArgs,
-    guessed: FileReport,
-) -> anyhow::Result<FileReport> {
-    if !can_reread(&case.file) {
-        let reason = "it depends on the order of calls with equal times, which takes a second reading; \
-                      save the history to a file";
-        return Ok(unknown(guessed, reason.to_owned()));
-    }
-
+/// Judges a file that is invalid in a guessed order.
+pub fn judge_again(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
     let (mut report, open) = judge_with(Ties::Proved, case, args)?;
     if report.verdict != Conclusion::Valid {
         return Ok(report);
     }
 
-    let for_clients = VerifyArgs {
-        tried: args.tried + 1,
-        timeout: Some(Time(args.time().min(CLIENT_TIMEOUT))),
-        certificate: None,
-        ..args.clone()
+    let mut readings = FurtherReadings {
+        case,
+        args,
+        began: Instant::now(),
+        left: OPERATIONS_MAX / report.operations.max(1),
     };
-    let count = open
-        .tied_clients
-        .min(OPERATIONS_MAX / report.operations.max(1));
-    let mut checked = 0;
-    while checked < count {
-        let ties = Ties::OfClient(checked);
-        let (of_client, _) = judge_with(ties, case, &for_clients)?;
-        let is_question = !of_client.readings.is_empty();
-        match (of_client.verdict, &open.doubt) {
-            (Conclusion::Valid, _) => checked += 1,
-            (Conclusion::Unknown, _) if !is_question => break,
-            (_, Some(doubt)) => return Ok(ask(doubt, of_client.verdict, args, report)),
-            (_, None) => return Ok(judge_with(ties, case, args)?.0),
+    match (readings.check_sessions(&open)?, &open.doubt) {
+        (Sessions::Fail(_), Some(doubt)) => return Ok(ask(doubt, args, report)),
+        (Sessions::Fail(ties), None) => {
+            let (mut report, _) = judge_with(ties, case, args)?;
+            if let Ties::Guess(_) = ties {
+                report.warn("no order of the calls with equal times fits; the counterexample assumes one of them");
+            }
+            return Ok(report);
+        }
+        (Sessions::Hold, _) => {}
+        (Sessions::HoldAlone(checked), _) => {
+            report.warn(describe_coverage(checked, open.tied_clients))
         }
     }
 
-    if let Some(doubt) = &open.doubt_about_lines {
-        return Ok(ask(doubt, Conclusion::Invalid, args, report));
+    Ok(match &open.doubt_about_lines {
+        Some(doubt) => ask(doubt, args, report),
+        None => report,
+    })
+}
+
+/// What the order within sessions adds to a valid verdict.
+enum Sessions {
+    Hold,
+    /// That of this many clients holds, each without the others.
+    HoldAlone(usize),
+    /// This reading shows the violation.
+    Fail(Ties),
+}
+
+struct FurtherReadings<'a> {
+    case: &'a InputFile,
+    args: &'a VerifyArgs,
+    began: Instant,
+    left: usize,
+}
+
+impl FurtherReadings<'_> {
+    fn check_sessions(&mut self, open: &OpenOrder) -> anyhow::Result<Sessions> {
+        // A checker that ignores times has failed in every guess.
+        if !needs_times(self.case.judge) {
+            return Ok(Sessions::Fail(Ties::Guess(0)));
+        }
+
+        for client in 0..open.tied_clients {
+            match self.is_valid(Ties::OfClient(client))? {
+                Some(true) => {}
+                Some(false) => return Ok(Sessions::Fail(Ties::OfClient(client))),
+                None => return Ok(Sessions::HoldAlone(client)),
+            }
+        }
+        if open.tied_clients <= 1 {
+            return Ok(Sessions::Hold);
+        }
+        if open.guesses > GUESSES_MAX {
+            return Ok(Sessions::HoldAlone(open.tied_clients));
+        }
+
+        for guess in 0..open.guesses {
+            match self.is_valid(Ties::Guess(guess))? {
+                Some(true) => return Ok(Sessions::Hold),
+                Some(false) => {}
+                None => return Ok(Sessions::HoldAlone(open.tied_clients)),
+            }
+        }
+        Ok(Sessions::Fail(Ties::Guess(0)))
     }
-    report.warn(describe_coverage(checked, open.tied_clients));
-    Ok(report)
+
+    /// `None` at a limit. A reading that raises a question is not valid.
+    fn is_valid(&mut self, ties: Ties) -> anyhow::Result<Option<bool>> {
+        let time = self
+            .args
+            .time()
+            .min(TIME_MAX)
+            .saturating_sub(self.began.elapsed());
+        if self.left == 0 || time.is_zero() {
+            return Ok(None);
+        }
+        self.left -= 1;
+
+        let args = VerifyArgs {
+            tried: self.args.tried + 1,
+            timeout: Some(Time(time)),
+            certificate: None,
+            ..self.args.clone()
+        };
+        match judge_with(ties, self.case, &args) {
+            Ok((report, _))
+                if report.verdict == Conclusion::Unknown && report.readings.is_empty() =>
+            {
+                Ok(None)
+            }
+            Ok((report, _)) => Ok(Some(report.verdict == Conclusion::Valid)),
+            Err(error) if matches!(error.downcast_ref(), Some(HistoryError::Ended { .. })) => {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
 }
 
 fn judge_with(
@@ -90,6 +165,7 @@ fn judge_with(
 ) -> anyhow::Result<(FileReport, OpenOrder)> {
     let args = VerifyArgs {
         ties: Some(ties),
+        piped_text: first.history.open_order.piped_text.clone(),
         ..args.clone()
     };
     let mut case = load_file(&first.file, &args)?;
@@ -99,45 +175,34 @@ fn judge_with(
     Ok((judge_file(&case, &args)?, case.history.open_order))
 }
 
-/// The file has the verdict `with_first` after the first answer, and is valid after the other.
-fn ask(
-    doubt: &OpenQuestion,
-    with_first: Conclusion,
-    args: &VerifyArgs,
-    mut report: FileReport,
-) -> FileReport {
-    for (flags, verdict) in doubt.answers.iter().zip([with_first, Conclusion::Valid]) {
+/// The file is invalid after the first answer, and valid after the other.
+fn ask(doubt: &OpenQuestion, args: &VerifyArgs, mut report: FileReport) -> FileReport {
+    for (flags, verdict) in doubt
+        .answers
+        .iter()
+        .zip([Conclusion::Invalid, Conclusion::Valid])
+    {
         report.readings.push(FlagVerdict {
             flags: flags.clone(),
             verdict: Some(verdict),
         });
     }
     let lines = command_lines(&report.file, args, &report.readings);
-    unknown(report, format!("it depends on {}:{lines}", doubt.topic))
-}
-
-fn unknown(report: FileReport, reason: String) -> FileReport {
     FileReport {
         verdict: Conclusion::Unknown,
-        reason: Some(reason),
-        kind: None,
-        says: None,
-        witness: None,
-        shown: None,
+        reason: Some(format!("it depends on {}:{lines}", doubt.topic)),
         few_effects: None,
         ..report
     }
 }
 
 fn describe_coverage(checked: usize, tied: usize) -> String {
-    let concurrent = "calls with equal times count as concurrent";
-    if checked < tied {
-        format!(
-            "{concurrent}; their order within a client was checked for only {checked} of {tied} clients"
-        )
-    } else if tied > 1 {
-        format!("{concurrent}; their order within a client was checked for one client at a time")
+    let clients = if checked < tied {
+        format!("only {checked} of {tied} clients")
     } else {
-        format!("{concurrent}, unless one session made them")
-    }
+        "one client at a time".to_owned()
+    };
+    format!(
+        "calls with equal times count as concurrent; their order within a client was checked for {clients}"
+    )
 }

@@ -82,7 +82,7 @@ impl EventLog<'_> {
     ) -> Arrangement {
         let mut arrangement = Arrangement::default();
         let is_declared = evidence.declared.is_some();
-        if evidence.declared == Some(RealOrder::Lines) || evidence.is_indexed && !is_declared {
+        if evidence.declared == Some(RealOrder::Lines) {
             return arrangement;
         }
 
@@ -90,6 +90,15 @@ impl EventLog<'_> {
             .marks()
             .filter(|it| it.client.is_some())
             .map(|it| it.time);
+        if evidence.is_indexed && !is_declared {
+            if !self.lacks_times && !times.is_sorted() && self.count_joins() > 0 {
+                let topic = "whether `index` counts the events as they happened (file), or the lines of joined logs (time)";
+                history
+                    .questions
+                    .push(OpenQuestion::new(topic, ["--order file", "--order time"]));
+            }
+            return arrangement;
+        }
         if self.lacks_times || times.clone().all(|time| time == 0) {
             if !times.filter(|time| *time > 0).is_sorted() {
                 let topic = "whether the order of the lines is real: some have no time, and other times go back";
@@ -149,7 +158,7 @@ impl EventLog<'_> {
     }
 
     fn note_sorting(&self, is_declared: bool, history: &mut History) {
-        let joins = count_joins(self.marks().map(|it| (it.client, RawTime::from(it.time))));
+        let joins = self.count_joins();
         if joins > 0 {
             history.add_note(format!(
                 "the file joins {} logs, each of which begins before the previous one ends; they were \
@@ -166,6 +175,36 @@ impl EventLog<'_> {
             let question = OpenQuestion::new(topic, ["--order time", "--order file"]);
             history.questions.push(question.limited_to(false, false));
         }
+    }
+
+    /// Counts the places where a new log begins, by the client and the time of each event.
+    ///
+    /// A file of one clock has none: published ones run back by up to a millisecond here and
+    /// there. Where logs were joined, every client stands in one of them, and the next log begins
+    /// far before the end of the one before.
+    fn count_joins(&self) -> usize {
+        let events = self
+            .marks()
+            .filter_map(|it| Some((it.client?, RawTime::from(it.time))));
+        let mut last = FxHashMap::default();
+        for (place, (client, _)) in events.clone().enumerate() {
+            last.insert(client, place);
+        }
+
+        // The last place of the clients of the log that is read, and its times.
+        let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
+        let mut joined = 0;
+        for (place, (client, time)) in events.enumerate() {
+            let back = ended - time;
+            // Less is a clock that several threads read.
+            if place > until && back > 0 && back >= (ended - begun) / 2 {
+                joined += 1;
+                (begun, ended) = (RawTime::MAX, 0);
+            }
+            (begun, ended) = (begun.min(time), ended.max(time));
+            until = until.max(last.get(&client).copied().unwrap_or(0));
+        }
+        joined
     }
 
     fn has_ties(&self, positions: &[u32]) -> bool {
@@ -225,6 +264,7 @@ impl EventLog<'_> {
                     client,
                     outcome: Kind::Info,
                     takes_turn: false,
+                    turn_rank: 0,
                     place,
                 });
                 continue;
@@ -297,32 +337,4 @@ pub(in crate::formats) fn sort_mixed_lines(records: &mut [OpRecord]) -> ParseRes
     }
     records.sort_by_key(|it| it.begin);
     Ok(())
-}
-
-/// Counts the places where a new log begins, by the client and the time of each event.
-///
-/// A file of one clock has none: published ones run back by up to a millisecond here and
-/// there. Where logs were joined, every client stands in one of them, and the next log begins
-/// far before the end of the one before.
-fn count_joins(events: impl Iterator<Item = (Option<u64>, RawTime)> + Clone) -> usize {
-    let mut last = FxHashMap::default();
-    for (place, (client, _)) in events.clone().enumerate() {
-        last.insert(client, place);
-    }
-    last.remove(&None);
-
-    // The last place of the clients of the log that is read, and its times.
-    let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
-    let mut joined = 0;
-    for (place, (client, time)) in events.enumerate() {
-        let back = ended - time;
-        // Less is a clock that several threads read.
-        if place > until && back > 0 && back >= (ended - begun) / 2 {
-            joined += 1;
-            (begun, ended) = (RawTime::MAX, 0);
-        }
-        (begun, ended) = (begun.min(time), ended.max(time));
-        until = until.max(last.get(&client).copied().unwrap_or(0));
-    }
-    joined
 }

@@ -24,7 +24,7 @@ impl Session {
     /// A process that is idle when the call begins.
     fn take_idle(&mut self, call: &CallSpan) -> Option<u64> {
         let (end, process) = self.latest;
-        if call.takes_turn || end < call.begin {
+        if end < call.begin || end == call.begin && call.takes_turn {
             return Some(process);
         }
 

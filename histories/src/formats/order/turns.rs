@@ -13,8 +13,8 @@ pub(super) struct Turns {
     turns: Vec<Turn>,
     /// Whether a client had two calls open at once.
     pub(super) has_overlaps: bool,
-    /// Whether some calls are shorter than a tick, so that their overlaps would not show.
-    has_short_calls: bool,
+    /// Whether some calls are shorter than a tick, or overlap by no more than rounding explains.
+    may_hide_overlaps: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,11 +67,14 @@ impl Turns {
 
             if end - call.begin > slack.width() {
                 shared_names.insert(client);
-            } else if !last.is_open() {
+            } else if !last.is_open() || matches!(slack, Slack::OfBegins(_)) {
+                // After an unknown outcome, a turn only keeps computed starts in their order.
                 if slack.recorded_times(last) == slack.recorded_times(call) {
                     ordered_by_lines.insert(client);
                 }
-                found.has_short_calls |= is_short(last, slack) || is_short(call, slack);
+                found.may_hide_overlaps |= is_short(last, slack)
+                    || is_short(call, slack)
+                    || end - call.begin > slack.width() / 2;
                 let time = match slack {
                     Slack::OfBegins(_) => end,
                     Slack::None | Slack::OfEnds(_) => call.begin,
@@ -98,7 +101,7 @@ impl Turns {
 
     /// Whether there are turns, and a reason to think that threads may share a name.
     pub(super) fn may_be_of_threads(&self) -> bool {
-        !self.turns.is_empty() && (self.has_overlaps || self.has_short_calls)
+        !self.turns.is_empty() && (self.has_overlaps || self.may_hide_overlaps)
     }
 
     /// The clients that take a turn in the same tick as another.
@@ -125,9 +128,39 @@ impl Turns {
         }
     }
 
+    /// At least the number of ways in which the turns of different clients can follow each other.
+    pub(super) fn count_guesses(&self) -> usize {
+        let ways = self.ticks().map(|tick| {
+            by_client(tick)
+                .count()
+                .saturating_pow(tick.len() as u32 - 1)
+        });
+        ways.fold(1, usize::saturating_mul)
+    }
+
+    /// Ranks the turns in one of these ways. Each digit of its number says whose turn is next.
+    pub(super) fn interleave(&self, calls: &mut [CallSpan], mut number: usize) {
+        for tick in self.ticks().filter(|tick| is_tied(tick)) {
+            let mut waiting = Vec::from_iter(by_client(tick));
+            for rank in 0..tick.len() {
+                let next = number % waiting.len();
+                number /= waiting.len();
+
+                calls[waiting[next][0].begun as usize].turn_rank =
+                    rank.try_into().unwrap_or(u16::MAX);
+                waiting[next] = &waiting[next][1..];
+                waiting.retain(|turns| !turns.is_empty());
+            }
+        }
+    }
+
     fn ticks(&self) -> impl Iterator<Item = &[Turn]> {
         self.turns.chunk_by(|one, other| one.time == other.time)
     }
+}
+
+fn by_client(tick: &[Turn]) -> impl Iterator<Item = &[Turn]> {
+    tick.chunk_by(|one, other| one.client == other.client)
 }
 
 fn is_tied(tick: &[Turn]) -> bool {

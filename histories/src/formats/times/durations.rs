@@ -3,6 +3,8 @@
 //! Both numbers are rounded, so their sum can lose a tick: a call from 104.9 to 107.8 is logged as 104 and
 //! 2. The other end is therefore the furthest time that the clock can have shown.
 
+use rustc_hash::{FxHashMap, FxHashSet};
+
 use super::{Clock, RawTime, SCALES, UNIT, decimals, parse_time, unit_of_field};
 use crate::Value;
 use crate::formats::ambiguity;
@@ -90,21 +92,25 @@ pub(super) struct Durations {
 pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Durations> {
     let (scale, note) = unit_beside(records, clock)?;
     let to_time = |number: f64| (number * scale * UNIT as f64).round().clamp(0.0, 1e30) as RawTime;
-    let Some(finest) = with_durations(records)
-        .map(|(_, it)| to_time(it.tick))
-        .min()
-    else {
+    if with_durations(records).next().is_none() {
         return Ok(Durations::default());
-    };
+    }
 
-    let step = common_step(records, &to_time);
-    let tick = clock.resolution.finest_tick().max(step);
-    // A zero has lost its decimals by now, so it has those of the times in its unit.
-    let rounding = if scale == 1.0 && with_durations(records).all(|(_, it)| it.number == 0.0) {
-        tick
-    } else {
-        finest.max(step).max(1)
-    };
+    let [clock_step, duration_step] = find_steps(records, clock, &to_time);
+    let tick = clock.resolution.finest_tick().max(clock_step);
+    let lasting = with_durations(records).filter(|(_, it)| it.number > 0.0);
+    let has_spans = FxHashSet::from_iter(lasting.map(|(record, _)| record.client));
+    let mut roundings = FxHashMap::default();
+    for (record, duration) in with_durations(records) {
+        // Zeros have lost their decimals by now. Those of the times in their unit stand in.
+        let last_digit = if scale == 1.0 && !has_spans.contains(&record.client) {
+            tick
+        } else {
+            to_time(duration.tick)
+        };
+        let finest = roundings.entry(record.client).or_insert(RawTime::MAX);
+        *finest = last_digit.max(duration_step).max(1).min(*finest);
+    }
     let in_whole_ticks = |span: RawTime| (span + tick - 1) / tick * tick;
 
     let mut are_from_ends = false;
@@ -112,14 +118,14 @@ pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Dura
         let Some(duration) = &record.extras().duration else {
             continue;
         };
-        let span = in_whole_ticks(to_time(duration.number) + rounding);
+        let span = in_whole_ticks(to_time(duration.number) + roundings[&record.client]);
         are_from_ends |= record.begin.is_none();
         record.begin = record.begin.or(record.end.map(|end| end - span));
         record.end = record.end.or(record.begin.map(|begin| begin + span));
     }
 
     // A duration that was rounded up has gained what the others have lost.
-    let slack = 2 * in_whole_ticks(rounding);
+    let slack = 2 * in_whole_ticks(roundings.into_values().max().unwrap_or(0));
     Ok(Durations {
         scale,
         note,
@@ -128,18 +134,30 @@ pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Dura
     })
 }
 
-/// The step of a clock that is coarser than its digits, such as milliseconds that are written as
-/// nanoseconds. It is 0 if the file does not show one.
-fn common_step(records: &[OpRecord], to_time: &dyn Fn(f64) -> RawTime) -> RawTime {
+/// The steps of the times and of the durations, if these are coarser than their digits, such as
+/// milliseconds that are written as nanoseconds. A step is 0 if the file does not show one.
+fn find_steps(
+    records: &[OpRecord],
+    clock: &Clock,
+    to_time: &dyn Fn(f64) -> RawTime,
+) -> [RawTime; 2] {
     let spans = Vec::from_iter(with_durations(records).map(|(_, it)| to_time(it.number)));
     let are_made_up = spans.iter().all(|span| *span == spans[0] && *span > 0);
     if spans.len() < CALLS_FOR_STEP_MIN || are_made_up {
-        return 0;
+        return [0, 0];
     }
 
     let times = Vec::from_iter(records.iter().filter_map(|it| it.begin.or(it.end)));
     let gaps = times.windows(2).map(|both| (both[1] - both[0]).abs());
-    gaps.chain(spans).fold(0, greatest_common_divisor)
+    let of_times = gaps.fold(0, greatest_common_divisor);
+    let of_both = spans.into_iter().fold(of_times, greatest_common_divisor);
+
+    // Starts may also be regular because the calls are paced, but not to a thousandth of their gaps.
+    let has_equal_times = FxHashSet::from_iter(&times).len() < times.len();
+    if has_equal_times && of_times >= 1_000 * clock.resolution.finest_tick() {
+        return [of_times, of_both];
+    }
+    [of_both; 2]
 }
 
 fn greatest_common_divisor(mut one: RawTime, mut other: RawTime) -> RawTime {

@@ -125,3 +125,23 @@ fn only_an_index_proves_the_order_of_lines_with_equal_times() {
     );
     assert_eq!(verify(&plain, &["--order", "time"]).unwrap().verdict, Valid);
 }
+
+#[test]
+fn a_violation_may_need_the_order_of_two_sessions_in_one_tick() {
+    let writes = "a,write,1,1,5 b,write,2,1,5";
+    assert_eq!(
+        verdict(&format!("{writes} a,read,2,5,9 b,read,1,5,9"), &[]),
+        Invalid
+    );
+    assert_eq!(
+        verdict(&format!("{writes} a,read,1,5,9 b,read,2,5,9"), &[]),
+        Valid
+    );
+}
+
+#[test]
+fn starts_that_go_back_may_be_those_of_threads() {
+    let text = "client,op,value,start\na,write,1,1\na,write,2,20\na,read,2,10\na,read,2,15\n";
+    assert_eq!(verify(text, &[]).unwrap().verdict, Unknown);
+    assert_eq!(verify(text, SESSIONS).unwrap().verdict, Invalid);
+}
