@@ -185,6 +185,25 @@ fn what_is_not_clear_is_asked() {
 }
 
 #[test]
+fn equal_times_in_a_pipe_get_their_verdict() {
+    let tied =
+        "client,op,value,start,end\na,write,7,1,2\na,write,8,3,5\nb,read,7,3,5\nb,read,7,5,8\n";
+    for (last_row, code) in [("a,read,8,5,9", 0), ("a,read,7,5,9", 1)] {
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        std::io::Write::write_all(&mut writer, format!("{tied}{last_row}\n").as_bytes()).unwrap();
+        drop(writer);
+
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tribunal"));
+        let done = command
+            .args(["verify", "-"])
+            .stdin(reader)
+            .output()
+            .unwrap();
+        assert_eq!(done.status.code(), Some(code), "{done:?}");
+    }
+}
+
+#[test]
 fn a_pipe_is_read_once_and_not_waited_for_too_long() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("pipe");

@@ -320,7 +320,8 @@ impl RecordReader for TableReader<'_> {
                 Some(line) => break line,
             }
         };
-        if self.row.as_slice().contains('\0') {
+        // A single one may belong to a value.
+        if self.row.as_slice().contains("\0\0") {
             return Err(self.torn(
                 line,
                 "text, found zero bytes as a crash leaves them".to_owned(),

@@ -20,6 +20,8 @@ pub(in crate::formats) struct RawDuration {
     number: f64,
     /// What its last digit counts.
     tick: f64,
+    /// The nanoseconds of the unit that is written after it, or 0.
+    own_unit: u32,
     /// The field that says it.
     name: String,
     /// Of how many seconds the times beside it are multiples, if a name says it.
@@ -48,6 +50,7 @@ impl RawDuration {
         Some(RawDuration {
             number,
             tick,
+            own_unit: with_unit.map_or(0, |(_, unit)| (unit * 1e9).round() as u32),
             name,
             scale,
         })
@@ -108,7 +111,9 @@ pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Dura
         } else {
             to_time(duration.tick)
         };
-        let finest = roundings.entry(record.client).or_insert(RawTime::MAX);
+        let finest = roundings
+            .entry((record.client, duration.own_unit))
+            .or_insert(RawTime::MAX);
         *finest = last_digit.max(duration_step).max(1).min(*finest);
     }
     let in_whole_ticks = |span: RawTime| (span + tick - 1) / tick * tick;
@@ -118,7 +123,9 @@ pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Dura
         let Some(duration) = &record.extras().duration else {
             continue;
         };
-        let span = in_whole_ticks(to_time(duration.number) + roundings[&record.client]);
+        let span = in_whole_ticks(
+            to_time(duration.number) + roundings[&(record.client, duration.own_unit)],
+        );
         are_from_ends |= record.begin.is_none();
         record.begin = record.begin.or(record.end.map(|end| end - span));
         record.end = record.end.or(record.begin.map(|begin| begin + span));
