@@ -17,7 +17,8 @@ pub(crate) mod events;
 mod processes;
 mod turns;
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
 pub(super) use self::processes::{SessionMap, Sessions};
@@ -182,37 +183,59 @@ fn widen(calls: &mut [CallSpan], evidence: &Evidence) {
     }
 }
 
-/// The events of ordered calls, each with the position of its call. In each tick, the starts come first,
-/// then the turns, and then the ends.
+/// The events of ordered calls, each with the position of its call.
 pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
-    let mut events = Vec::with_capacity(2 * calls.len());
-    for (call, place) in calls.iter().zip(0..) {
-        let event = |time, kind| (time, call.process(), place, kind);
-        events.push(event(call.begin, Kind::Invoke));
-        events.extend(call.end.map(|end| event(end, call.outcome)));
-    }
-    events.sort_unstable();
+    let mut ordered = Vec::with_capacity(2 * calls.len());
+    let mut waiting = calls.iter().zip(0..).peekable();
+    let mut ends = BinaryHeap::new();
+    loop {
+        let next_begin = waiting.peek().map(|(call, _)| call.begin);
+        let next_end = ends.peek().map(|Reverse((end, _))| *end);
+        let Some(time) = next_begin.into_iter().chain(next_end).min() else {
+            return ordered;
+        };
 
-    let mut ordered = Vec::with_capacity(events.len());
-    let (mut turns, mut ends) = (Vec::new(), Vec::new());
-    for tick in events.chunk_by(|one, other| one.0 == other.0) {
-        for of_process in tick.chunk_by(|one, other| one.1 == other.1) {
-            for (at, &(_, _, place, kind)) in of_process.iter().enumerate() {
-                if kind == Kind::Invoke && at == 0 {
-                    ordered.push((place, kind));
-                } else if kind != Kind::Invoke && at + 1 == of_process.len() {
-                    ends.push((place, kind));
-                } else {
-                    turns.push((place, kind));
-                }
+        let first = ordered.len();
+        while let Some((call, place)) = waiting.next_if(|(call, _)| call.begin == time) {
+            ordered.push((place, Kind::Invoke));
+            if let Some(end) = call.end {
+                ends.push(Reverse((end, place)));
             }
         }
-        let (pairs, _) = turns.as_chunks_mut();
-        pairs.sort_by_key(|[_, (begun, _)]| calls[*begun as usize].turn_rank);
-        ordered.append(&mut turns);
-        ordered.append(&mut ends);
+        while let Some(&Reverse((end, place))) = ends.peek()
+            && end <= time
+        {
+            ends.pop();
+            ordered.push((place, calls[place as usize].outcome));
+        }
+
+        if ordered.len() > first + 1 {
+            order_tick(&mut ordered[first..], calls);
+        }
     }
-    ordered
+}
+
+/// The starts come first, then the turns, and then the ends.
+fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
+    let process_of = |(place, _): &(u32, Kind)| calls[*place as usize].process();
+    events.sort_unstable_by_key(|event| (process_of(event), *event));
+
+    let (mut starts, mut turns, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+    for mut of_process in events.chunk_by(|one, other| process_of(one) == process_of(other)) {
+        if let [start @ (_, Kind::Invoke), rest @ ..] = of_process {
+            starts.push(*start);
+            of_process = rest;
+        }
+        let (its_turns, end) = of_process.as_chunks::<2>();
+        turns.extend_from_slice(its_turns);
+        ends.extend_from_slice(end);
+    }
+    turns.sort_by_key(|[_, (begun, _)]| calls[*begun as usize].turn_rank);
+
+    let in_order = starts.iter().chain(turns.as_flattened()).chain(&ends);
+    for (event, next) in events.iter_mut().zip(in_order) {
+        *event = *next;
+    }
 }
 
 /// Warns of a clock that orders little, because most calls share their start and their end with those of
