@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tribunal_checker::brief;
 use tribunal_checker::checkers::Proof;
 use tribunal_checker::linearizability::witness::{Witness, WitnessOp};
 use tribunal_histories::{Operation, Value};
@@ -204,6 +205,7 @@ pub fn of_proof(
                 && !example.steps.is_empty()
                 && witness.spec.model().is_none();
             if anomalies.are_complete {
+                narrow_reads(&mut example, witness);
                 example
                     .remarks
                     .extend(name_other_keys(witness, failing_keys));
@@ -275,6 +277,35 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
             }
             steps
         }
+    }
+}
+
+/// A read may return thousands of elements, of which the proof needs one or two.
+fn narrow_reads(example: &mut Counterexample, witness: &Witness) {
+    let elements = Vec::from_iter(witness.elements.iter().chain(&witness.part));
+    let mut has_reads = false;
+    for read in witness
+        .needed
+        .iter()
+        .filter(|it| it.f == "read" && !elements.is_empty())
+    {
+        if let Some(seen) = read.seen.as_ref().and_then(|it| it.0.as_list())
+            && let Some(step) = example
+                .steps
+                .iter_mut()
+                .find(|it| it.invoked == Some(read.invoked))
+        {
+            let kept = seen.iter().filter(|it| elements.contains(it));
+            step.text = format!("read -> [{}]", joined(kept.map(brief), ","));
+            has_reads = true;
+        }
+    }
+
+    if has_reads {
+        let named = joined(elements.into_iter().map(brief), " and ");
+        example
+            .remarks
+            .push(format!("Reads show only whether they had {named}."));
     }
 }
 

@@ -111,3 +111,16 @@ fn the_page_draws_the_key_of_its_headline() {
     let page = std::fs::read_to_string(page).unwrap();
     assert!(page.contains(r#""key":"worst""#) && !page.contains(r#""key":"early""#));
 }
+
+#[test]
+fn a_read_of_a_set_shows_only_the_element_that_matters() {
+    let mut text = "client;op;value;start;end\n".to_owned();
+    text.extend((1..=40).map(|it| format!("a;add;{it};{it}0;{it}5\n")));
+    text += &format!("b;read;[{}];500;505\n", joined(1..40, ","));
+
+    let shown = steps(&text, Detail::Summary);
+    assert!(
+        shown.contains("add 40") && shown.contains("read -> [] "),
+        "{shown}"
+    );
+}
