@@ -62,6 +62,8 @@ impl<'a> RowFields<'a> {
 
     fn add_unusual(&mut self, role: Field, name: Cow<'a, str>, mut value: Value) {
         if let Field::Status(kind) = role {
+            // Most records have one, and a small block is much cheaper to free.
+            self.statuses.reserve_exact(1);
             return self.statuses.push(StatusField::new(kind, &name, value));
         }
         if role == Field::Name {
