@@ -187,7 +187,7 @@ impl FaultKind {
 
     /// Whether no other such fault may hit the same nodes. A node that is away sends no packets, and
     /// the effect of a command is unknown.
-    pub(crate) fn claims_nodes(self) -> bool {
+    pub fn claims_nodes(self) -> bool {
         !matches!(self.info().strikes, FaultScope::Links | FaultScope::Cluster)
     }
 

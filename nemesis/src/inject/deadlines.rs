@@ -3,6 +3,8 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use crate::nemesis::HeldFault;
+
 #[derive(Clone, Copy)]
 pub(crate) enum RetryUntil {
     /// Until this time, or until everything is to be healed.
@@ -22,6 +24,10 @@ pub(crate) struct FaultTiming {
 
 impl FaultTiming {
     pub(crate) fn deadline(&self) -> RetryUntil {
+        // A fault that waits for its release has no end to go by.
+        if 2 * self.in_place_for >= HeldFault::ENDLESS {
+            return RetryUntil::Install(self.last_call);
+        }
         RetryUntil::Install(self.last_call.max(self.end))
     }
 

@@ -92,6 +92,11 @@ impl<'a> Injection<'a> {
         self.core.cluster.processes()
     }
 
+    /// Whether no other node may stand in for its target.
+    pub fn has_exact_target(&self) -> bool {
+        self.core.lock().has_exact_targets && matches!(self.plan.targets, Targets::Nodes(_))
+    }
+
     /// Adds an observation for people.
     pub fn say(&mut self, clause: impl AsRef<str>) {
         add_clause(&mut self.report.evidence.says, clause.as_ref());

@@ -344,6 +344,10 @@ impl Injection<'_> {
 
 impl NemesisCore {
     pub(crate) async fn restart_node(&self, node: Node) -> Result<RestartInfo, String> {
+        if self.lock().keeps_nodes_down {
+            return Err("it stays down, because its round was given up".to_owned());
+        }
+
         let starting = self.prepare_start(node).await;
         let begin = Instant::now();
         let processes = self.cluster.processes();
@@ -442,7 +446,7 @@ impl NemesisCore {
             if is_excused() {
                 deadline = Instant::now() + limit;
             }
-            if Instant::now() + POLL_INTERVAL >= deadline {
+            if Instant::now() + POLL_INTERVAL >= deadline || self.lock().keeps_nodes_down {
                 return Err(why);
             }
             tokio::time::sleep(POLL_INTERVAL).await;

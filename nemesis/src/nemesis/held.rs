@@ -84,11 +84,17 @@ impl HeldFault {
     /// Waits until the fault is in place, or over: it was skipped, or it ends by itself, as a transfer
     /// of leadership does. One that takes too long to install is released.
     pub async fn await_in_place(&self) {
-        let in_place = self.await_stage(Stage::InPlace);
-        if within(self.0.install_limit, in_place).await.is_none() {
+        if !self.is_in_place_in_time().await {
             self.release();
             self.await_end().await;
         }
+    }
+
+    /// The same wait for a caller that holds other faults, whose heal this one may need to come to its
+    /// end. Returns false if it takes too long to install.
+    pub async fn is_in_place_in_time(&self) -> bool {
+        let in_place = self.await_stage(Stage::InPlace);
+        within(self.0.install_limit, in_place).await.is_some()
     }
 
     /// Lets the heal begin.

@@ -154,6 +154,10 @@ pub(crate) struct NemesisState {
     pub starting: BTreeSet<(Node, Option<u64>)>,
     /// Nodes that the cluster was ever asked to remove. A request may take effect late.
     pub removed: BTreeSet<Node>,
+    /// See [`Nemesis::set_exact_targets`].
+    pub has_exact_targets: bool,
+    /// See [`Nemesis::keep_nodes_down`].
+    pub keeps_nodes_down: bool,
 }
 
 impl NemesisState {
@@ -216,7 +220,11 @@ impl Nemesis {
     ) -> BoxFuture<'static, ()> {
         let (core, running) = (Arc::clone(&self.core), self.core.running.subscribe());
         Box::pin(async move {
-            let is_due = core.until_or_stop(begin + fault.at).await;
+            let is_due = tokio::select! {
+                biased;
+                is_due = core.until_or_stop(begin + fault.at) => is_due,
+                () = held::await_release(), if begin + fault.at > Instant::now() => false,
+            };
             let pass = core.gate.enter();
 
             let (mut it, checked) = core.prepare(id, fault);
@@ -289,6 +297,23 @@ impl Nemesis {
     /// Sets the seed for what faults draw while they are carried out. A schedule brings its own.
     pub fn set_seed(&self, seed: u64) {
         self.core.lock().seed = seed;
+    }
+
+    /// Says whether a person has chosen the nodes and the order of the next faults. If so, no other node
+    /// stands in for a target, and an upgrade does not wait for the faults on other nodes.
+    pub fn set_exact_targets(&self, are_exact: bool) {
+        self.core.lock().has_exact_targets = are_exact;
+    }
+
+    /// Lets no later heal restart a node, because its cluster is given up.
+    pub fn keep_nodes_down(&self) {
+        self.core.lock().keeps_nodes_down = true;
+    }
+
+    /// The links that the fault with this id cuts now.
+    pub fn links_cut_by(&self, id: u64) -> Vec<Link> {
+        let cuts = self.core.cuts.borrow();
+        cuts.get(&id).into_iter().flatten().copied().collect()
     }
 
     /// The faults that are in place now.

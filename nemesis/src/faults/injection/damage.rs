@@ -88,6 +88,10 @@ fn expect_other_files(it: &Injection<'_>, node: Node) {
 /// The wanted node or the next one with files. Later faults use the same replacement.
 fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> {
     let cluster = it.cluster();
+    if it.has_exact_target() {
+        return Some((wanted, cluster.damageable(wanted)?));
+    }
+
     let substitute = it.core.lock().substitutes.get(&wanted).copied();
     let (before, from): (Vec<Node>, Vec<Node>) = it
         .core

@@ -7,6 +7,14 @@ pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
     it.core.admin()?;
     let (core, deadline) = (it.core, it.timing.deadline());
     let (from, to) = core.retry(deadline, || successor(core, wanted)).await?;
+    if to != wanted && it.has_exact_target() {
+        let name = node_name(wanted);
+        if from.node == wanted {
+            return Err(format!("{name} leads already; --optional allows that"));
+        }
+        return Err(format!("{name} is down, or no voter"));
+    }
+
     it.begin(&[to]);
     let began = Instant::now();
     let led = core.retry(deadline, || hand_over(core, from.epoch, to));

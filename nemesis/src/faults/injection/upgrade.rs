@@ -38,7 +38,7 @@ async fn await_turn(it: &mut Injection<'_>, node: Node) -> Result<(), &'static s
         let mut earlier = state.requested.range(..id);
         earlier.any(|(_, kind)| *kind == FaultKind::Upgrade)
             || state.claims.contains_key(&node)
-            || is_late && !state.claims.is_empty()
+            || is_late && !state.has_exact_targets && !state.claims.is_empty()
     };
 
     core.lock().requested.insert(id, FaultKind::Upgrade);
