@@ -2,6 +2,7 @@
 
 mod changes;
 mod node;
+mod start_changes;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -30,7 +31,7 @@ use crate::stack::{Duty, Stack};
 use crate::system::{
     AdminCommand, BoxFuture, Capability, Client, ClientError, ClientOptions, CommandLine,
     Completion, Invocation, MemberCommands, NodeNumber, NodePlan, NodeStatus, NodeTimeouts,
-    ProcessOptions, System, Versions,
+    ProcessOptions, StartChanges, System, Versions,
 };
 
 const DRIVER_LOG: &str = "driver.log";
@@ -75,7 +76,6 @@ impl ManifestSystem {
     /// Like [`ManifestSystem::new`], for a run in which only tests are the clients.
     pub fn without_driver(manifest: Arc<Manifest>) -> Result<ManifestSystem, String> {
         let nodes = NodeManifests::new(&manifest)?;
-        nodes.all().try_for_each(find_programs)?;
         Ok(ManifestSystem {
             nodes,
             driver: None,
@@ -416,6 +416,10 @@ impl System for ManifestSystem {
     fn versions(&self) -> Option<&dyn Versions> {
         let can_upgrade = self.capabilities().contains(&Capability::Upgrade);
         can_upgrade.then_some(self)
+    }
+
+    fn start_changes(&self) -> Option<&dyn StartChanges> {
+        Some(self)
     }
 
     fn member_commands(&self) -> Option<&dyn MemberCommands> {

@@ -18,7 +18,7 @@ const VERSION_CHARS_MAX: usize = 120;
 /// Programs that only run the script in their first argument. Their names may end with a version.
 const INTERPRETERS: [&str; 6] = ["python", "sh", "bash", "node", "ruby", "perl"];
 
-const SHELLS: [&str; 2] = ["sh", "bash"];
+pub(crate) const SHELLS: [&str; 2] = ["sh", "bash"];
 
 /// The program that the nodes of a system run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use tribunal_histories::Value;
 
 use crate::program_info::ProgramInfo;
+use crate::settings::Settings;
 use crate::stack::Stack;
 
 /// The file that a node leaves in its folder when it notices that the nodes flood each other. It
@@ -271,6 +272,21 @@ pub trait MemberCommands: Send + Sync {
     fn has_joined<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<(), String>>;
 }
 
+/// The ways in which a single node can start differently.
+pub trait StartChanges: Send + Sync {
+    /// Checks whether a node could start with these settings, or returns why not.
+    fn check_settings(&self, node: NodeNumber, settings: &Settings) -> Result<(), String>;
+
+    /// Checks whether further arguments of its command would reach the server, or returns why not.
+    fn check_arguments(&self, node: NodeNumber) -> Result<(), String>;
+
+    /// Gives a node that is down these settings from now on. [`System::command`] then has them.
+    fn change_settings(&self, plan: &NodePlan, settings: &Settings) -> Result<(), String>;
+
+    /// Writes the files of the description again that a node has lost with its data.
+    fn restore_files(&self, plan: &NodePlan) -> Result<(), String>;
+}
+
 /// A kind of system under test.
 pub trait System: Send + Sync {
     /// Its name on the command line.
@@ -470,6 +486,11 @@ pub trait System: Send + Sync {
 
     /// Its versions, if it has [`Capability::Upgrade`].
     fn versions(&self) -> Option<&dyn Versions> {
+        None
+    }
+
+    /// Other starts of its nodes, if a manifest has their command.
+    fn start_changes(&self) -> Option<&dyn StartChanges> {
         None
     }
 

@@ -1,14 +1,15 @@
 //! Nodes that run with other settings than the manifest's: the first node, and those that were
-//! restarted, upgraded or added as members.
+//! restarted, upgraded, added as members, or started by a script.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
+use elsa::sync::FrozenMap;
 use parking_lot::Mutex;
 
-use super::ManifestSystem;
 use super::node::write_files;
+use super::{ManifestSystem, find_programs};
 use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, MemberWord, MembershipTable};
 use crate::node_names::node_name;
@@ -69,36 +70,58 @@ impl NodeStage {
 pub(super) struct NodeManifests {
     first: Manifest,
     /// The manifests that differ from the first one, by their changed settings.
-    changed: BTreeMap<Settings, Manifest>,
+    changed: FrozenMap<Settings, Box<Manifest>>,
+    /// The settings from a script, which outrank those of any stage.
+    chosen: Mutex<BTreeMap<NodeNumber, Settings>>,
     stages: Mutex<BTreeMap<NodeNumber, NodeStage>>,
 }
 
 impl NodeManifests {
     pub fn new(manifest: &Manifest) -> Result<NodeManifests, String> {
-        let mut changed = BTreeMap::new();
-        for stage in NodeStage::all() {
-            for service in manifest.says.services() {
-                let settings = stage.settings_of(service);
-                if !settings.is_empty() && !changed.contains_key(&settings) {
-                    changed.insert(settings.clone(), manifest.with_settings(&settings)?);
-                }
-            }
-        }
+        find_programs(manifest)?;
 
         let mut stages = BTreeMap::<NodeNumber, NodeStage>::new();
         for service in manifest.says.services() {
             let first = service.in_stack().map_or(1, |it| *it.nodes().start());
             stages.entry(first).or_default().is_first = true;
         }
-        Ok(NodeManifests {
+
+        let manifests = NodeManifests {
             first: manifest.clone(),
-            changed,
+            changed: FrozenMap::new(),
+            chosen: Mutex::default(),
             stages: Mutex::new(stages),
-        })
+        };
+        for service in manifest.says.services() {
+            manifests.read_stages(service, &Settings::new())?;
+        }
+        Ok(manifests)
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &Manifest> {
-        [&self.first].into_iter().chain(self.changed.values())
+    /// Reads the manifest for each stage of a service, so that no later change of a stage can fail.
+    fn read_stages(&self, service: Service<'_>, chosen: &Settings) -> Result<(), String> {
+        for stage in NodeStage::all() {
+            let mut settings = stage.settings_of(service);
+            settings.extend(chosen.clone());
+            if !settings.is_empty() && self.changed.get(&settings).is_none() {
+                let manifest = self.first.with_settings(&settings)?;
+                find_programs(&manifest)?;
+                self.changed.insert(settings, Box::new(manifest));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn choose_settings(&self, node: NodeNumber, settings: &Settings) -> Result<(), String> {
+        let mut chosen = self.chosen_for(node);
+        chosen.extend(settings.clone());
+        self.read_stages(self.first.says.service_of(node), &chosen)?;
+        self.chosen.lock().insert(node, chosen);
+        Ok(())
+    }
+
+    fn chosen_for(&self, node: NodeNumber) -> Settings {
+        self.chosen.lock().get(&node).cloned().unwrap_or_default()
     }
 
     /// The manifest with which a node runs now.
@@ -107,7 +130,8 @@ impl NodeManifests {
     }
 
     fn at_stage(&self, node: NodeNumber, stage: NodeStage) -> &Manifest {
-        let settings = stage.settings_of(self.first.says.service_of(node));
+        let mut settings = stage.settings_of(self.first.says.service_of(node));
+        settings.extend(self.chosen_for(node));
         self.changed.get(&settings).unwrap_or(&self.first)
     }
 
@@ -187,7 +211,14 @@ impl ManifestSystem {
     fn change_stage(&self, plan: &NodePlan, change: fn(&mut NodeStage)) -> Result<(), String> {
         let before = self.node(plan).files();
         self.nodes.update(plan.node, change);
+        self.write_changed_files(plan, &before)
+    }
 
+    pub(super) fn write_changed_files(
+        &self,
+        plan: &NodePlan,
+        before: &[(String, String)],
+    ) -> Result<(), String> {
         // Some servers keep their state in their configuration, so other files stay as they are.
         let mut changed = self.node(plan).files();
         changed.retain(|file| !before.contains(file));
