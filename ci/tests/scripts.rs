@@ -1,5 +1,7 @@
 //! Scripts on real processes: the three answers of `replay`, and the way from a failure to a test.
 
+mod steps;
+
 mod sweeps {
     use std::fs;
 

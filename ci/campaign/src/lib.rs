@@ -15,7 +15,7 @@
 //!
 //! | module | does |
 //! |---|---|
-//! | [`run`] | takes the four steps once |
+//! | [`run`] | takes the four steps once, or for each round that `fresh` gives it |
 //! | [`steering`] | chooses the runs of a soak from the moments that it has seen |
 //! | [`suspects`], [`replay`], [`shrink`] | bring a failure back, and search for a quicker way to it |
 //! | [`crashes`] | restarts the nodes on every disk that a crash of a short run could leave |
@@ -39,6 +39,8 @@ pub mod adapter_check;
 mod control;
 #[cfg(unix)]
 pub mod crashes;
+#[cfg(unix)]
+mod fresh;
 #[cfg(unix)]
 pub mod replay;
 #[cfg(unix)]

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Instant;
 
 use tribunal_cluster::fd_limit;
 use tribunal_cluster::progress::RunProgress;
@@ -17,13 +18,14 @@ use tribunal_judge::time_limit::CheckerDeadline;
 use tribunal_judge::verdict::{Judgement, judge_run};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_plan::Plan;
-use tribunal_plan::folder::RunFolder;
+use tribunal_plan::folder::{self, RunFolder};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::RunReport;
-use tribunal_terminal::exit::usage;
+use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::interrupt::Interrupt;
 
 use crate::control::Control;
+use crate::fresh::FreshRuns;
 
 /// A run that has been judged. Its verdict is not in its folder yet.
 pub struct FinishedRun {
@@ -44,7 +46,73 @@ pub enum FaultSource<'a> {
 }
 
 /// Carries out a plan in a new folder below `out`.
+/// Of several runs on fresh nodes, only the one that decides keeps its folder.
 pub async fn run(
+    plan: &Plan,
+    faults: FaultSource<'_>,
+    out: &Path,
+    leave_running: bool,
+    interrupt: Interrupt,
+    progress: RunProgress,
+) -> anyhow::Result<FinishedRun> {
+    let Some(mut runs) = FreshRuns::of(plan) else {
+        return Box::pin(run_once(
+            plan,
+            faults,
+            out,
+            leave_running,
+            interrupt,
+            progress,
+        ))
+        .await;
+    };
+
+    // A mistake in a later scenario is refused before the first node starts, too.
+    let schedule = plan.load_schedule()?;
+    plan.check_support(&*tribunal_cluster::open_adapter(plan)?, &schedule)?;
+
+    let began = Instant::now();
+    let mut kept: Option<FinishedRun> = None;
+    while let Some(next) = runs.next_plan(began.elapsed()) {
+        if let Some(running) = kept.as_mut().and_then(|it| it.running.take()) {
+            running.stop().await;
+        }
+        let running = run_once(
+            &next,
+            FaultSource::Plan,
+            out,
+            leave_running,
+            interrupt.clone(),
+            progress.for_next_run(),
+        );
+        let finished = Box::pin(running).await?;
+
+        // A round that did not count says less than one that has passed.
+        let is_decided = runs.add(&finished.report);
+        let has_pass = kept
+            .as_ref()
+            .is_some_and(|it| it.report.verdict == Conclusion::Valid);
+        let is_better = is_decided || !has_pass || finished.report.verdict == Conclusion::Valid;
+        let unneeded = if is_better {
+            kept.replace(finished)
+        } else {
+            Some(finished)
+        };
+        if let Some(FinishedRun { report, .. }) = unneeded {
+            folder::remove(out, &report.run);
+        }
+        if is_decided || interrupt.is_set() {
+            break;
+        }
+    }
+
+    let mut kept = kept.expect("any time has room for one run");
+    runs.sum_up(&mut kept.report, interrupt.is_set());
+    folder::point_latest(out, &kept.report.run);
+    Ok(kept)
+}
+
+async fn run_once(
     plan: &Plan,
     faults: FaultSource<'_>,
     out: &Path,

@@ -21,6 +21,9 @@ pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 /// A run gives a snapshot a few seconds, and goes on. A round that must count gives it this time.
 const RARE_CALL_WITHIN: Duration = Duration::from_secs(20);
 
+/// The final reads, the stop and the check of a small cluster.
+const END_OF_RUN: Duration = Duration::from_secs(2);
+
 /// About one election.
 const USUAL_WAIT_MS: u64 = 2000;
 
@@ -40,6 +43,9 @@ pub struct Suspect {
 impl FailedScripts {
     pub fn of(plan: &Plan, report: &SavedReport) -> anyhow::Result<FailedScripts> {
         let mut found = match &plan.faults.playlist {
+            Some(playlist) if playlist.scripts.iter().any(Script::leaves_changes) => {
+                FailedScripts::as_played(&playlist.scripts, report)
+            }
             Some(playlist) => FailedScripts::of_rounds(&playlist.scripts, plan, report),
             None => FailedScripts::of_schedule(plan, report)?,
         };
@@ -56,6 +62,29 @@ impl FailedScripts {
         }
         found.all.iter_mut().for_each(accept_unread_clocks);
         Ok(found)
+    }
+
+    /// A round may need the commands of an earlier one, or fail only because it repeats its own. So none
+    /// is tried alone, or more often.
+    fn as_played(scripts: &[Script], report: &SavedReport) -> FailedScripts {
+        let mut all = Vec::new();
+        for rounds in report
+            .rounds
+            .chunk_by(|one, next| one.script == next.script)
+        {
+            all.extend(
+                scripts
+                    .get(rounds[0].script.wrapping_sub(1))
+                    .map(|script| Script {
+                        rounds: rounds.len() as u32,
+                        ..script.clone()
+                    }),
+            );
+        }
+        FailedScripts {
+            all,
+            suspects: Vec::new(),
+        }
     }
 
     fn of_rounds(scripts: &[Script], plan: &Plan, report: &SavedReport) -> FailedScripts {
@@ -81,7 +110,7 @@ impl FailedScripts {
             let mut own_rounds = report.rounds.iter().filter(|it| it.script == round.script);
             if own_rounds.any(RoundReport::is_met) {
                 found.all[round.script - 1].is_optional &= !found.suspects.is_empty();
-            } else if script.is_optional {
+            } else if script.is_optional && !script.is_fresh {
                 accept_miss(
                     &mut script,
                     round,
@@ -89,7 +118,11 @@ impl FailedScripts {
                 );
             }
 
-            found.add(script, usual_time(round), round.from_ms);
+            let mut time = usual_time(round);
+            if script.is_fresh {
+                time += Duration::from_millis(round.from_ms) + END_OF_RUN;
+            }
+            found.add(script, time, round.from_ms);
         }
         found
     }
@@ -189,7 +222,7 @@ fn accept_unread_clocks(script: &mut Script) {
     let mut is_clock_latest = false;
     for step in &mut script.steps {
         match step {
-            Step::Start(fault) => {
+            Step::Fault(fault) => {
                 is_clock_latest = fault.kind() == FaultKind::Clock;
                 fault.order.is_optional |= is_clock_latest;
             }
@@ -218,7 +251,7 @@ fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) 
         match step {
             Step::Await(wait) if wait.condition == Condition::Failover && needs_failovers => {}
             Step::Await(wait) => wait.is_optional = wait.condition != Condition::Survivors,
-            Step::Start(fault) => fault.order.is_optional |= !round.cut_short,
+            Step::Fault(fault) => fault.order.is_optional |= !round.cut_short,
             _ => {}
         }
     }

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::run::MaintenanceSpan;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RoundReport {
@@ -17,6 +19,8 @@ pub struct RoundReport {
     /// The ids of its faults.
     pub faults: Range<u64>,
     pub steps: Vec<StepReport>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<CommandReport>,
     /// The number of the step because of which it does not count, from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_step: Option<usize>,
@@ -30,6 +34,33 @@ pub struct StepReport {
     pub says: String,
     /// `None` if the round ended before it.
     pub from_ms: Option<u64>,
+}
+
+/// The command of a step at one node, from its first try until its last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommandReport {
+    /// The number of the step, from 1, and its first word.
+    pub step: usize,
+    pub verb: String,
+    /// The program and its arguments, as a shell would take them.
+    pub line: String,
+    /// The file with the output of the last try, within the run's folder.
+    pub output: String,
+    #[serde(flatten)]
+    pub span: MaintenanceSpan,
+}
+
+/// The rounds that came before a run, each on nodes of its own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+pub struct EarlierRounds {
+    pub met: u32,
+    pub missed: u32,
+}
+
+impl EarlierRounds {
+    pub fn is_empty(&self) -> bool {
+        *self == EarlierRounds::default()
+    }
 }
 
 /// The round with the likeliest cause of a violation, and the step at which the violation showed.

@@ -19,7 +19,7 @@ use super::moments::NodeActivity;
 use super::note::NoteText;
 use super::phase::Phase;
 use super::roles::ProbedRole;
-use super::rounds::{FailedRound, RoundReport};
+use super::rounds::{EarlierRounds, FailedRound, RoundReport};
 use super::scenarios::ScenarioReport;
 use super::stack::{EdgeReport, ServiceReport};
 use super::tested_program::TestedProgram;
@@ -30,6 +30,7 @@ pub const LIVENESS: &str = "liveness";
 pub const DIGEST: &str = "digest";
 pub const OWN_CHECK: &str = "own-check";
 pub const TESTS: &str = "tests";
+pub const EXPECT: &str = "expect";
 pub const ASSERTIONS: &str = "assertions";
 pub const DURABILITY: &str = "durability";
 pub const INVARIANTS: &str = "invariants";
@@ -74,6 +75,8 @@ pub struct RunReport {
     /// Empty with a timed schedule.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rounds: Vec<RoundReport>,
+    #[serde(skip_serializing_if = "EarlierRounds::is_empty")]
+    pub earlier_rounds: EarlierRounds,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_in: Option<FailedRound>,
     /// Sorted by epoch, if the nodes report who leads.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tribunal_nemesis::schedule::{NodePair, Precursor, ScheduledFault, Seconds, TriggerEvent};
 use tribunal_nemesis::{CrashChoice, CrashPlace, FaultKind, Node, node_name};
 
-use crate::fault_order::{FaultOrder, parse_kind, parse_time};
+use crate::fault_order::{FaultOrder, parse_kind, parse_nodes, parse_time};
 use crate::step::{parse_flags, write_option};
 
 /// The fields without a comment are those of a [`ScheduledFault`].
@@ -39,8 +39,9 @@ pub struct FaultStep {
     crash: Option<CrashChoice>,
     #[arg(long, value_parser = parse_time, requires = "crash")]
     lag: Option<Duration>,
-    #[arg(long = "link", value_parser = parse_link, conflicts_with = "peer")]
-    pub links: Vec<NodePair>,
+    /// Each has two names or nodes, with a comma.
+    #[arg(long = "link", conflicts_with = "peer")]
+    pub links: Vec<String>,
 }
 
 impl FaultStep {
@@ -67,7 +68,7 @@ impl FaultStep {
                 ordinal: Some(place.ordinal),
             }),
             lag: crash.map(|place| place.lag).filter(|lag| !lag.is_zero()),
-            links: fault.links.clone(),
+            links: fault.links.iter().map(link_word).collect(),
         }
     }
 
@@ -93,9 +94,30 @@ impl FaultStep {
         self.order.lasts.is_none()
     }
 
+    /// A target that is no end of a link would never be touched.
+    fn checked_links(&self) -> Result<Vec<NodePair>, String> {
+        let links: Vec<NodePair> = self
+            .links
+            .iter()
+            .map(|it| parse_link(it))
+            .collect::<Result<_, _>>()?;
+        if links.is_empty() || self.target() == "all" {
+            return Ok(links);
+        }
+
+        let ends = Vec::from_iter(links.iter().flat_map(|NodePair(one, other)| [*one, *other]));
+        if parse_nodes(self.target())?
+            .iter()
+            .any(|it| !ends.contains(it))
+        {
+            return Err("expected each target to be an end of a --link; for one link, write `partition n1 n2`".to_owned());
+        }
+        Ok(links)
+    }
+
     /// Its targets must no longer have the names of a round.
     pub(crate) fn to_fault(&self, nodes: Node) -> Result<ScheduledFault, String> {
-        let mut fault = self.order.to_fault(&self.links, nodes)?;
+        let mut fault = self.order.to_fault(&self.checked_links()?, nodes)?;
         fault.at = self.at.unwrap_or_default();
         fault.lasts = self.order.lasts.unwrap_or_default();
         fault.after = self.after;
@@ -123,8 +145,8 @@ impl fmt::Display for FaultStep {
 
         // Its effect.
         write_option(f, "--shape", &order.shape)?;
-        for NodePair(one, other) in &self.links {
-            write!(f, " --link {},{}", node_name(*one), node_name(*other))?;
+        for link in &self.links {
+            write!(f, " --link {link}")?;
         }
         write_option(f, "--cut", &order.cut)?;
         write_option(f, "--strength", &order.strength)?;
@@ -191,6 +213,10 @@ fn parse_precursor(word: &str) -> Result<Precursor, String> {
 
 fn precursor_word(precursor: &Precursor) -> String {
     format!("{}:{}", precursor.call, precursor.file)
+}
+
+fn link_word(NodePair(one, other): &NodePair) -> String {
+    format!("{},{}", node_name(*one), node_name(*other))
 }
 
 fn parse_link(word: &str) -> Result<NodePair, String> {

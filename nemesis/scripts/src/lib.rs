@@ -11,22 +11,27 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`step`], [`fault_step`], [`fault_order`], [`wait`], [`names`] | the steps, and their words |
+//! | [`step`], [`fault_step`], [`fault_order`], [`heal`], [`wait`], [`names`], [`command_step`], [`start_step`] | the steps, and their words |
 //! | [`playlist`] | the scripts of a run, and how often each is played |
 //! | [`outline`] | the check of a script before any node starts |
 //! | [`player`], [`observations`] | one round of a script, and the events that it waits for |
+//! | `absence` | the nodes that cut links leave outside their cluster |
 //! | [`scenarios`], [`timed`] | the generators of scripts |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 
+mod absence;
+pub mod command_step;
 pub mod fault_order;
 pub mod fault_step;
+pub mod heal;
 pub mod names;
 pub mod observations;
 pub mod outline;
 pub mod player;
 pub mod playlist;
 pub mod scenarios;
+pub mod start_step;
 pub mod step;
 pub mod timed;
 pub mod wait;

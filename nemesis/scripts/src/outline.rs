@@ -5,15 +5,17 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::schedule::{ScheduledFault, Targets};
-use tribunal_nemesis::{FaultKind, Node};
+use tribunal_nemesis::schedule::{NodePair, ScheduledFault};
+use tribunal_nemesis::{FaultKind, Node, node_name};
 
-use crate::Step;
-use crate::fault_order::parse_nodes;
+use crate::absence::Topology;
+use crate::command_step::CommandStep;
 use crate::fault_step::FaultStep;
+use crate::heal::{FaultFilter, HeldPart, planned_nodes, split_for_heals};
 use crate::names::{Naming, NodeChoice, RoundNames};
-use crate::step::FaultFilter;
+use crate::start_step::StartStep;
 use crate::wait::{Condition, Wait};
+use crate::{Script, Step};
 
 /// The length of every step. Only the order matters.
 const STEP_TIME: Duration = Duration::from_millis(1);
@@ -29,6 +31,11 @@ pub struct Outline {
     pub asked_nodes: Vec<(usize, Node)>,
     /// The faults under which all other nodes must serve.
     pub survived: Vec<(usize, ScheduledFault)>,
+    /// The commands and the starts, once for each of their nodes.
+    pub commands: Vec<(usize, (Node, CommandStep))>,
+    pub starts: Vec<(usize, (Node, StartStep))>,
+    /// The nodes whose logs must be followed.
+    pub logs: Vec<(usize, Node)>,
     /// The most nodes that are away during a wait that the round needs.
     pub most_away_in_a_wait: usize,
 }
@@ -45,46 +52,74 @@ struct DryRun<'a> {
     has_only_timed_faults: bool,
     is_load_on: bool,
     names: RoundNames,
-    /// The nodes that have a name, or that a step mentions.
-    used: Vec<Node>,
-    /// The faults that wait for their heal, each with its index in the outline.
-    held: Vec<(usize, &'a FaultStep)>,
+    /// The last node that was taken for a leader, until the next action.
+    leader: Option<Node>,
+    held: Vec<HeldPart<'a>>,
+    unstarted: Vec<Node>,
     outline: Outline,
 }
 
 impl Outline {
-    pub fn of(steps: &[Step], node_count: Node) -> Result<Outline, WrongStep> {
-        let faults = || steps.iter().filter_map(Step::fault);
-        let mentioned = faults().flat_map(|it| parse_nodes(it.target()).unwrap_or_default());
+    pub fn of(script: &Script, node_count: Node) -> Result<Outline, WrongStep> {
+        let steps = &script.steps;
         let mut run = DryRun {
             steps,
             node_count,
-            has_only_timed_faults: faults().all(|it| it.at.is_some()),
-            names: RoundNames::new(node_count),
-            used: mentioned.collect(),
+            has_only_timed_faults: steps
+                .iter()
+                .filter_map(Step::fault)
+                .all(|it| it.at.is_some()),
+            names: RoundNames::new(steps, node_count),
             is_load_on: true,
+            leader: None,
             held: Vec::new(),
+            unstarted: script.down.clone(),
             outline: Outline::default(),
         };
 
         for position in 0..steps.len() {
-            run.take(position)
+            run.take_with_roles(position)
                 .map_err(|why| WrongStep { position, why })?;
+        }
+
+        if let Some(name) = run.unstarted.pop().map(node_name) {
+            let why = format!(
+                "{name} begins down, and all nodes must work in the end; add `start {name}`"
+            );
+            let position = steps.len().saturating_sub(1);
+            return Err(WrongStep { position, why });
         }
         Ok(run.outline)
     }
 }
 
 impl<'a> DryRun<'a> {
+    fn take_with_roles(&mut self, position: usize) -> Result<(), String> {
+        let roles = self.names.implied_by(&self.steps[position]);
+        roles
+            .iter()
+            .try_for_each(|role| self.name(position, role))?;
+        self.take(position)?;
+        self.names.forget(&roles);
+
+        if self.steps[position].is_action() {
+            self.leader = None;
+        }
+        Ok(())
+    }
+
     fn take(&mut self, position: usize) -> Result<(), String> {
         match &self.steps[position] {
-            Step::Name(naming) => {
-                let nodes = self.choose(position, naming)?;
-                self.names.bind(&naming.name, nodes)
+            Step::Name(naming) => self.name(position, naming),
+            Step::Fault(step) => self.start_fault(position, step),
+            Step::Heal(filter) => {
+                let healed = filter.find_healed(&self.held, &self.names)?;
+                self.end_faults(position, &healed);
+                Ok(())
             }
-            Step::Start(step) => self.start(position, step),
-            Step::Heal(filter) => self.heal(position, filter),
             Step::Await(wait) => self.check_wait(position, wait),
+            Step::Command(step) => self.add_command(position, step),
+            Step::Start(step) => self.start_nodes(position, step),
             Step::LoadOff => self.switch_load(false),
             Step::LoadOn => self.switch_load(true),
             Step::Sleep(_) => Ok(()),
@@ -112,29 +147,32 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
-    fn choose(&mut self, position: usize, naming: &Naming) -> Result<Vec<Node>, String> {
-        let mut nodes = self.names.candidates(naming, &self.away())?;
-        nodes.sort_by_key(|node| self.used.contains(node));
+    fn name(&mut self, position: usize, naming: &Naming) -> Result<(), String> {
+        let nodes = self.names.candidates(naming, &self.away())?;
 
-        match naming.choice {
-            NodeChoice::Leader => {
-                nodes.truncate(1);
-                self.outline.leaders.push((position, nodes[0]));
-                self.note_needed_wait();
-            }
-            NodeChoice::Any(count) => nodes.truncate(count),
-            NodeChoice::All => {}
+        let mut leader = None;
+        if naming.choice.needs_leader() {
+            let known = self
+                .leader
+                .filter(|it| nodes.contains(it) || naming.choice != NodeChoice::Leader);
+            leader = known.or_else(|| self.names.pick(nodes.clone(), 1, 0).pop());
+            self.leader = leader;
+            self.outline.leaders.push((position, nodes[0]));
+            self.note_needed_wait();
         }
-        self.used.extend(&nodes);
-        Ok(nodes)
+
+        let nodes = self.names.choose(naming.choice, nodes, leader, 0);
+        if nodes.is_empty() {
+            return Err("no follower is left; heal some nodes, or add --nodes".to_owned());
+        }
+        self.names.bind(&naming.name, nodes)
     }
 
-    fn start(&mut self, position: usize, step: &'a FaultStep) -> Result<(), String> {
-        let mut names = self.names.clone();
-        if let Some(naming) = Naming::implied_by(step) {
-            names.bind(&naming.name, self.choose(position, &naming)?)?;
+    fn start_fault(&mut self, position: usize, step: &'a FaultStep) -> Result<(), String> {
+        let mut fault = self.names.fault(step)?;
+        if fault.fault.claims_nodes() && step.at.is_none() {
+            self.require_started(&planned_nodes(&fault, self.node_count))?;
         }
-        let mut fault = names.fault(step)?;
         if fault.quiet {
             self.require_load()?;
         }
@@ -142,9 +180,10 @@ impl<'a> DryRun<'a> {
         // A later step may free the nodes of a timed fault. Slow links or a wrong clock leave a node free.
         let is_in_the_way = |(_, other): &&(usize, ScheduledFault)| {
             let leaves_node_free = other.fault.is_on_packets() || other.fault == FaultKind::Clock;
+            let are_upgrades = [fault.fault, other.fault] == [FaultKind::Upgrade; 2];
             step.at.is_none()
                 && !(leaves_node_free && fault.fault.info().takes_nodes_away)
-                && fault.conflicts_with(other, self.node_count)
+                && (are_upgrades || fault.conflicts_with(other, self.node_count))
         };
         if let Some((earlier, other)) = self.held_faults().find(is_in_the_way) {
             let (kind, number) = (other.fault, earlier + 1);
@@ -160,60 +199,114 @@ impl<'a> DryRun<'a> {
                 fault.lasts *= self.steps.len() as u32;
             }
         }
-        if step.is_held() {
-            self.held.push((self.outline.faults.len(), step));
+        for part in split_for_heals(fault, self.steps, position, self.node_count) {
+            if step.is_held() {
+                self.held.push(HeldPart {
+                    index: self.outline.faults.len(),
+                    step,
+                    nodes: planned_nodes(&part, self.node_count),
+                });
+            }
+            self.outline.faults.push((position, part));
         }
-        self.outline.faults.push((position, fault));
         Ok(())
     }
 
-    fn heal(&mut self, position: usize, filter: &FaultFilter) -> Result<(), String> {
-        let in_place = Vec::from_iter(self.held.iter().map(|(_, step)| *step));
-        let mut healed = Vec::new();
-        for (index, step) in self.held.extract_if(.., |(_, step)| filter.selects(step)) {
-            let (_, fault) = &mut self.outline.faults[index];
-            fault.lasts = STEP_TIME * position as u32 - fault.at;
-            healed.push(step);
+    fn require_started(&self, nodes: &[Node]) -> Result<(), String> {
+        match nodes.iter().find(|it| self.unstarted.contains(it)) {
+            Some(node) => Err(format!(
+                "{0} begins down; put `start {0}` before it",
+                node_name(*node)
+            )),
+            None => Ok(()),
         }
+    }
 
-        if !filter.is_covered_by(&healed) {
-            return Err(explain_wrong_heal(filter, &in_place));
+    fn end_faults(&mut self, position: usize, indices: &[usize]) {
+        for held in self.held.extract_if(.., |it| indices.contains(&it.index)) {
+            let (_, fault) = &mut self.outline.faults[held.index];
+            fault.lasts = STEP_TIME * position as u32 - fault.at;
         }
+    }
+
+    fn add_command(&mut self, position: usize, step: &CommandStep) -> Result<(), String> {
+        for node in self.names.nodes(&step.nodes)? {
+            let command = self.names.command_at(node, step)?;
+            self.outline.commands.push((position, (node, command)));
+        }
+        Ok(())
+    }
+
+    fn start_nodes(&mut self, position: usize, step: &StartStep) -> Result<(), String> {
+        for (node, fault) in step.find_nodes(&self.held, &self.unstarted, &self.names)? {
+            let mut start = self.names.start_of(node, step)?;
+            // A node that has never run has no disk to lose.
+            start.is_empty &= fault.is_some();
+            self.outline.starts.push((position, (node, start)));
+
+            self.end_faults(position, fault.as_slice());
+            self.unstarted.retain(|it| *it != node);
+        }
+        Ok(())
+    }
+
+    /// Notes what the nodes after `at` must be able to do.
+    fn add_awaited_nodes(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
+        let (needs, nodes) = match (wait.condition, wait.at.as_deref()) {
+            (Condition::Log(_), at) => (
+                &mut self.outline.logs,
+                self.names.nodes(at.unwrap_or("all"))?,
+            ),
+            (Condition::Leader, at) => {
+                let nodes = self
+                    .names
+                    .candidates(&Naming::leader_among(at), &self.away())?;
+                (&mut self.outline.leaders, nodes)
+            }
+            (_, None) => return Ok(()),
+            // These need no clients.
+            (Condition::WriteTraffic, Some(at)) => return self.names.nodes(at).map(drop),
+            (Condition::Writes(_), Some(at)) => {
+                (&mut self.outline.asked_nodes, self.names.nodes(at)?)
+            }
+            (_, Some(at)) => (
+                &mut self.outline.asked_nodes,
+                vec![self.names.one_node(at)?],
+            ),
+        };
+        needs.extend(nodes.into_iter().map(|node| (position, node)));
         Ok(())
     }
 
     fn check_wait(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
-        if wait.condition != Condition::Effect {
+        if wait.condition.needs_load() {
             self.require_load()?;
         }
-
-        let asked = match (&wait.at, wait.condition) {
-            (Some(at), Condition::Writes(_)) => self.names.nodes(at)?,
-            (Some(at), Condition::WriteTraffic) => {
-                // These need no clients.
-                self.names.nodes(at)?;
-                Vec::new()
-            }
-            (Some(at), _) => vec![self.names.one_node(at)?],
-            (None, _) => Vec::new(),
-        };
-        let asked = asked.into_iter().map(|node| (position, node));
-        self.outline.asked_nodes.extend(asked);
+        self.add_awaited_nodes(position, wait)?;
         if !wait.is_optional {
             self.note_needed_wait();
         }
 
+        if wait.condition == Condition::Failover
+            && !self.steps[..position].iter().any(Step::is_action)
+        {
+            return Err(
+                "no earlier step can cause a failover; put `kill leader` before it".to_owned(),
+            );
+        }
         if wait.condition == Condition::Effect {
-            let mut latest = self.find_latest(position, &FaultFilter::default())?.clone();
-            latest.order.strength = wait.escalate.or(latest.order.strength);
-            self.names.fault(&latest)?;
+            self.find_latest(position, &FaultFilter::default())?;
+            let (_, mut latest) = self.outline.faults[self.outline.faults.len() - 1].clone();
+            latest.strength = wait.escalate.or(latest.strength);
+            latest.checked(self.node_count.into())?;
         }
         if wait.condition == Condition::Survivors {
             let has_timed = self.steps[..position].iter().any(Step::is_timed);
-            let (&[(index, _)], false) = (&self.held[..], has_timed) else {
+            self.require_started(&self.unstarted)?;
+            let ([HeldPart { index, .. }], false) = (&self.held[..], has_timed) else {
                 return Err("expected exactly one fault in place, and none with --at".to_owned());
             };
-            let (_, fault) = self.outline.faults[index].clone();
+            let (_, fault) = self.outline.faults[*index].clone();
             self.outline.survived.push((position, fault));
         }
         Ok(())
@@ -231,37 +324,35 @@ impl<'a> DryRun<'a> {
     }
 
     fn away(&self) -> Vec<Node> {
-        self.held_faults()
-            .flat_map(|(_, it)| nodes_taken_by(it))
-            .collect()
+        let mut topology = Topology::default();
+        topology.down.extend(&self.unstarted);
+        for held in &self.held {
+            let (_, fault) = &self.outline.faults[held.index];
+            topology.add(fault, &held.nodes, planned_cuts(fault, self.node_count));
+        }
+        topology.away(self.node_count)
     }
 
     fn held_faults(&self) -> impl Iterator<Item = &(usize, ScheduledFault)> {
-        let held = self.held.iter();
-        held.map(|(index, _)| &self.outline.faults[*index])
+        self.held.iter().map(|it| &self.outline.faults[it.index])
     }
 }
 
-fn explain_wrong_heal(filter: &FaultFilter, in_place: &[&FaultStep]) -> String {
-    if in_place.is_empty() {
-        return "expected the target of an earlier fault that has no --for".to_owned();
+/// The links that a partition will cut, except for a bridge or a ring, which cuts no node off.
+pub(crate) fn planned_cuts(fault: &ScheduledFault, node_count: Node) -> Vec<(Node, Node)> {
+    let mut cuts = Vec::from_iter(
+        fault
+            .links
+            .iter()
+            .map(|NodePair(one, other)| (*one, *other)),
+    );
+    if fault.shape.is_some_and(|it| it.has_sides()) {
+        let side = planned_nodes(fault, node_count);
+        for other in (1..=node_count).filter(|it| !side.contains(it)) {
+            cuts.extend(side.iter().map(|own| (*own, other)));
+        }
     }
-
-    let heals = in_place
-        .iter()
-        .map(|step| format!("`heal {} {}`", step.kind(), step.target()));
-    let heals = Vec::from_iter(heals).join(" or ");
-    format!("`heal{filter}` does not match the earlier faults that are in place; try {heals}")
-}
-
-/// The nodes that are down, paused or cut off while a fault is in place.
-pub(crate) fn nodes_taken_by(fault: &ScheduledFault) -> Vec<Node> {
-    let takes_targets =
-        fault.fault.info().takes_nodes_away && fault.shape.is_none_or(|it| it.has_sides());
-    match &fault.targets {
-        Targets::Nodes(nodes) if takes_targets => nodes.clone(),
-        _ => Vec::new(),
-    }
+    cuts
 }
 
 #[cfg(test)]
@@ -285,6 +376,16 @@ mod tests {
             ),
             ("kill n4", 0, "n1 to n3"),
             ("pause n1 --cut reset", 0, "partition"),
+            ("partition n3 --link n1,n2", 0, "an end of a --link"),
+            ("partition n1,n2; heal n1", 1, "`heal partition n1,n2`"),
+            ("a = any 2; b = any 2; kill a,b", 2, "in common"),
+            ("a = any; kill a; heal n1", 2, "`heal kill a`"),
+            ("await failover", 0, "`kill leader`"),
+            ("upgrade n1; upgrade n2", 1, "in the way"),
+            ("pause n1; start n1", 1, "`kill n1`"),
+            ("kill n1,n2 --after sync; start n1", 1, "together"),
+            ("kill n1; await leader at n1", 1, "too few"),
+            ("a = all; run n1 -- join {address@a}", 1, "one node"),
             ("load on", 0, "in turn"),
             ("load off; kill n1; await failover", 2, "`load on`"),
             ("hold 1s", 0, "earlier step"),
@@ -299,7 +400,7 @@ mod tests {
             ("kill n2 --for 9s --at 5s; await effect", 1, "--at"),
         ] {
             let steps = Vec::from_iter(script.split(';').map(|it| it.parse().unwrap()));
-            let wrong = Outline::of(&steps, 3).unwrap_err();
+            let wrong = Outline::of(&Script::generated("test", steps), 3).unwrap_err();
             assert_eq!(wrong.position, position, "{script}");
             assert!(wrong.why.contains(remedy), "{script}: {}", wrong.why);
         }

@@ -1,23 +1,31 @@
 //! Plays one round of a script: takes its steps, and heals its faults.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `faults` | starts and heals faults, and knows who is away |
+//! | `waits` | `await` |
+//! | `operator` | `run`, `expect`, `maintenance` and `start` |
+//! | `stage` | all that these need of a cluster |
 
+mod faults;
+mod operator;
 mod stage;
 #[cfg(test)]
 mod tests;
+mod waits;
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tribunal_nemesis::schedule::{ScheduledFault, Targets};
-use tribunal_nemesis::{Node, Outcome, parse_node};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tribunal_nemesis::Node;
 
-pub use self::stage::{Miss, Stage};
-use crate::Step;
-use crate::fault_step::FaultStep;
+use self::faults::StartedFault;
+use self::operator::BackgroundCommand;
+pub use self::stage::{CommandEnd, CommandOutcome, Miss, Operator, Stage, UnmetExpectation};
+use crate::heal::FaultFilter;
 use crate::names::{Naming, NodeChoice, RoundNames};
-use crate::observations::Goal;
-use crate::outline::nodes_taken_by;
-use crate::step::FaultFilter;
-use crate::wait::{Condition, Wait};
+use crate::wait::Condition;
+use crate::{Script, Step};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -42,41 +50,38 @@ struct Round<'a, S: Stage> {
     order: &'a NodeOrder,
     names: RoundNames,
     faults: Vec<StartedFault<'a>>,
+    background: Vec<BackgroundCommand>,
+    unstarted: Vec<Node>,
+    /// The last leader that a step has found before the latest action, and since.
+    former_leader: Option<Node>,
+    leader: Option<Node>,
     load_pause: Option<S::LoadPause>,
 }
 
-struct StartedFault<'a> {
-    id: u64,
-    position: usize,
-    step: &'a FaultStep,
-    fault: ScheduledFault,
-    /// Whether it still waits for its heal.
-    is_held: bool,
-    began: Instant,
-}
-
-/// The round counts if every wait was met, and its faults took effect.
+/// The round counts if every wait was met, its commands succeeded, and its faults took effect.
 pub async fn play(
-    steps: &[Step],
+    script: &Script,
     order: &NodeOrder,
     stage: &mut impl Stage,
 ) -> Result<(), MissedStep> {
     let mut round = Round {
         stage,
-        steps,
+        steps: &script.steps,
         order,
-        names: RoundNames::new(order.nodes.len() as Node),
+        names: RoundNames::new(&script.steps, order.nodes.len() as Node),
         faults: Vec::new(),
+        background: Vec::new(),
+        unstarted: script.down.clone(),
+        former_leader: None,
+        leader: None,
         load_pause: None,
     };
-    let result = round.take_steps().await;
+    let taken = round.take_steps().await;
+    round.stage.note_end_of_steps(taken.is_ok()).await;
     round.load_pause = None;
 
-    // A node may get ready only when the other faults are healed, too.
-    round.heal(&FaultFilter::default());
-    for fault in &round.faults {
-        round.stage.await_end(fault.id).await;
-    }
+    let healed = round.heal_all().await;
+    let result = taken.and(healed).and(round.end_background().await);
 
     // A fault without effect explains a later wait in vain.
     match result {
@@ -97,6 +102,22 @@ pub async fn await_leader(stage: &impl Stage, among: &[Node], limit: Duration) -
     None
 }
 
+/// Gives a step up when the time of the run is over.
+async fn before<T>(deadline: Option<Instant>, step: impl Future<Output = T>) -> Result<T, Miss> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline, step).await.or(Err(Miss::NoTime)),
+        None => Ok(step.await),
+    }
+}
+
+/// Whether the miss of a step may be a violation, so that it must have its usual time.
+fn tests_promise(step: &Step) -> bool {
+    let Step::Await(wait) = step else {
+        return false;
+    };
+    matches!(wait.condition, Condition::Survivors | Condition::Failover) && wait.within.is_none()
+}
+
 impl<'a, S: Stage> Round<'a, S> {
     async fn take_steps(&mut self) -> Result<(), MissedStep> {
         // Timed faults start together, because each may be late only until the next one is due.
@@ -107,8 +128,16 @@ impl<'a, S: Stage> Round<'a, S> {
             for begun in position..position + group.len() {
                 self.stage.note_step(begun);
             }
-            let taken = self.take(position, group).await;
-            taken.map_err(|miss| MissedStep { position, miss })?;
+
+            let deadline = if tests_promise(&group[0]) {
+                None
+            } else {
+                self.stage.deadline()
+            };
+            let taken = before(deadline, self.take_with_roles(position, group)).await;
+            taken
+                .flatten()
+                .map_err(|miss| MissedStep { position, miss })?;
             if self.stage.is_broken() {
                 break;
             }
@@ -117,22 +146,42 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(())
     }
 
+    async fn take_with_roles(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
+        if position == 0 || group[0].is_action() {
+            self.watch_logs_from(position + group.len() - 1);
+        }
+
+        let mut roles = Vec::new();
+        for step in group {
+            for role in self.names.implied_by(step) {
+                self.name(&role).await?;
+                roles.push(role);
+            }
+        }
+        if matches!(group[0], Step::Fault(_) | Step::Command(_)) {
+            self.former_leader = self.leader;
+        }
+
+        self.take(position, group).await?;
+        self.names.forget(&roles);
+        Ok(())
+    }
+
     async fn take(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
         match &group[0] {
-            Step::Name(naming) => {
-                let nodes = self.choose(naming).await?;
-                self.names.bind(&naming.name, nodes).map_err(Miss::Goal)?;
+            Step::Name(naming) => self.name(naming).await?,
+            Step::Fault(step) if step.at.is_some() => self.start_timed(position, group)?,
+            Step::Fault(step) => {
+                let fault = self.names.fault(step).map_err(Miss::Goal)?;
+                self.start_fault(position, step, fault).await?;
             }
-            Step::Start(step) if step.at.is_some() => self.start_timed(position, group)?,
-            Step::Start(step) => {
-                let fault = self.aim(step).await?;
-                self.start(position, step, fault).await?;
-            }
-            Step::Heal(filter) => self.heal(filter),
+            Step::Heal(filter) => self.heal(filter)?,
             Step::Await(wait) => match self.wait(wait).await {
                 Err(miss) if !wait.is_optional => return Err(miss),
                 _ => {}
             },
+            Step::Command(step) => self.run_command(position, step).await?,
+            Step::Start(step) => self.start_nodes(step).await?,
             Step::LoadOff => self.load_pause = Some(self.stage.pause_load().await?),
             Step::LoadOn => self.load_pause = None,
             Step::Sleep(time) => sleep(*time).await,
@@ -145,262 +194,61 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(())
     }
 
-    async fn choose(&self, naming: &Naming) -> Result<Vec<Node>, Miss> {
-        let candidates = self.names.candidates(naming, &self.away());
-        let mut nodes = candidates.map_err(Miss::Goal)?;
-        match naming.choice {
-            NodeChoice::Leader => {
-                let leader = await_leader(self.stage, &nodes, self.stage.recovery_limit()).await;
-                let miss = Miss::Goal("no node reported that it leads".to_owned());
-                nodes = vec![leader.ok_or(miss)?];
-            }
-            NodeChoice::Any(count) => {
-                let first = self.order.turn % nodes.len();
-                nodes.sort_by_key(|node| self.order.nodes.iter().position(|it| it == node));
-                nodes.rotate_left(first);
-                nodes.truncate(count);
-            }
-            NodeChoice::All => {}
-        }
-        Ok(nodes)
-    }
+    async fn name(&mut self, naming: &Naming) -> Result<(), Miss> {
+        let limit = self.stage.recovery_limit();
+        let deadline = Instant::now() + limit;
 
-    async fn aim(&self, step: &FaultStep) -> Result<ScheduledFault, Miss> {
-        let mut names = self.names.clone();
-        if let Some(naming) = Naming::implied_by(step) {
-            let leader = self.choose(&naming).await?;
-            names.bind(&naming.name, leader).map_err(Miss::Goal)?;
-        }
-        names.fault(step).map_err(Miss::Goal)
-    }
-
-    async fn start(
-        &mut self,
-        position: usize,
-        step: &'a FaultStep,
-        fault: ScheduledFault,
-    ) -> Result<(), Miss> {
-        self.await_room_for(&fault).await?;
-
-        let id = self.stage.start(fault.clone(), step);
-        self.stage.await_in_place(id).await;
-        self.add_fault(id, position, step, fault);
-        if let Some(lasts) = step.order.lasts {
-            self.await_own_heal(id, step, lasts).await;
-        }
-
-        match self.stage.report(id) {
-            Some(report) if report.outcome == Outcome::Skipped && !step.order.is_optional => {
-                Err(self.stage.explain_no_effect(&report))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// A node that is still restarting counts against the contract.
-    async fn await_room_for(&self, fault: &ScheduledFault) -> Result<(), Miss> {
-        let deadline = Instant::now() + self.stage.recovery_limit();
-        loop {
-            let open = self.faults.iter().filter(|it| !self.stage.has_ended(it.id));
-            let together = open.map(|it| &it.fault).chain([fault]);
-            if self.stage.allows(together.cloned().collect()) {
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                return Err(Miss::Goal("the contract left no room for it".to_owned()));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Next to a held fault, a heal may not be verified before that one is healed, too.
-    async fn await_own_heal(&self, id: u64, step: &FaultStep, mut limit: Duration) {
-        if self.held().next().is_none() {
-            return self.stage.await_end(id).await;
-        }
-        if step.kind().ends_processes() {
-            limit += self.stage.recovery_limit();
-        }
-        // The end of the round waits for the rest.
-        let _ = timeout(limit, self.stage.await_end(id)).await;
-    }
-
-    fn start_timed(&mut self, first: usize, group: &'a [Step]) -> Result<(), Miss> {
-        let mut timed = Vec::new();
-        for (position, step) in (first..).zip(group.iter().filter_map(Step::fault)) {
-            timed.push((position, step, self.names.fault(step).map_err(Miss::Goal)?));
-        }
-        timed.sort_by_key(|(_, step, _)| step.at);
-
-        let within = timed.iter().filter_map(|(_, step, _)| step.within).max();
-        let faults = timed.iter().map(|(_, _, fault)| fault.clone()).collect();
-        for (id, (position, step, fault)) in self.stage.start_timed(faults, within).zip(timed) {
-            self.add_fault(id, position, step, fault);
-        }
-        Ok(())
-    }
-
-    fn add_fault(&mut self, id: u64, position: usize, step: &'a FaultStep, fault: ScheduledFault) {
-        self.faults.push(StartedFault {
-            id,
-            position,
-            step,
-            fault,
-            is_held: step.is_held(),
-            began: Instant::now(),
-        });
-    }
-
-    fn heal(&mut self, filter: &FaultFilter) {
-        for fault in &mut self.faults {
-            if fault.is_held && filter.selects(fault.step) {
-                fault.is_held = false;
-                self.stage.release(fault.id);
-            }
-        }
-    }
-
-    async fn wait(&mut self, wait: &Wait) -> Result<(), Miss> {
-        let mut away = self.away();
-        let mut at = Vec::new();
-        if let Some(list) = &wait.at {
-            at = self.names.nodes(list).map_err(Miss::Goal)?;
-            away = self.order.nodes.clone();
-            away.retain(|node| !at.contains(node));
-        }
-
-        let (recovery, request) = (self.stage.recovery_limit(), self.stage.request_limit());
-        let (goal, usual_limit) = match wait.condition {
-            Condition::Writes(count) => (Goal::Writes(count), recovery),
-            Condition::Success => (Goal::AnySuccess, recovery),
-            Condition::Requests(count) => (Goal::RequestsAt(at[0], count), request),
-            Condition::OpenWrite => (Goal::OpenWrite(at.first().copied()), request),
-            Condition::Responses => (Goal::OpenRequestsEnd, request),
-            Condition::WriteTraffic => {
-                let limit = wait.within.unwrap_or(request);
-                return self.stage.await_write_traffic(&at, limit).await;
-            }
-            Condition::Effect => return self.await_effect(wait).await,
-            Condition::Survivors => return self.await_survivors().await,
-            Condition::Failover => {
-                let mut held = self.faults.iter().filter(|it| it.is_held);
-                let first = held.next().map(|it| &it.fault);
-                let only_fault =
-                    first.filter(|first| held.all(|it| it.fault.targets == first.targets));
-                return self.stage.await_failover(wait, &away, only_fault).await;
+        // Nodes come and go while faults run in the background, or after an exit of their own.
+        let (mut nodes, leader) = loop {
+            match self.find_candidates(naming).await {
+                Ok(found) => break found,
+                Err(why) if Instant::now() >= deadline || self.stage.is_broken() => {
+                    return Err(Miss::Goal(why));
+                }
+                Err(_) => sleep(LEADER_POLL_INTERVAL).await,
             }
         };
+        self.leader = leader.or(self.leader);
 
-        let limit = wait.within.unwrap_or(usual_limit);
-        if self.stage.await_goal(goal, &away, limit).await {
-            return Ok(());
-        }
-        Err(Miss::Goal(goal.describe_miss(&away)))
+        nodes.sort_by_key(|node| self.order.nodes.iter().position(|it| it == node));
+        let nodes = self
+            .names
+            .choose(naming.choice, nodes, leader, self.order.turn);
+        self.names.bind(&naming.name, nodes).map_err(Miss::Goal)
     }
 
-    async fn await_survivors(&mut self) -> Result<(), Miss> {
-        let held = self.held().next().expect("the outline has found one");
-        let (id, fault) = (held.id, held.fault.clone());
-        self.await_effect_of(id, self.stage.request_limit()).await?;
-        self.stage.await_survivors(&fault).await
-    }
-
-    async fn await_effect(&mut self, wait: &Wait) -> Result<(), Miss> {
-        let limit = wait.within.unwrap_or(self.stage.request_limit());
-        let id = self.latest(&FaultFilter::default()).id;
-        if wait.escalate.is_none()
-            && self.held().count() > 1
-            && self.held().all(|it| it.step.order.is_optional)
-        {
-            return self.await_any_effect(limit).await;
+    /// The nodes among which a naming can choose now, and their leader if it needs one.
+    async fn find_candidates(&self, naming: &Naming) -> Result<(Vec<Node>, Option<Node>), String> {
+        let away = self.away();
+        let nodes = self.names.candidates(naming, &away)?;
+        if !naming.choice.needs_leader() {
+            return Ok((nodes, None));
         }
 
-        let result = self.await_effect_of(id, limit).await;
-        if result.is_ok() || wait.escalate.is_none() {
-            return result;
+        // `follower except old` must still find the leader if that is `old`.
+        let mut asked = nodes.clone();
+        if naming.choice != NodeChoice::Leader {
+            asked = self.present_peers_of(nodes[0]);
         }
-
-        // The weaker fault no longer counts for the round.
-        let mut weaker = self.faults.pop().expect("it was the latest");
-        self.stage.release(id);
-        self.await_own_heal(id, weaker.step, limit).await;
-        weaker.fault.strength = wait.escalate;
-        self.start(weaker.position, weaker.step, weaker.fault)
-            .await?;
-
-        let id = self.latest(&FaultFilter::default()).id;
-        self.await_effect_of(id, limit).await
-    }
-
-    async fn await_any_effect(&self, limit: Duration) -> Result<(), Miss> {
-        let deadline = Instant::now() + limit;
-        while !self.held().any(|it| self.has_effect(it.id)) {
-            if Instant::now() >= deadline {
-                return Err(Miss::Goal("no fault took effect".to_owned()));
-            }
-            sleep(POLL_INTERVAL).await;
+        let leader = self
+            .stage
+            .leader_among(&asked)
+            .await
+            .ok_or("no node reported that it leads")?;
+        if naming.choice != NodeChoice::Leader && nodes == [leader] {
+            return Err("no follower is left".to_owned());
         }
-        Ok(())
+        Ok((nodes, Some(leader)))
     }
 
-    async fn await_effect_of(&self, id: u64, limit: Duration) -> Result<(), Miss> {
-        let deadline = Instant::now() + limit;
-        while !self.has_effect(id) && !self.stage.has_ended(id) && Instant::now() < deadline {
-            sleep(POLL_INTERVAL).await;
-        }
-        if self.has_effect(id) {
-            return Ok(());
-        }
-        Err(Miss::Goal("no fault took effect".to_owned()))
+    fn present_peers_of(&self, node: Node) -> Vec<Node> {
+        let away = self.away();
+        let mut peers = self.names.peers_of(node);
+        peers.retain(|it| !away.contains(it));
+        peers
     }
 
-    /// Timed faults may get in each other's way, so one of them is enough.
-    fn require_effects(&self) -> Result<(), MissedStep> {
-        let mut timed = self.faults.iter().filter(|it| it.step.at.is_some());
-        let has_timed_effect = timed.any(|it| self.has_effect(it.id));
-
-        for fault in &self.faults {
-            let is_excused =
-                fault.step.order.is_optional || fault.step.at.is_some() && has_timed_effect;
-            if let Some(report) = self.stage.report(fault.id)
-                && !report.effective
-                && !is_excused
-            {
-                return Err(MissedStep {
-                    position: fault.position,
-                    miss: self.stage.explain_no_effect(&report),
-                });
-            }
-        }
-        Ok(())
-    }
-
-    fn has_effect(&self, id: u64) -> bool {
-        self.stage.report(id).is_some_and(|it| it.effective)
-    }
-
-    fn held(&self) -> impl Iterator<Item = &StartedFault<'a>> {
-        self.faults.iter().filter(|it| it.is_held)
-    }
-
-    fn away(&self) -> Vec<Node> {
-        // Only the report knows the node of a role, and that a skipped fault has taken none.
-        let mut away = Vec::new();
-        for held in self.held() {
-            let names = self
-                .stage
-                .report(held.id)
-                .into_iter()
-                .flat_map(|it| it.targets);
-            let mut fault = held.fault.clone();
-            fault.targets = Targets::Nodes(names.filter_map(|it| parse_node(&it)).collect());
-            away.extend(nodes_taken_by(&fault));
-        }
-        away
-    }
-
-    fn latest(&self, filter: &FaultFilter) -> &StartedFault<'a> {
-        let latest = self.faults.iter().rfind(|it| filter.selects(it.step));
-        latest.expect("the outline has found one")
+    fn node_count(&self) -> Node {
+        self.order.nodes.len() as Node
     }
 }

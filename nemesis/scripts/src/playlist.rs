@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::{Damage, FaultKind, Node};
 
 use crate::Step;
 
@@ -23,6 +23,10 @@ pub struct Script {
     pub is_quiet: bool,
     /// Whether a seed has drawn its nodes, so that a replay may hit those with the same roles instead.
     pub has_drawn_nodes: bool,
+    /// Whether each round is a run of its own, on new nodes.
+    pub is_fresh: bool,
+    /// The nodes that first run at a `start`. Only new nodes can.
+    pub down: Vec<Node>,
     pub steps: Vec<Step>,
 }
 
@@ -58,6 +62,8 @@ impl Script {
             is_optional: true,
             is_quiet: false,
             has_drawn_nodes: false,
+            is_fresh: false,
+            down: Vec::new(),
             steps,
         }
     }
@@ -70,15 +76,28 @@ impl Script {
         }
     }
 
+    /// A command or a start may disturb the system as much as a fault, so it counts as one.
     pub fn has_faults(&self) -> bool {
-        self.steps.iter().any(|step| step.fault().is_some())
+        self.steps.iter().any(Step::is_action)
+    }
+
+    /// Whether a round may leave changes to the later ones that only its author knows.
+    pub fn leaves_changes(&self) -> bool {
+        !self.is_fresh && self.steps.iter().any(Step::is_opaque)
+    }
+
+    /// Whether it does damage that a node may keep without noticing.
+    pub fn corrupts_files(&self) -> bool {
+        let mut faults = self.steps.iter().filter_map(Step::fault);
+        faults.any(|it| it.kind() == FaultKind::Damage && it.order.damage != Some(Damage::Wipe))
     }
 
     /// Whether each round is a new try. An upgrade may have no way back, and the next round would wake up
     /// a queue that has lost its last jobs.
     pub fn can_be_repeated(&self) -> bool {
         let mut faults = self.steps.iter().filter_map(Step::fault);
-        !self.is_quiet && faults.all(|it| it.kind() != FaultKind::Upgrade)
+        let has_upgrade = faults.any(|it| it.kind() == FaultKind::Upgrade);
+        self.is_fresh || !(self.is_quiet || has_upgrade || self.leaves_changes())
     }
 }
 
@@ -93,6 +112,10 @@ impl Playlist {
 
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
         self.scripts.iter().flat_map(|script| &script.steps)
+    }
+
+    pub fn has_fresh_rounds(&self) -> bool {
+        self.scripts.iter().any(|it| it.is_fresh)
     }
 
     pub fn kinds(&self) -> Vec<FaultKind> {

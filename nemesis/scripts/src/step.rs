@@ -1,4 +1,5 @@
-//! A step of a script: it names some nodes, starts a fault, heals one, waits, or switches the load.
+//! A step of a script: it names some nodes, starts a fault, heals one, waits, runs a command, starts a
+//! node, or switches the load.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,25 +7,40 @@ use std::time::Duration;
 
 use clap::Parser;
 use tribunal_adapter::did_you_mean::did_you_mean;
-use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::schedule::Seconds;
 
+use crate::command_step::CommandStep;
 use crate::fault_order::{parse_kind, parse_time};
 use crate::fault_step::FaultStep;
-use crate::names::Naming;
+use crate::heal::FaultFilter;
+use crate::names::{Naming, address_of};
+use crate::start_step::StartStep;
 use crate::wait::Wait;
 
 /// The first words of the steps that start no fault. A system's own fault may have one of these names,
 /// and is then written with `fault` before it.
-const VERBS: [&str; 6] = ["heal", "await", "sleep", "hold", "load", "fault"];
+const VERBS: [&str; 10] = [
+    "heal",
+    "await",
+    "sleep",
+    "hold",
+    "load",
+    "run",
+    "expect",
+    "maintenance",
+    "start",
+    "fault",
+];
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     Name(Naming),
-    Start(Box<FaultStep>),
+    Fault(Box<FaultStep>),
     /// Begins to heal faults. It does not wait for their nodes, which may need a later step to get ready.
     Heal(FaultFilter),
     Await(Wait),
+    Command(CommandStep),
+    Start(StartStep),
     Sleep(Duration),
     /// Sleeps for this percentage of the age of a fault, so that the time fits any system.
     SleepShare(u8, FaultFilter),
@@ -35,24 +51,17 @@ pub enum Step {
     LoadOn,
 }
 
-/// Selects earlier faults by the words with which they were started. Without any, it selects all.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct FaultFilter {
-    kind: Option<FaultKind>,
-    targets: Option<String>,
-}
-
 impl Step {
     pub fn fault(&self) -> Option<&FaultStep> {
         match self {
-            Step::Start(fault) => Some(fault),
+            Step::Fault(fault) => Some(fault),
             _ => None,
         }
     }
 
     pub fn fault_mut(&mut self) -> Option<&mut FaultStep> {
         match self {
-            Step::Start(fault) => Some(fault),
+            Step::Fault(fault) => Some(fault),
             _ => None,
         }
     }
@@ -61,16 +70,68 @@ impl Step {
         self.fault().is_some_and(|fault| fault.at.is_some())
     }
 
+    pub fn is_expectation(&self) -> bool {
+        matches!(self, Step::Command(command) if command.expectation.is_some())
+    }
+
+    /// Whether it does something to the nodes.
+    pub fn is_action(&self) -> bool {
+        matches!(
+            self,
+            Step::Fault(_) | Step::Heal(_) | Step::Start(_) | Step::Command(_)
+        )
+    }
+
+    /// Whether only its author knows what it changes, so that no heal can undo it.
+    pub fn is_opaque(&self) -> bool {
+        match self {
+            Step::Command(command) => !command.words().is_empty(),
+            Step::Start(start) => start.has_other_command(),
+            _ => false,
+        }
+    }
+
+    /// The names, nodes, services and roles that it lists.
+    pub(crate) fn node_words(&self) -> impl Iterator<Item = &str> {
+        let lists: Vec<&String> = match self {
+            Step::Name(naming) => naming.among.iter().chain(&naming.except).collect(),
+            Step::Fault(fault) => fault
+                .order
+                .target
+                .iter()
+                .chain(&fault.order.peer)
+                .chain(&fault.links)
+                .collect(),
+            Step::Heal(filter) => filter.targets.iter().collect(),
+            Step::Await(wait) => wait.at.iter().collect(),
+            Step::Command(command) => vec![&command.nodes],
+            Step::Start(start) => vec![&start.nodes],
+            _ => Vec::new(),
+        };
+        lists.into_iter().flat_map(|it| it.split(','))
+    }
+
+    /// Its texts that may have placeholders.
+    pub fn templates(&self) -> Vec<&String> {
+        match self {
+            Step::Command(command) => command.words().iter().collect(),
+            Step::Start(start) => start
+                .settings
+                .iter()
+                .map(|(_, value)| value)
+                .chain(&start.arguments)
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// Whether it refers to the nodes with this name.
     pub fn mentions(&self, name: &str) -> bool {
-        let lists = match self {
-            Step::Name(naming) => [&naming.among, &naming.except],
-            Step::Start(fault) => [&fault.order.target, &fault.order.peer],
-            Step::Await(wait) => [&wait.at, &None],
-            _ => return false,
-        };
-        let mut names = lists.into_iter().flatten().flat_map(|it| it.split(','));
-        names.any(|it| it == name)
+        let has_address = self
+            .templates()
+            .iter()
+            .any(|it| it.contains(&address_of(name)));
+        has_address || self.node_words().any(|it| it == name)
     }
 }
 
@@ -98,6 +159,18 @@ impl FromStr for Step {
             ["load", ..] if parse_kind("load").is_err() => {
                 Err("expected `load off` or `load on`".to_owned())
             }
+            [verb @ ("run" | "expect" | "maintenance"), command @ ..]
+                if parse_kind(verb).is_err() || command.contains(&"--") =>
+            {
+                CommandStep::parse(verb, command).map(Step::Command)
+            }
+            ["start", start @ ..] if parse_kind("start").is_err() => {
+                StartStep::parse(start).map(Step::Start)
+            }
+            ["restart", ..] if parse_kind("restart").is_err() => Err(
+                "write `kill NODES --for 0s`, or `terminate NODES --for 0s` for a clean shutdown"
+                    .to_owned(),
+            ),
             ["wait", ..] if parse_kind("wait").is_err() => {
                 Err("did you mean `await`, as in `await 25 writes`, or `sleep 2s`?".to_owned())
             }
@@ -106,7 +179,7 @@ impl FromStr for Step {
             [first, ..] => Err(match did_you_mean(first, &VERBS) {
                 Some(verb) => format!("no step begins with `{first}`; did you mean `{verb}`?"),
                 None => format!(
-                    "`{first}` is not `heal`, `await`, `hold`, `sleep`, `load` or `NAME = …`; {}",
+                    "`{first}` is not `heal`, `await`, `hold`, `sleep`, `load`, `run`, `expect`, `start` or `NAME = …`; {}",
                     parse_kind(first).err().unwrap_or_default()
                 ),
             }),
@@ -116,7 +189,7 @@ impl FromStr for Step {
 
 impl From<FaultStep> for Step {
     fn from(fault: FaultStep) -> Step {
-        Step::Start(Box::new(fault))
+        Step::Fault(Box::new(fault))
     }
 }
 
@@ -124,66 +197,20 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Step::Name(naming) => naming.fmt(f),
-            Step::Start(fault) if VERBS.contains(&fault.kind().name()) => {
+            Step::Fault(fault) if VERBS.contains(&fault.kind().name()) => {
                 write!(f, "fault {fault}")
             }
-            Step::Start(fault) => fault.fmt(f),
+            Step::Fault(fault) => fault.fmt(f),
             Step::Heal(filter) => write!(f, "heal{filter}"),
             Step::Await(wait) => write!(f, "await {wait}"),
+            Step::Command(command) => command.fmt(f),
+            Step::Start(start) => start.fmt(f),
             Step::Sleep(time) => write!(f, "sleep {}", Seconds(*time)),
             Step::SleepShare(percent, filter) => write!(f, "sleep {percent}% of{filter}"),
             Step::Hold(time) => write!(f, "hold {}", Seconds(*time)),
             Step::LoadOff => f.write_str("load off"),
             Step::LoadOn => f.write_str("load on"),
         }
-    }
-}
-
-impl FaultFilter {
-    fn parse(words: &[&str]) -> Result<FaultFilter, String> {
-        let kind = match words {
-            [] | [_] => None,
-            [kind, _] if let Ok(kind) = parse_kind(kind) => Some(kind),
-            _ => return Err("expected targets such as `old`, `a,b` or `kill old`".to_owned()),
-        };
-        let targets = words.last().map(|it| it.to_string());
-        Ok(FaultFilter { kind, targets })
-    }
-
-    pub fn selects(&self, fault: &FaultStep) -> bool {
-        let has_targets = self.targets.as_ref().is_none_or(|listed| {
-            let mut targets = fault.target().split(',');
-            targets.all(|target| listed.split(',').any(|it| it == target))
-        });
-        has_targets && self.kind.is_none_or(|kind| kind == fault.kind())
-    }
-
-    /// The filter with only the targets that these steps hold. `None` if those are all, or none.
-    pub fn narrowed_to(&self, steps: &[Step]) -> Option<FaultFilter> {
-        let faults = steps.iter().filter_map(Step::fault);
-        let selected = faults.filter(|it| it.is_held() && self.selects(it));
-        let held = Vec::from_iter(selected.flat_map(|it| it.target().split(',')));
-
-        let listed = self.targets.as_ref()?;
-        let left = Vec::from_iter(listed.split(',').filter(|it| held.contains(it))).join(",");
-        (!left.is_empty() && left != *listed).then_some(FaultFilter {
-            kind: self.kind,
-            targets: Some(left),
-        })
-    }
-
-    /// Whether each of its targets belongs to one of these faults, and there is any.
-    pub(crate) fn is_covered_by(&self, selected: &[&FaultStep]) -> bool {
-        let known = Vec::from_iter(selected.iter().flat_map(|it| it.target().split(',')));
-        let mut listed = self.targets.iter().flat_map(|it| it.split(','));
-        !known.is_empty() && listed.all(|it| known.contains(&it))
-    }
-}
-
-impl fmt::Display for FaultFilter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_option(f, "", &self.kind)?;
-        write_option(f, "", &self.targets)
     }
 }
 
@@ -200,6 +227,22 @@ pub(crate) fn parse_flags<T: Parser>(words: &[&str]) -> Result<T, String> {
         let cause = Vec::from_iter(lines.take_while(|line| !is_about_command(line))).join(" ");
         cause.replacen("error: ", "", 1).replace(" tip:", ";")
     })
+}
+
+/// The words before `--`, and those after it.
+pub(crate) fn split_at_dashes<'a>(words: &'a [&'a str]) -> (&'a [&'a str], Vec<String>) {
+    let dashes = words.iter().position(|it| *it == "--");
+    let (own, rest) = words.split_at(dashes.unwrap_or(words.len()));
+    (own, rest.iter().skip(1).map(|it| it.to_string()).collect())
+}
+
+pub(crate) fn write_after_dashes(f: &mut fmt::Formatter<'_>, words: &[String]) -> fmt::Result {
+    if !words.is_empty() {
+        f.write_str(" --")?;
+    }
+    words
+        .iter()
+        .try_for_each(|word| write!(f, " {}", quote(word)))
 }
 
 /// Writes a space, the word that introduces a value if it has one, and the value.
@@ -254,6 +297,15 @@ mod tests {
             "await effect --within 2.5s --escalate 100%",
             "sleep 20% of old",
             "hold 3.5s",
+            "old = n1,n2",
+            "one = follower of db",
+            "partition a --link a,n2",
+            "await log 'saved snapshot' at n2 --within 5s",
+            "await leader at n2",
+            "run old --background --optional -- sh -c 'curl {address} | head' -- ''",
+            r"expect all '^\d+$' --within 2s --not -- get --key k",
+            "maintenance compact old",
+            "start n3 --set 'peers=a=1 b=2' --empty -- --force-new-cluster",
         ] {
             assert_eq!(text.parse::<Step>().unwrap().to_string(), text);
         }
@@ -272,7 +324,13 @@ mod tests {
             ("partition old --cutt reset", "--cut'"),
             ("kill old --at 1s", "--for"),
             ("kill old --after noon", "write:3"),
-            ("old = boss", "`leader`"),
+            ("old = the boss", "`leader`"),
+            ("run n1 etcdctl --version", "`run NODES -- COMMAND`"),
+            ("run n1 -- get k | grep v", "sh -c"),
+            ("expect n1 -- get k", "'PATTERN'"),
+            ("expect n1 ( -- get k", "regular expression"),
+            ("expect n1 v --optional -- get k", "only --within"),
+            ("start n1 --force-new-cluster", "[-- ARGUMENTS]"),
             ("leader = any", "another name"),
             ("sleep 5", "500ms"),
             ("heal a b", "`a,b`"),

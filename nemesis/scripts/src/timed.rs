@@ -93,7 +93,7 @@ fn split(
 /// has roles already, or depends on its nodes, as damage and upgrades do.
 pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Script> {
     let can_move = |step: &Step| match step {
-        Step::Start(fault) => SCRIPTED_KINDS.contains(&fault.kind()) && fault.links.is_empty(),
+        Step::Fault(fault) => SCRIPTED_KINDS.contains(&fault.kind()) && fault.links.is_empty(),
         Step::Await(wait) => wait.at.is_none(),
         _ => false,
     };

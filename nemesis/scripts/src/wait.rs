@@ -5,20 +5,20 @@ use std::num::NonZero;
 use std::time::Duration;
 
 use clap::Parser;
-use tribunal_nemesis::Strength;
 use tribunal_nemesis::schedule::Seconds;
+use tribunal_nemesis::{LogPattern, Strength};
 
 use crate::fault_order::parse_time;
-use crate::step::{parse_flags, write_option};
+use crate::step::{parse_flags, quote, write_option};
 
 const EXPECTED: &str = "expected `25 writes [at NODES]`, `3 requests at NODE`, `open-write [at NODE]`, \
                         `write-traffic at NODES`, `responses`, `success`, `failover`, \
-                        `survivors` or `effect` after `await`";
+                        `survivors`, `effect`, `leader [at NODES]` or `log 'PATTERN' [at NODES]` after `await`";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Wait {
     pub condition: Condition,
-    /// The nodes whose operations count.
+    /// The nodes whose operations, roles or logs count.
     pub at: Option<String>,
     /// Without a limit, the stage knows one that fits its system.
     pub within: Option<Duration>,
@@ -28,7 +28,7 @@ pub struct Wait {
     pub escalate: Option<Strength>,
 }
 
-/// All but the last four are a [`Goal`](crate::observations::Goal) of the clients.
+/// The first five are a [`Goal`](crate::observations::Goal) of the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     Writes(u64),
@@ -44,6 +44,9 @@ pub enum Condition {
     Survivors,
     /// The latest fault has taken effect.
     Effect,
+    Leader,
+    /// A node has logged such a line since the latest action of the script began.
+    Log(LogPattern),
 }
 
 #[derive(Parser)]
@@ -67,7 +70,10 @@ impl Wait {
             all => (all, None),
         };
 
-        let condition = Condition::parse(words, at.is_some()).ok_or(EXPECTED)?;
+        let condition = match words {
+            ["log", pattern] => Condition::Log(pattern.parse()?),
+            _ => Condition::parse(words, at.is_some()).ok_or(EXPECTED)?,
+        };
         if given.escalate.is_some() && condition != Condition::Effect {
             return Err("only `await effect` takes --escalate".to_owned());
         }
@@ -86,6 +92,13 @@ impl Wait {
 }
 
 impl Condition {
+    pub(crate) fn needs_load(self) -> bool {
+        !matches!(
+            self,
+            Condition::Effect | Condition::Leader | Condition::Log(_)
+        )
+    }
+
     fn parse(words: &[&str], has_nodes: bool) -> Option<Condition> {
         let count = |word: &str| word.parse().ok().map(NonZero::get);
         Some(match (words, has_nodes) {
@@ -98,6 +111,7 @@ impl Condition {
             (["failover"], false) => Condition::Failover,
             (["survivors"], false) => Condition::Survivors,
             (["effect"], false) => Condition::Effect,
+            (["leader"], _) => Condition::Leader,
             _ => return None,
         })
     }
@@ -117,6 +131,8 @@ impl fmt::Display for Wait {
             Condition::Failover => f.write_str("failover"),
             Condition::Survivors => f.write_str("survivors"),
             Condition::Effect => f.write_str("effect"),
+            Condition::Leader => f.write_str("leader"),
+            Condition::Log(pattern) => write!(f, "log {}", quote(pattern.as_str())),
         }?;
 
         write_option(f, "at", &self.at)?;

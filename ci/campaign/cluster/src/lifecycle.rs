@@ -37,6 +37,7 @@ use tribunal_plan::Plan;
 
 use self::lifetimes::Lifetimes;
 use self::restarts::Restarts;
+use crate::commands;
 use crate::live::LiveCluster;
 
 /// How long a node may take to stop before it is killed.
@@ -51,6 +52,8 @@ pub struct Lifecycle {
     plans: Arc<[NodePlan]>,
     /// `None` if the nodes run elsewhere, where commands have started them.
     local: Option<LocalProcesses>,
+    /// The nodes that a script starts for the first time.
+    late_nodes: Vec<Node>,
     lifetimes: Lifetimes,
     restarts: Restarts,
 }
@@ -69,6 +72,7 @@ impl Lifecycle {
             stack: system.services(),
             plans,
             local,
+            late_nodes: plan.late_nodes(),
             lifetimes: Lifetimes::new(&system.info),
             restarts: Restarts::new(system),
         }
@@ -109,7 +113,34 @@ impl LiveCluster {
         setup.disk.as_ref()?.recorder()
     }
 
-    pub(crate) fn is_running(&self, node: Node) -> bool {
+    /// Whether a node still waits for its `start`.
+    pub fn is_unstarted(&self, node: Node) -> bool {
+        self.lifecycle.late_nodes.contains(&node)
+            && matches!(self.host.state(node), ProcessState::Absent)
+    }
+
+    /// Those of these nodes that should be running by now.
+    fn due_among(&self, nodes: impl IntoIterator<Item = Node>) -> Vec<Node> {
+        nodes
+            .into_iter()
+            .filter(|node| !self.is_unstarted(*node))
+            .collect()
+    }
+
+    pub(crate) async fn launch_late(&self, node: Node, command: NodeCommand) -> Result<(), String> {
+        commands::prepare_node(&*self.run.system, self.lifecycle.plan(node)).await?;
+
+        let local = self
+            .lifecycle
+            .local
+            .as_ref()
+            .expect("only local nodes begin down");
+        let (_, setup) = local.by_node[&node].clone();
+        let started = local.supervisor.start_at(node, command, setup).await;
+        started.map(drop).map_err(order::describe_error)
+    }
+
+    pub fn is_running(&self, node: Node) -> bool {
         matches!(self.host.state(node), ProcessState::Running { .. })
     }
 

@@ -1,6 +1,7 @@
 //! The running nodes as the nemesis and the conductor see them: processes, links, and statuses.
 
 mod members;
+mod starts;
 mod versions;
 
 use std::any::Any;
@@ -16,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::service::Service;
 use tribunal_nemesis::cluster::{Dependency, QuietPeriod};
-use tribunal_nemesis::process::NodeHost;
+use tribunal_nemesis::process::{NodeCommand, NodeHost};
 use tribunal_nemesis::{
     Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
     LogPattern, MemberChanges, Network, Node, Processes, Transactions, VersionChanges, node_name,
@@ -114,16 +115,19 @@ impl LiveCluster {
     /// Lets a node restart with the command that the system has for it now.
     fn update_command(&self, plan: &NodePlan) -> Result<(), String> {
         if !self.run.system.is_elsewhere() {
-            let is_watched = self.recorder().is_none();
-            let command = commands::node_command(&*self.run.system, plan, is_watched)?;
-            self.host.set_command(plan.node, command);
+            self.host.set_command(plan.node, self.command_of(plan)?);
         }
         Ok(())
     }
 
+    fn command_of(&self, plan: &NodePlan) -> Result<NodeCommand, String> {
+        let is_watched = self.recorder().is_none() && self.run.system.described_in().is_some();
+        commands::node_command(&*self.run.system, plan, is_watched)
+    }
+
     /// Lets a node use the command for restarts from now on. Until it has served, it may still need
     /// the one that creates or joins the cluster.
-    pub(crate) fn use_restart_command(&self, plan: &NodePlan) -> Result<(), String> {
+    pub fn use_restart_command(&self, plan: &NodePlan) -> Result<(), String> {
         if self.run.system.end_first_start(plan)? {
             self.update_command(plan)?;
         }

@@ -48,6 +48,11 @@ impl RunProgress {
         }
     }
 
+    /// The same display for a further run of this command.
+    pub fn for_next_run(&self) -> RunProgress {
+        RunProgress::new(self.began, self.prefix.clone())
+    }
+
     pub fn period(&self) -> Duration {
         period(self.is_terminal)
     }

@@ -6,6 +6,7 @@
 //! | `generated`, `listed`, `timed`, `make_up` | the usual scenarios; the scripts of a file, of a schedule, and for faults that tested too little |
 //! | `casting` | what a generated script gets to know |
 //! | `stage` | the load as the player sees it |
+//! | `operator`, `step_process`, `log_watch` | the commands, starts and log lines of a script |
 //! | `failover`, `leader_claims` | the wait until other nodes have taken over |
 //! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
 //! | `journal`, `tally` | the scripts and faults as they were played, and the result of each scenario |
@@ -17,8 +18,11 @@ mod generated;
 pub mod journal;
 mod leader_claims;
 pub mod listed;
+mod log_watch;
 mod make_up;
+mod operator;
 mod stage;
+mod step_process;
 pub mod supply;
 pub mod tally;
 mod time_budget;
@@ -29,6 +33,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
+use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_cluster::readiness;
 use tribunal_nemesis::Healing;
 use tribunal_nemesis::nemesis::HeldFault;
@@ -41,6 +46,7 @@ use self::failover::{MissedFailover, Takeover};
 use self::failover_limits::FailoverLimits;
 use self::journal::FaultJournal;
 use self::leader_claims::LeaderClaims;
+use self::operator::LiveOperator;
 use self::tally::ScenarioTally;
 use self::time_budget::TimeBudget;
 use crate::digests;
@@ -56,6 +62,13 @@ const SUITE_CALM: Duration = Duration::from_millis(25);
 pub struct LiveStage<'a> {
     load: RunningLoad<'a>,
     journal: FaultJournal,
+    operator: LiveOperator<'a>,
+    /// The time at which the current round is given up.
+    deadline: Option<Instant>,
+    /// Whether a round on fresh nodes has steps left.
+    is_halfway: bool,
+    /// Set if it will never take them. It holds the clients back.
+    abandonment: Option<PauseGuard>,
     tally: ScenarioTally,
     survivors: Option<MinorityLoss>,
     missed_failovers: Vec<MissedFailover>,
@@ -77,6 +90,7 @@ pub struct LiveStage<'a> {
 #[derive(Default)]
 struct RoundSightings {
     has_write_traffic: bool,
+    has_intervention: bool,
     takeover: Option<Takeover>,
 }
 
@@ -87,6 +101,10 @@ impl<'a> LiveStage<'a> {
             budget: TimeBudget::new(load.plan, load.began),
             suite_offset: casting::first_offset(load.plan.seed),
             tally: ScenarioTally::default(),
+            operator: LiveOperator::new(load),
+            deadline: None,
+            is_halfway: false,
+            abandonment: None,
             survivors: None,
             missed_failovers: Vec::new(),
             healing: None,
@@ -102,6 +120,15 @@ impl<'a> LiveStage<'a> {
 
     /// Adds what only the stage has seen to the course.
     pub fn finish(mut self, course: &mut Course) -> (FaultJournal, ScenarioTally) {
+        course.is_abandoned = self.abandonment.is_some() || self.must_abandon();
+        if course.is_abandoned {
+            self.load.nemesis.keep_nodes_down();
+        }
+        self.journal.add_commands(self.operator.end_round());
+        course.unmet = self.operator.unmet;
+        // The rest of its script may have been meant to undo some commands.
+        course.stopped |= course.unmet.is_some();
+
         course.survivors = self.survivors;
         course.healing = self.healing.unwrap_or_default();
         if let Some(MissedFailover { time, .. }) = self.missed_failovers.pop() {
@@ -115,6 +142,22 @@ impl<'a> LiveStage<'a> {
 
         self.journal.cut_round_short();
         (self.journal, self.tally)
+    }
+
+    /// Whether the system is left in a state that no script has meant. A heal might start two clusters
+    /// then, or a check accuse one that still demands a password.
+    fn must_abandon(&self) -> bool {
+        let mut late = self.load.plan.late_nodes().into_iter();
+        late.any(|node| self.load.live.is_unstarted(node))
+            || self.is_halfway && self.operator.has_intervened()
+    }
+
+    /// A round of a file may outlast the time of its run, but only by that of a recovery.
+    fn find_deadline(&self) -> Option<Instant> {
+        let plan = self.load.plan;
+        self.load
+            .began
+            .checked_add(plan.time.limit().checked_add(plan.recovery_limit())?)
     }
 
     /// Returns false if the round will meet no request.
@@ -146,6 +189,17 @@ impl<'a> LiveStage<'a> {
         }
 
         let (script, mut index) = (&round.script, round.index);
+        let is_from_file = index.is_some() && !self.load.plan.series.is_steered();
+        self.deadline = if is_from_file {
+            self.find_deadline()
+        } else {
+            None
+        };
+        self.is_halfway = script.is_fresh;
+        self.load
+            .nemesis
+            .set_exact_targets(is_from_file && !script.has_drawn_nodes);
+
         if index.is_none() && script.has_faults() {
             index = self.journal.save_script(script, self.load.folder)?;
         }
@@ -161,7 +215,7 @@ impl<'a> LiveStage<'a> {
 
     async fn take_steps(&mut self, round: &Round) -> RoundResult {
         let (load, order) = (self.load, self.node_order(&round.label, round.turn));
-        let playing = Box::pin(player::play(&round.script.steps, &order, self));
+        let playing = Box::pin(player::play(&round.script, &order, self));
         if round.timing != Timing::RestOfLoad {
             return playing.await;
         }
@@ -185,10 +239,18 @@ impl RoundStage for LiveStage<'_> {
         self.begin_round(round)?;
 
         let mut result = self.take_steps(round).await;
+        if let Some(wrong) = self.operator.mistake.take() {
+            return Err(self
+                .load
+                .plan
+                .refuse_step(round.index.unwrap_or(0), &round.script, wrong));
+        }
         if !has_traffic {
             result = result.and(miss_first_step("the test sent no request"));
         }
 
+        self.seen.has_intervention = self.operator.has_intervened();
+        self.journal.add_commands(self.operator.end_round());
         self.journal
             .end_round(result.as_ref().err().map(|it| it.position));
         if round.script.has_faults() {
@@ -205,6 +267,9 @@ impl RoundStage for LiveStage<'_> {
 
     fn has_failed(&self) -> bool {
         !self.load.exits.is_empty()
+            || self.operator.unmet.is_some()
+            || self.operator.mistake.is_some()
+            || self.abandonment.is_some()
             || self.healing.as_ref().is_some_and(|it| !it.complete())
             || self
                 .survivors
@@ -221,7 +286,9 @@ impl RoundStage for LiveStage<'_> {
             .filter_map(|id| self.load.nemesis.report(*id));
         let is_verified =
             !self.layout.has_workload && !self.layout.is_composed() && faults.all(|it| it.healed);
-        if self.handles.is_empty() || self.healing.is_some() || is_verified {
+        if (self.handles.is_empty() || self.healing.is_some() || is_verified)
+            && !self.seen.has_intervention
+        {
             return None;
         }
         let deadline = Instant::now() + self.load.run().recovery().limit();

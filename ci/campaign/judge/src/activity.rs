@@ -110,6 +110,15 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         return vec![FailureKind::Interrupted.because(why)];
     }
 
+    if course.is_abandoned && (course.stopped || course.has_failed_round) {
+        // The violation explains all that is missing.
+        return Vec::new();
+    }
+    if course.is_abandoned {
+        let why = "the round ended halfway, so its nodes were given up without the final reads";
+        return vec![FailureKind::UnreachedStep.because(why)];
+    }
+
     let mut reasons = Vec::new();
     for fault in &course.healing.unhealed {
         reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));

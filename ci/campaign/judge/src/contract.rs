@@ -30,7 +30,14 @@ pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
     };
 
     let unpromised = system.unpromised_faults(&schedule).into_iter();
-    let kinds: BTreeSet<FaultKind> = unpromised.filter(was_injected).filter_map(kind).collect();
+    let mut kinds: BTreeSet<FaultKind> = unpromised.filter(was_injected).filter_map(kind).collect();
+
+    let played = (0..schedule.faults.len())
+        .filter(was_injected)
+        .map(|index| schedule.faults[index].clone());
+    if plan.has_unpromised_damage(&Vec::from_iter(played)) {
+        kinds.insert(FaultKind::Damage);
+    }
     kinds.into_iter().collect()
 }
 

@@ -42,6 +42,13 @@ pub fn collect(
 ) -> Vec<RunNote> {
     let mut notes = plan.system.unknown_operations();
     notes.extend(notes_on_the_end(plan, &record.course));
+    let promises = plan.system.wider_contract.lines();
+    if !promises.is_empty() {
+        notes.push(format!(
+            "the campaign file changes the contract: {}",
+            promises.join(", ")
+        ));
+    }
     if !plan.faults.is_drawn() && !plan.faults.has_steps() {
         notes.extend(record.course.faults.iter().filter_map(late_fault_note));
     }

@@ -10,7 +10,7 @@ use tribunal_plan::Plan;
 use tribunal_record::RunRecord;
 use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_report::run::{
-    ASSERTIONS, Check, DIGEST, INVARIANTS, LIVENESS, LOG, OWN_CHECK, TESTS,
+    ASSERTIONS, Check, DIGEST, EXPECT, INVARIANTS, LIVENESS, LOG, OWN_CHECK, TESTS,
 };
 use tribunal_terminal::exit::Conclusion;
 
@@ -106,6 +106,11 @@ pub const RULES: &[Rule] = &[
         "your test fails, or times out",
         Finding::EvidenceOf(&[TESTS]),
         &[Overload, Control, Contract],
+    ),
+    invalid(
+        "the output of a command is not what its `expect` says",
+        Finding::EvidenceOf(&[EXPECT]),
+        &[Overload, Contract],
     ),
     invalid(
         "a node exits or panics by itself",

@@ -11,6 +11,7 @@ use tribunal_record::meter::LoadMeter;
 use tribunal_record::timeline::Timeline;
 use tribunal_report::moments::NodeActivity;
 use tribunal_report::phase::Phase;
+use tribunal_report::rounds::EarlierRounds;
 use tribunal_report::run::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
@@ -81,6 +82,7 @@ pub fn summarize(
         faults,
         scenarios: course.scenarios.clone(),
         rounds: course.rounds.clone(),
+        earlier_rounds: EarlierRounds::default(),
         leaders: record.nodes.leaders.clone(),
         roles: record.nodes.roles.clone(),
         versions: record.nodes.versions.clone(),

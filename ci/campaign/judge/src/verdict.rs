@@ -20,8 +20,8 @@ use super::history::{self, HistoryChecks, Refutation};
 use super::live::{self, LiveResult};
 use super::rules::Case;
 use super::{
-    activity, assertions, containers, detection, invariants, leads, limits, liveness, node_ends,
-    overload, own_check, own_tests, replicas, summary, termination, traces, user_orders,
+    activity, assertions, containers, detection, expectations, invariants, leads, limits, liveness,
+    node_ends, overload, own_check, own_tests, replicas, summary, termination, traces, user_orders,
 };
 
 /// A run's report, which is not in its folder yet.
@@ -155,6 +155,7 @@ async fn check_record(
             .map(check_unreadable_answer),
     );
 
+    checks.extend(expectations::check(course));
     checks.extend(own_tests::check(record));
     checks.extend(user_orders::check_tests(course));
     checks.extend(assertions::check(record));

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use tribunal_adapter::{Manifest, toml_fields};
 
 use crate::UserOptions;
+use crate::scenarios::tables::ScenarioTable;
 use crate::system::SystemPlan;
 
 const GIT_FOLDER: &str = ".git";
@@ -22,6 +23,7 @@ pub(crate) struct CampaignPaths {
     pub system: Option<String>,
     pub test_directory: Option<PathBuf>,
     test: Vec<String>,
+    scenario: Vec<ScenarioTable>,
 }
 
 impl UserOptions {
@@ -84,7 +86,7 @@ impl CampaignPaths {
         };
 
         let system = self.system_file().map(resolve).map(into_text);
-        if !self.test.is_empty() {
+        if !self.test.is_empty() || self.scenario.iter().any(ScenarioTable::may_have_commands) {
             let written = self.test_directory.as_deref().unwrap_or(Path::new("."));
             self.test_directory = Some(resolve(written));
         }

@@ -143,23 +143,6 @@ impl SystemPlan {
         refuse!("{prefix}{name} does not claim to serve without {targets}{field}; {OR_BEYOND}")
     }
 
-    /// The first of these faults that goes beyond the contract, together with those before it.
-    pub(crate) fn find_unpromised(
-        &self,
-        faults: &[ScheduledFault],
-    ) -> Option<(usize, anyhow::Error)> {
-        let find_refusal = |faults: &[ScheduledFault]| {
-            self.services_alone().iter().find_map(|(service, alone)| {
-                let own = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
-                let exceeded = alone.fault_budget().exceeded(&own, service.count.into());
-                Some(alone.refusal(own[*exceeded.last()?].fault, ""))
-            })
-        };
-
-        find_refusal(faults)?;
-        (0..faults.len()).find_map(|last| Some((last, find_refusal(&faults[..=last])?)))
-    }
-
     pub fn is_promised(&self, schedule: &Schedule) -> bool {
         self.unpromised_faults(schedule).is_empty()
     }

@@ -88,7 +88,7 @@ impl FaultPlan {
     ) -> anyhow::Result<FaultPlan> {
         let info = &setting.system.info;
         let asks_for_all = options.faults == Some(FaultsArg::All);
-        let playlist = tables::read_playlist(options, workload)?;
+        let playlist = tables::read_playlist(options, workload, setting.system)?;
         let kinds = match (&playlist, &options.faults) {
             (Some(playlist), None) => List(playlist.kinds()),
             _ => requested_kinds(options, info),

@@ -90,6 +90,9 @@ impl Plan {
                 .collect(),
         );
 
+        // The key must still hold if the user removes `failed`.
+        usual.load.maintenance &= !self.load.maintenance;
+
         // Clients hurry only for a trigger point.
         let mut defaults = usual.write_options(folder)?;
         let mut steps = self.faults.playlist.iter().flat_map(Playlist::steps);
@@ -124,7 +127,15 @@ impl Plan {
 
         let folder = folder.canonicalize().context("find the run's folder")?;
         options.make_relative(&folder, &working_folder());
-        toml_fields::write(&options).context("write the campaign as TOML")
+        let mut text = toml_fields::write(&options).context("write the campaign as TOML")?;
+        text.extend(
+            self.system
+                .wider_contract
+                .lines()
+                .into_iter()
+                .map(|line| line + "\n"),
+        );
+        Ok(text)
     }
 
     fn write_scripts(&self) -> String {
@@ -190,6 +201,7 @@ impl Plan {
 
             // These depend on the folder, or on scripts.
             checkout: None,
+            contract: None,
             scenario: Vec::new(),
             scenario_file: None,
             repeat: None,

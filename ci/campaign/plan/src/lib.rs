@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
 //! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
+//! | [`wider_contract`] | the promises that a campaign file adds |
 //! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
 //! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
 //! | [`scenarios`] | the shape of a system for generated scripts, and the scripts of a file |
@@ -55,6 +56,7 @@ mod tests;
 mod time;
 pub mod types;
 mod variety;
+pub mod wider_contract;
 
 use std::time::Duration;
 
@@ -67,7 +69,7 @@ use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultKind, node_name};
 use tribunal_report::hosts::Hosts;
-use tribunal_scripts::Playlist;
+use tribunal_scripts::{Playlist, Step};
 use tribunal_terminal::units::Time;
 
 use self::checks::CheckPlan;
@@ -205,6 +207,12 @@ impl Plan {
             .max(2 * self.system.blocked_after())
     }
 
+    /// The nodes that wait for a `start`. Their script has the run to itself.
+    pub fn late_nodes(&self) -> Vec<u8> {
+        let scripts = self.faults.playlist.iter().flat_map(|it| &it.scripts);
+        scripts.flat_map(|it| it.down.clone()).collect()
+    }
+
     /// Half of the clients may only read, so with too few of them no write reaches the leader.
     pub fn has_writers_everywhere(&self) -> bool {
         self.load.concurrency >= 2 * u16::from(self.system.client_nodes())
@@ -223,7 +231,9 @@ impl Plan {
     /// Whether nodes, drivers or tests reach the nodes on this machine by their host names.
     pub fn needs_host_names(&self) -> bool {
         let info = &self.system.info;
-        let mut words = self.load.test.iter().flat_map(|word| Template::parse(word));
+        let steps = self.faults.playlist.iter().flat_map(Playlist::steps);
+        let typed = self.load.test.iter().chain(steps.flat_map(Step::templates));
+        let mut words = typed.flat_map(|word| Template::parse(word));
         let is_typed = info.shares_ports() && words.any(|word| word.has_host());
         is_typed || info.manifest().is_some_and(|it| it.says.needs_host_names())
     }

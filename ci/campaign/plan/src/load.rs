@@ -124,7 +124,7 @@ impl LoadPlan {
             zipf: options.zipf,
             sizes: variety::choose_sizes(options.sizes, info, workload)?,
             pressure: variety::choose_pressure(options, info, workload, time)?,
-            maintenance: variety::choose_maintenance(options.maintenance, info, workload)?,
+            maintenance: variety::choose_maintenance(options, info, workload)?,
             test: options.test.clone(),
             test_directory: choose_test_directory(options),
             has_tests: has_tests && !options.is_on_demand,

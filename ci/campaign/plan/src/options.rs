@@ -22,6 +22,7 @@ use super::fault_flags::{FaultOptions, FaultsArg};
 use super::node_counts::NodesArg;
 use super::scenarios::tables::{ScenarioTable, find_idle_key};
 use super::types::{NetKind, SettingArg};
+use super::wider_contract::WiderContract;
 use super::{CONCURRENCY_MAX, SEED_MAX};
 
 /// An option that is `None` was not given. `Plan::resolve` fills in the defaults.
@@ -142,7 +143,7 @@ pub struct UserOptions {
     /// Number of log entries after which a node compacts its log [default: the system's]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Nodes")]
     pub compact_after: Option<u32>,
-    /// Run the system's commands for maintenance during the load [default: if it has any]
+    /// Run the system's commands for maintenance during the load [default: if it has any, except in your own scenarios]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Nodes")]
     pub maintenance: Option<bool>,
     /// Change a setting of the system (see `tribunal list settings`), or a variable of a Compose file
@@ -182,12 +183,16 @@ pub struct UserOptions {
     #[arg(last = true, value_name = "COMMAND")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub test: Vec<String>,
-    /// The folder in which `test` runs.
+    /// The folder in which `test` and the commands of steps run.
     #[arg(skip)]
     pub test_directory: Option<PathBuf>,
     /// How long nodes without a fault may take to serve. The other deadlines are shares of it.
     #[arg(skip)]
     pub deadline: Option<Time>,
+    /// Further promises to which the system is held.
+    #[arg(skip)]
+    #[serde(skip_serializing)]
+    pub contract: Option<WiderContract>,
     /// The scripts of a file, and that file.
     #[arg(skip)]
     #[serde(skip_serializing)]
@@ -270,6 +275,7 @@ impl UserOptions {
             "checkout",
             "system-name",
             "scenario",
+            "contract",
             "repeat",
             "failed",
         ]);
@@ -297,6 +303,10 @@ impl UserOptions {
         toml_fields::read::<FaultOptions>(text)?;
         let mut options: UserOptions = toml_fields::read(text)?;
         options.check_ranges(&table, &flags)?;
+        if let Some(Err(what)) = options.contract.as_ref().map(WiderContract::check_names) {
+            let at = table.get("contract").map(|value| value.span().start);
+            return Err(TomlError { what, at });
+        }
         if let Some((key, why)) = find_idle_key(&options) {
             return Err(TomlError {
                 what: why.to_owned(),
@@ -386,6 +396,7 @@ impl UserOptions {
             system_name: self.system_name.or(other.system_name),
             scenario: [self.scenario, other.scenario].concat(),
             scenario_file: self.scenario_file.or(other.scenario_file),
+            contract: self.contract.or(other.contract),
             repeat: self.repeat.or(other.repeat),
             failed: self.failed.or(other.failed),
             bug: self.bug.or(other.bug),

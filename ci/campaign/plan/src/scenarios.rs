@@ -3,11 +3,15 @@
 //! | module | holds |
 //! |---|---|
 //! | `layout` | the services and edges of the system, with the faults that each may get |
+//! | `operator` | the commands and starts of scripts |
+//! | `promises` | the check of a script against the contract |
 //! | `scope` | the runs that have only random faults |
 //! | `tables` | scenarios in a campaign file |
 //! | `validation` | the check of their steps against the system |
 
 mod layout;
+mod operator;
+mod promises;
 mod scope;
 pub(crate) mod tables;
 #[cfg(test)]

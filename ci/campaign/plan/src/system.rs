@@ -18,6 +18,7 @@ use super::UserOptions;
 use super::node_counts::NodesArg;
 use super::refusals::{first_given, require_whole_milliseconds};
 use super::types::{NetKind, SettingArg};
+use super::wider_contract::WiderContract;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SystemPlan {
@@ -30,6 +31,8 @@ pub struct SystemPlan {
     pub net: NetKind,
     pub set: Vec<SettingArg>,
     pub without: Vec<String>,
+    /// The contract in `info` has these changes already.
+    pub wider_contract: WiderContract,
 
     // Only built-in systems have these.
     pub election_timeout: Option<Time>,
@@ -60,7 +63,11 @@ impl SystemPlan {
             info.bug(bug)?;
         }
 
-        let (info, nodes) = choose_nodes(options.nodes.as_ref(), info)?;
+        let (mut info, nodes) = choose_nodes(options.nodes.as_ref(), info)?;
+        let wider_contract = options.contract.clone().unwrap_or_default();
+        if info.stack().is_none() {
+            wider_contract.apply_to(&mut info.contract);
+        }
 
         let source = match info.file() {
             Some(file) => file.to_string_lossy().into_owned(),
@@ -73,6 +80,7 @@ impl SystemPlan {
             net: options.net.unwrap_or_default(),
             set: options.set.clone(),
             without: options.without.clone(),
+            wider_contract,
             election_timeout: options.election_timeout,
             heartbeat: options.heartbeat,
             disk_delay: options.disk_delay,
@@ -127,10 +135,14 @@ impl SystemPlan {
     /// Each service that runs all the time, with the plan for a system of that service alone.
     pub fn services_alone(&self) -> Vec<(StackService, SystemPlan)> {
         let stack = self.services();
-        let alone = |service: &StackService| SystemPlan {
-            info: self.info.of_service(service),
-            nodes: service.count,
-            ..self.clone()
+        let alone = |service: &StackService| {
+            let mut info = self.info.of_service(service);
+            self.wider_contract.apply_to(&mut info.contract);
+            SystemPlan {
+                info,
+                nodes: service.count,
+                ..self.clone()
+            }
         };
         stack
             .lasting_services()

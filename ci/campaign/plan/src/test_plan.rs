@@ -181,7 +181,7 @@ fn find_main_commands(
     if let Some(directory) = &load.test_directory
         && !load.test.is_empty()
     {
-        let found = typed_test(manifest, &load.test, directory);
+        let found = typed_test(Some(manifest), &load.test, directory);
         let found = found.map_err(|why| usage(format!("the command after --: {why}")))?;
         return Ok((vec![found], Vec::new()));
     }
@@ -208,12 +208,13 @@ fn table_command(
     name_and_role: (&str, TestRole),
     command: &Command<Template>,
 ) -> anyhow::Result<TestCommand> {
-    let found = find_command(manifest, name_and_role, &command.0, &manifest.here);
+    let found = find_command(Some(manifest), name_and_role, &command.0, &manifest.here);
     found.map_err(|why| usage(manifest.mistake("test", format!("`{field}`: {why}"))))
 }
 
-fn typed_test(
-    manifest: &Manifest,
+/// A command that the user has typed. A built-in system has no manifest.
+pub(crate) fn typed_test(
+    manifest: Option<&Manifest>,
     typed: &[String],
     directory: &Path,
 ) -> Result<TestCommand, String> {
@@ -226,32 +227,44 @@ fn typed_test(
         ));
     }
 
-    let parse = |word: &String| {
-        let word = fill_text(word, &manifest.says.settings).map_err(|mistake| mistake.what)?;
-        Template::parse(&word)
-    };
     let mut typed = typed.to_vec();
     if let Some(words) = container_command(&typed[0]) {
         typed.splice(..1, words);
     }
-    let words: Vec<Template> = typed.iter().map(parse).collect::<Result<_, _>>()?;
+    let words: Vec<Template> = typed
+        .iter()
+        .map(|word| parse_word(manifest, word))
+        .collect::<Result<_, _>>()?;
     find_command(manifest, ("test", TestRole::Command), &words, directory)
+}
+
+pub(crate) fn parse_word(manifest: Option<&Manifest>, word: &str) -> Result<Template, String> {
+    let settings = manifest
+        .map(|it| it.says.settings.clone())
+        .unwrap_or_default();
+    Template::parse(&fill_text(word, &settings).map_err(|mistake| mistake.what)?)
 }
 
 /// Checks that the files of a command exist. One that runs only after the heal would otherwise look
 /// like a violation.
 fn find_command(
-    manifest: &Manifest,
+    manifest: Option<&Manifest>,
     (name, role): (&str, TestRole),
     words: &[Template],
     directory: &Path,
 ) -> Result<TestCommand, String> {
-    let text_of = |word: &Template| word.fill_without_node(&manifest.here);
+    let here = manifest.map_or(directory, |it| &it.here);
+    let text_of = |word: &Template| word.fill_without_node(here);
     let first = text_of(&words[0]);
     let program = if first.contains('/') {
         Some(directory.join(&first)).filter(|path| path.is_file())
-    } else {
+    } else if let Some(manifest) = manifest {
         manifest.program(&first, "").ok()
+    } else {
+        let folders = std::env::var_os("PATH").unwrap_or_default();
+        std::env::split_paths(&folders)
+            .map(|it| it.join(&first))
+            .find(|it| it.is_file())
     };
     let program = program.ok_or_else(|| format!("the program `{first}` was not found"))?;
 

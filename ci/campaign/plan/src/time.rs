@@ -39,6 +39,15 @@ impl LoadTime {
         }
     }
 
+    /// The time that the user has set, or else what is left of it for one of several runs.
+    pub fn limit(self) -> Duration {
+        if self.can_grow {
+            self.most
+        } else {
+            self.length.0
+        }
+    }
+
     pub fn fixed(length: Time) -> LoadTime {
         LoadTime {
             length,

@@ -109,18 +109,22 @@ fn has_fixed_load(info: &SystemInfo) -> bool {
 }
 
 pub fn choose_maintenance(
-    asked: Option<bool>,
+    options: &UserOptions,
     info: &SystemInfo,
     workload: &WorkloadInfo,
 ) -> anyhow::Result<bool> {
     let has_commands = info.services().any(|it| !it.maintenance.is_empty());
-    if asked == Some(true) && !has_commands {
+    if options.maintenance == Some(true) && !has_commands {
         let name = &info.name;
         refuse!("{name} has no commands under [maintenance]; leave out --maintenance");
     }
 
-    // The user's tests may not expect them: a compaction takes old revisions away.
-    Ok(asked.unwrap_or(has_commands && !workload.has_only_tests()))
+    // Until a37c0ec0, `shrink` left the key out of a test that needs it.
+    let has_own_steps = !options.scenario.is_empty() && options.failed.is_none();
+
+    // The user's tests and steps may not expect them: a compaction takes old revisions away.
+    let is_usual = has_commands && !workload.has_only_tests() && !has_own_steps;
+    Ok(options.maintenance.unwrap_or(is_usual))
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use tribunal_nemesis::{FaultReport, Healing, node_name};
 use tribunal_report::rounds::RoundReport;
 use tribunal_report::scenarios::ScenarioReport;
 use tribunal_runtime::adapter::NodeNumber;
+use tribunal_scripts::player::UnmetExpectation;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
 
@@ -34,6 +35,10 @@ pub struct Course {
     pub rounds: Vec<RoundReport>,
     /// The reason why a script of the plan has not had its rounds.
     pub unreached: Option<String>,
+    /// The `expect` that has failed, with the time of the history at which it did.
+    pub unmet: Option<(Duration, UnmetExpectation)>,
+    /// Set if a round has ended halfway through changes that no heal undoes. Its nodes stay as they are.
+    pub is_abandoned: bool,
     /// Describes a crash or a promised failover that the run should have reached.
     pub missed_essentials: Option<String>,
     /// The time of the history at which a check during the load first saw a violation.
@@ -87,7 +92,7 @@ pub struct Course {
 
 impl Course {
     pub fn has_ended_early(&self) -> bool {
-        self.interrupted || self.stopped || self.flood.is_some()
+        self.interrupted || self.stopped || self.is_abandoned || self.flood.is_some()
     }
 
     /// The cause of an interruption, in words.

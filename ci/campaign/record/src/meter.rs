@@ -80,6 +80,8 @@ pub struct LoadMeter {
     /// The operations before the first fault that a healthy node with their key would accept.
     before_faults: OpCounts,
     pub first_ok: Option<Duration>,
+    /// The times in which the commands of a script, or its late nodes, may have kept the system from serving.
+    pub interventions: Vec<Range<Duration>>,
     outages: OutageLog,
     /// These three cover only the load.
     pub read_outages: OutageLog,

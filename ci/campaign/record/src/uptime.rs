@@ -123,6 +123,7 @@ impl OutageCauses {
     fn new(plan: &Plan, meter: &LoadMeter, faults: &[FaultReport]) -> OutageCauses {
         let injected = faults.iter().filter(|it| it.outcome != Outcome::Skipped);
         let mut faults: Vec<Span> = injected.map(fault_window).collect();
+        faults.extend(meter.interventions.iter().cloned());
         faults.sort_by_key(|span| span.start);
 
         let between_requests = Duration::from_secs_f64(plan.load.rate.recip().min(3600.0));

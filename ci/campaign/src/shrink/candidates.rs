@@ -50,7 +50,7 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
         rounds = FURTHER_ROUNDS;
     }
 
-    if failed.suspects.len() != 1 {
+    if failed.suspects.len() != 1 && !failed.all.iter().any(Script::leaves_changes) {
         failed.suspects.sort_by_key(|it| it.began_ms);
         let pass: Duration = failed.suspects.iter().map(|it| it.round_time).sum();
         let scripts = failed.suspects.into_iter().map(|it| it.script);
@@ -61,10 +61,20 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
     let mut plans = Vec::new();
     for (scripts, time) in tries {
         let mut next = with_scripts(plan, scripts);
-        next.time.length = Time(time.max(FIRST_TRY_MIN));
+        if !next.time.can_grow {
+            next.time.length = Time(time.max(FIRST_TRY_MIN));
+        }
         plans.push(next);
     }
     plans
+}
+
+/// An `expect` may also be about what the load or the maintenance does.
+pub fn has_expectation(plan: &Plan) -> bool {
+    scripts_of(plan)
+        .iter()
+        .flat_map(|it| &it.steps)
+        .any(Step::is_expectation)
 }
 
 pub fn scripts_of(plan: &Plan) -> &[Script] {
@@ -77,6 +87,10 @@ pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
     if scripts.is_empty() {
         scripts.push(Script::generated("load", vec![Step::Sleep(CALM_ROUND)]));
     }
+    // Commands may not bear another pass.
+    if scripts.iter().any(Script::leaves_changes) {
+        return plan.with_playlist(Playlist::new(scripts), None);
+    }
     if let [only] = &mut scripts[..] {
         only.rounds = 1;
         only.is_optional = !only.can_be_repeated();
@@ -86,7 +100,13 @@ pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
 
 pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
     let mut scripts = scripts_of(plan).to_vec();
-    scripts.drain(group);
+    let has_later_expect = scripts[group.end..]
+        .iter()
+        .flat_map(|it| &it.steps)
+        .any(Step::is_expectation);
+    if !has_later_expect {
+        scripts.drain(group);
+    }
     with_scripts(plan, scripts)
 }
 
@@ -94,11 +114,22 @@ pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
 ///
 /// A heal goes only with its fault. So no wait ever has more nodes away than it had, and a fixed system
 /// can still meet it. A failover is always awaited, or the test would depend on the speed of its host.
+///
+/// An `expect` keeps all steps before it. Without one that it needs, it would fail on a fixed system too,
+/// and no run on this one can show that.
 pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
     let mut places = Vec::new();
     for (index, script) in scripts_of(plan).iter().enumerate() {
         for (position, step) in script.steps.iter().enumerate() {
-            if !matches!(step, Step::Name(_) | Step::Heal(_)) && !awaits_failover(step) {
+            // The steps that change a cluster for good only make sense together.
+            if step.is_expectation() || script.is_fresh && step.is_opaque() {
+                places.clear();
+            }
+            let is_bound = script.is_fresh && step.is_opaque() && !step.is_expectation();
+            if !matches!(step, Step::Name(_) | Step::Heal(_) | Step::Start(_))
+                && !awaits_failover(step)
+                && !is_bound
+            {
                 places.push((index, position));
             }
         }
@@ -123,8 +154,9 @@ pub fn without_steps(plan: &Plan, places: &[(usize, usize)]) -> Plan {
         scripts[*index].steps.remove(*position);
     }
 
-    for Script { steps, .. } in &mut scripts {
-        while let Some(position) = find_idle_step(steps, plan.system.nodes) {
+    for script in &mut scripts {
+        while let Some(position) = find_idle_step(script, plan.system.nodes) {
+            let steps = &mut script.steps;
             match steps[position].clone() {
                 // Some of its targets may still have their fault.
                 Step::Heal(filter) if let Some(rest) = filter.narrowed_to(&steps[..position]) => {
@@ -133,25 +165,29 @@ pub fn without_steps(plan: &Plan, places: &[(usize, usize)]) -> Plan {
                 _ => drop(steps.remove(position)),
             }
         }
-        start_timed_faults_early(steps);
+        if !script.steps.iter().any(Step::is_opaque) {
+            start_timed_faults_early(&mut script.steps);
+        }
     }
     with_scripts(plan, scripts)
 }
 
 /// A step that has lost its purpose with another one.
-fn find_idle_step(steps: &[Step], nodes: Node) -> Option<usize> {
-    if let Err(wrong) = Outline::of(steps, nodes) {
-        return Some(wrong.position);
+fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
+    let steps = &script.steps;
+    if let Err(wrong) = Outline::of(script, nodes) {
+        return Some(wrong.position).filter(|it| *it < steps.len());
     }
 
-    (0..steps.len()).find(|position| {
+    let first = steps.iter().rposition(Step::is_expectation).unwrap_or(0);
+    (first..steps.len()).find(|position| {
         let (earlier, later) = (&steps[..*position], &steps[position + 1..]);
         match &steps[*position] {
             Step::Name(naming) => later.iter().all(|it| !it.mentions(&naming.name)),
             Step::Heal(_) => later.is_empty(),
             step if awaits_failover(step) => {
                 let mut since_last = earlier.iter().rev().take_while(|it| !awaits_failover(it));
-                !since_last.any(|it| matches!(it, Step::Start(_) | Step::Heal(_)))
+                !since_last.any(Step::is_action)
             }
             _ => false,
         }
@@ -178,7 +214,13 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
     }
 
     let mut scripts = scripts_of(plan).to_vec();
-    for Script { steps, .. } in &mut scripts {
+    for script in &mut scripts {
+        // A command may count on any node.
+        let steps = &mut script.steps;
+        if steps.iter().any(Step::is_opaque) || !script.down.is_empty() {
+            return None;
+        }
+
         for gone in FEW_NODES + 1..=plan.system.nodes {
             let heir = (gone - 1) % FEW_NODES + 1;
             rename_target(steps, &node_name(gone), &node_name(heir));
@@ -192,7 +234,7 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
         }
 
         // Without a majority, a fixed system would never meet its waits.
-        if Outline::of(steps, FEW_NODES).ok()?.most_away_in_a_wait > 1 {
+        if Outline::of(script, FEW_NODES).ok()?.most_away_in_a_wait > 1 {
             return None;
         }
     }
@@ -201,4 +243,28 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
     smaller.system.nodes = FEW_NODES;
     smaller.system.check_settings().ok()?;
     Some(smaller)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+
+    #[test]
+    fn nothing_before_an_expect_is_dropped_or_repeated() {
+        let plan = resolved(json!({"system": "raft", "scenario": [
+            {"name": "set-up", "steps": ["run n1 -- put k v"]},
+            {"name": "test", "steps": ["kill n1", "start n1", "expect n1 v -- get k", "run n2 -- true"]},
+        ]}))
+        .unwrap();
+        assert_eq!(droppable_steps(&plan), [(1, 2), (1, 3)]);
+        assert_eq!(without_scripts(&plan, 0..1), plan);
+        assert_eq!(with_few_nodes(&plan), None);
+
+        // If the failure needs no `expect`, the rest is free.
+        let without_it = without_steps(&plan, &[(1, 2)]);
+        assert_eq!(droppable_steps(&without_it), [(0, 0), (1, 0), (1, 2)]);
+    }
 }

@@ -15,8 +15,8 @@ use tribunal_plan::Plan;
 use tribunal_terminal::units::{Time, whole_millis};
 
 use super::candidates::{
-    SIMPLIFICATIONS, droppable_faults, droppable_steps, scripts_of, with_few_nodes,
-    without_scripts, without_steps,
+    SIMPLIFICATIONS, droppable_faults, droppable_steps, has_expectation, scripts_of,
+    with_few_nodes, without_scripts, without_steps,
 };
 use super::tally::RunTally;
 
@@ -141,7 +141,9 @@ impl<T: PlanRunner> Shrinker<'_, T> {
 
         // This speeds up all later runs.
         self.runner.begin_step("a plainer load");
-        self.simplify_load()?;
+        if !has_expectation(self.best()) {
+            self.simplify_load()?;
+        }
 
         self.runner.begin_step("fewer faults");
         self.drop_groups(
@@ -214,7 +216,11 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             let (mut plan, tally) = self.kept[self.kept.len() - 1].clone();
             let ends_early = tally.time / tally.runs + 2 * WARM_UP < plan.time.length.0;
             plan.time.length.0 /= 2;
-            if ends_early || tally.rounds <= tally.runs || !self.try_plan(plan)? {
+            if ends_early
+                || plan.time.can_grow
+                || tally.rounds <= tally.runs
+                || !self.try_plan(plan)?
+            {
                 return Ok(());
             }
         }

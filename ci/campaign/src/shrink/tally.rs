@@ -4,8 +4,8 @@ use std::ops::AddAssign;
 use std::time::Duration;
 
 use tribunal_plan::Plan;
-use tribunal_scripts::Playlist;
 use tribunal_scripts::playlist::RoundRate;
+use tribunal_scripts::{Playlist, Script};
 
 use super::candidates::scripts_of;
 use crate::suspects::BETWEEN_ROUNDS;
@@ -98,6 +98,7 @@ impl RunTally {
             None => self.rounds_needed(),
         };
         match &mut playlist.scripts[..] {
+            all if all.iter().any(Script::leaves_changes) => {}
             [only] => only.rounds = rounds,
             all => {
                 let pass = all.iter().map(|it| it.rounds).sum();

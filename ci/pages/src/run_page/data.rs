@@ -54,6 +54,8 @@ pub struct PlotData {
     pub faults: Vec<PlotFault>,
     pub leaders: Vec<Leadership>,
     pub maintenance: Vec<PlotMaintenance>,
+    /// The commands of scripts, under their verbs.
+    pub commands: Vec<PlotMaintenance>,
     /// Those that run all the time. Empty for a system with one kind of node.
     pub services: Vec<ServiceReport>,
     /// Outages while no fault was active.
@@ -207,6 +209,7 @@ pub fn from_events(
         outages,
         leaders: report.leaders.clone(),
         maintenance: maintenance(report),
+        commands: commands(report),
         services: Vec::from_iter(report.services.iter().filter(|it| !it.once).cloned()),
         pressure_end_ms: pressure_end.map(ms),
         final_reads_ms: final_reads.map(ms),
@@ -306,6 +309,15 @@ fn maintenance(report: &SavedReport) -> Vec<PlotMaintenance> {
         }));
     }
     all
+}
+
+fn commands(report: &SavedReport) -> Vec<PlotMaintenance> {
+    let all = report.rounds.iter().flat_map(|it| &it.commands);
+    let plotted = all.map(|command| PlotMaintenance {
+        name: command.verb.clone(),
+        span: command.span.clone(),
+    });
+    plotted.collect()
 }
 
 fn faults(report: &SavedReport, outages: &OutageLog) -> Vec<PlotFault> {

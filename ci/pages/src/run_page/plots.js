@@ -48,7 +48,10 @@ function leaderLane(node) {
   return service ? `${service.name} leader` : 'leader';
 }
 
-const maintenanceLane = ({ name }) => `maintenance: ${name}`;
+const commands = [
+  ...gathered.commands.map(command => ({ ...command, lane: `step: ${command.name}` })),
+  ...gathered.maintenance.map(command => ({ ...command, lane: `maintenance: ${command.name}` })),
+];
 
 const rounds = verdict.rounds ?? [];
 
@@ -59,7 +62,7 @@ const lanes = [...new Set([
   ...namedNodes,
   ...faultLanes.filter(isEdge).sort(),
   ...faultLanes,
-  ...gathered.maintenance.map(maintenanceLane),
+  ...commands.map(command => command.lane),
 ])];
 
 // Left of the plots stand their scales, and the names of the lanes.
@@ -166,7 +169,7 @@ function drawLanes() {
     if (name) text(name, left + 3, top + 10, colours.ink);
   }
   drawRounds();
-  drawMaintenance();
+  drawCommands();
 }
 
 // The round of the violation has a frame, and one that missed a wait is pale.
@@ -192,14 +195,14 @@ function drawRounds() {
 }
 
 // A command that failed has the colour of an unknown outcome.
-function drawMaintenance() {
+function drawCommands() {
   const free = lanes.map(() => 0);
-  for (const command of gathered.maintenance) {
+  for (const command of commands) {
     const [left, right] = [x(command.from_ms), x(command.until_ms)];
     if (right < LEFT || left > width()) continue;
     const begin = Math.max(left, LEFT);
     const wide = Math.max(right - begin, 2);
-    const lane = lanes.indexOf(maintenanceLane(command));
+    const lane = lanes.indexOf(command.lane);
     paint.fillStyle = command.ok ? colours['fault-line'] : colours.info;
     paint.fillRect(begin, 2 + lane * LANE, wide, LANE - 3);
 

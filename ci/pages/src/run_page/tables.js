@@ -151,6 +151,12 @@ table(byId('faults'), 'The round of the violation', ['step', 'at', 'does'], (fai
   from: failedRound.from_ms,
   until: failedRound.until_ms,
 })));
+const commandRows = rounds.flatMap(round => (round.commands ?? []).map(command => ({
+  cells: [`${round.scenario} #${round.round}`, String(command.step), command.node, lengthOf(command.from_ms), command.ok ? 'ok' : 'failed', command.line],
+  from: command.from_ms,
+  until: command.until_ms,
+})));
+table(byId('faults'), 'Commands', ['round', 'step', 'node', 'at', 'result', 'command'], commandRows);
 table(byId('faults'), 'Scenarios', ['scenario', 'result', 'times', 'reason'], (verdict.scenarios ?? []).map(scenario => ({
   cells: [
     scenario.name,

@@ -8,7 +8,7 @@ use tribunal_report::fault_words::ends_of;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::sparkline::sparkline;
 
-use super::data::{PlotData, PlotFault, TimeBucket};
+use super::data::{PlotData, PlotFault, PlotMaintenance, TimeBucket};
 
 /// The width reserved for the highest value next to a chart.
 const LABEL_WIDTH: usize = 20;
@@ -68,7 +68,12 @@ pub fn chart(data: &PlotData, widest: usize) -> String {
     } else {
         FaultRows::ByTarget
     };
-    draw(data, widest, rows, maintenance_bars(data))
+    draw(
+        data,
+        widest,
+        rows,
+        command_bars("maintenance", &data.maintenance),
+    )
 }
 
 /// Draws all faults in one row if there would be many.
@@ -94,6 +99,7 @@ fn draw<'a>(
 ) -> String {
     let mut bars = leader_bars(data);
     bars.extend(fault_bars(data, fault_rows));
+    bars.extend(command_bars("commands", &data.commands));
     bars.extend(last_bars);
     let lengths = bars.iter().map(|bar| bar.row.chars().count());
     let beside = lengths.fold("ok/s".len(), usize::max).min(NAME_WIDTH_MAX);
@@ -151,9 +157,9 @@ fn leader_bars(data: &PlotData) -> Vec<Bar<'_>> {
     bars.collect()
 }
 
-fn maintenance_bars(data: &PlotData) -> Vec<Bar<'_>> {
-    let bars = data.maintenance.iter().map(|it| Bar {
-        row: "maintenance".to_owned(),
+fn command_bars<'a>(row: &str, commands: &[PlotMaintenance]) -> Vec<Bar<'a>> {
+    let bars = commands.iter().map(|it| Bar {
+        row: row.to_owned(),
         word: "",
         label: it.name.clone(),
         filler: '.',

@@ -49,7 +49,7 @@ pub async fn run_until_failure(
         let stop = interrupt.clone();
         let (report, _) = single::run(plan, FaultSource::Plan, out, false, stop, progress).await?;
 
-        rounds += count_rounds(plan, &report);
+        rounds += report.earlier_rounds.met as usize + count_rounds(plan, &report);
         let verdict = report.verdict;
         if deciding.as_ref().is_none_or(|it| it.verdict < verdict) {
             deciding = Some(report);

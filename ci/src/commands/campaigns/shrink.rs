@@ -183,6 +183,15 @@ impl PlanRunner for ShrinkRunner {
         self.count += 1;
         let mut tally = tally_rounds(&report);
         let took = Duration::from_secs_f64(report.seconds);
+        // A round on fresh nodes includes their start.
+        if plan
+            .faults
+            .playlist
+            .as_ref()
+            .is_some_and(|it| it.has_fresh_rounds())
+        {
+            tally.time = took;
+        }
         self.overhead = took.saturating_sub(tally.time);
 
         if has_failed(&report, &self.target.checker) {
@@ -370,8 +379,8 @@ fn tally_rounds(report: &RunReport) -> RunTally {
     let missed = earlier.len() - count_met(earlier);
     RunTally {
         runs: 1,
-        rounds: (rounds.len() - missed) as u32,
-        missed_rounds: missed as u32,
+        rounds: (rounds.len() - missed) as u32 + report.earlier_rounds.met,
+        missed_rounds: missed as u32 + report.earlier_rounds.missed,
         time: Duration::from_millis(until_ms - from_ms),
         ..RunTally::default()
     }

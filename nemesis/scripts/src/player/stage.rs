@@ -1,13 +1,17 @@
 //! The cluster, its nemesis and its clients, as the player sees them.
 
+use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
+use tokio::time::Instant;
 use tribunal_nemesis::schedule::ScheduledFault;
-use tribunal_nemesis::{FaultReport, Node};
+use tribunal_nemesis::{BoxFuture, FaultReport, LogPattern, Node};
 
+use crate::command_step::{CommandStep, Expectation};
 use crate::fault_step::FaultStep;
 use crate::observations::Goal;
+use crate::start_step::StartStep;
 use crate::wait::Wait;
 
 /// The reason why a round does not count.
@@ -43,6 +47,20 @@ pub trait Stage {
     /// Learns that the step at this position begins.
     fn note_step(&mut self, position: usize);
 
+    /// Learns that no step follows, and whether none has missed. The heal comes next.
+    async fn note_end_of_steps(&mut self, are_met: bool);
+
+    /// The time at which the run gives its round up.
+    fn deadline(&self) -> Option<Instant>;
+
+    fn operator(&mut self) -> &mut dyn Operator;
+
+    /// Whether the process of a node lives, and is not paused.
+    fn is_running(&self, node: Node) -> bool;
+
+    /// The links that a fault cuts now, each from one node to another.
+    fn links_cut_by(&self, id: u64) -> Vec<(Node, Node)>;
+
     /// Whether more faults could only hide what has happened.
     fn is_broken(&self) -> bool;
 
@@ -54,6 +72,9 @@ pub trait Stage {
 
     /// Asks these nodes once.
     async fn leader_among(&self, nodes: &[Node]) -> Option<Node>;
+
+    /// The same with the leader of each shard. Empty while two nodes claim one role in one epoch.
+    async fn current_leaders(&self, nodes: &[Node]) -> Vec<Node>;
 
     /// Whether the contract allows these faults at the same time.
     fn allows(&self, faults: Vec<ScheduledFault>) -> bool;
@@ -67,7 +88,8 @@ pub trait Stage {
     /// Lets the heal begin.
     fn release(&mut self, id: u64);
 
-    async fn await_in_place(&self, id: u64);
+    /// Returns false if that takes too long.
+    async fn await_in_place(&self, id: u64) -> bool;
 
     async fn await_end(&self, id: u64);
 
@@ -93,4 +115,87 @@ pub trait Stage {
 
     /// Waits until all nodes serve that this fault has spared.
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss>;
+}
+
+/// The means of a person at the terminal. A command is known by its id.
+pub trait Operator {
+    /// Returns when its process runs.
+    fn begin_command<'a>(&'a mut self, node: Node, step: &'a CommandStep) -> BoxFuture<'a, usize>;
+
+    /// Stops it, unless it ends within the limit.
+    fn end_command(&mut self, id: usize, limit: Duration) -> BoxFuture<'_, CommandOutcome>;
+
+    /// Learns of a violation, after which the stage is broken.
+    fn note_unmet(&mut self, unmet: UnmetExpectation);
+
+    /// Changes a node that is down for its next start. One that has never run also starts.
+    fn prepare_start<'a>(
+        &'a mut self,
+        node: Node,
+        step: &'a StartStep,
+    ) -> BoxFuture<'a, Result<(), String>>;
+
+    /// Learns that this start has happened.
+    fn note_started(&mut self, node: Node) -> Result<(), String>;
+
+    /// Whether a node has had its first start in this round, and has not been ready since.
+    fn is_starting(&mut self, node: Node) -> BoxFuture<'_, bool>;
+
+    /// Forgets all lines so far, and looks for these from now on.
+    fn watch_logs(&mut self, patterns: &[LogPattern]);
+
+    /// Whether one of these nodes has logged a match that no earlier call has taken.
+    fn take_log_line(&mut self, pattern: LogPattern, nodes: &[Node]) -> bool;
+}
+
+#[derive(Clone, Debug)]
+pub struct CommandOutcome {
+    pub end: CommandEnd,
+    /// Its standard output and standard error.
+    pub output: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CommandEnd {
+    Succeeded,
+    /// In words, such as `exited with code 1`.
+    Failed(String),
+    Stopped,
+}
+
+#[derive(Clone, Debug)]
+pub struct UnmetExpectation {
+    pub node: Node,
+    pub expected: Expectation,
+    pub within: Option<Duration>,
+    /// The time of all tries, and the last of them.
+    pub took: Duration,
+    pub outcome: CommandOutcome,
+}
+
+impl CommandOutcome {
+    /// A message shows so much of a line. JSON often comes as a single one.
+    pub const LINE_LENGTH_MAX: usize = 300;
+
+    /// A pattern may be that of an error, so only its absence needs exit code 0.
+    pub fn satisfies(&self, step: &CommandStep) -> bool {
+        let has_succeeded = self.end == CommandEnd::Succeeded;
+        match &step.expectation {
+            Some(expected) if expected.is_negated => has_succeeded && !expected.is_in(&self.output),
+            Some(expected) => {
+                expected.is_in(&self.output) && (has_succeeded || !self.output.is_empty())
+            }
+            None => has_succeeded,
+        }
+    }
+}
+
+impl fmt::Display for CommandEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            CommandEnd::Succeeded => "exited with code 0",
+            CommandEnd::Failed(how) => how,
+            CommandEnd::Stopped => "did not end in time",
+        })
+    }
 }

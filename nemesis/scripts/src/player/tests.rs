@@ -1,183 +1,23 @@
 //! The player on the paused clock, against a cluster without processes.
 
-use std::ops::Range;
-use std::rc::Rc;
+mod fake_stage;
+mod grammar;
 
-use serde_json::json;
-use tribunal_nemesis::{FaultKind, FaultReport, Strength};
+use tokio::time::timeout;
 
+use self::fake_stage::{FakeStage, RUN_TIME, SECOND};
 use super::*;
 use crate::outline::Outline;
 
-const SECOND: Duration = Duration::from_secs(1);
-const ELECTION: Duration = Duration::from_secs(2);
-const RESTART: Duration = Duration::from_secs(3);
-
-/// Three nodes. n3 leads, and claims that even when it is cut off. n2 follows it after an election.
-/// A majority takes a second for any goal. No trigger point comes, and no weak loss has an effect.
-struct FakeStage {
-    began: Instant,
-    /// Each fault with the time at which its heal begins.
-    faults: Vec<(ScheduledFault, Option<Instant>)>,
-    faults_max: usize,
-    /// Each pause of the load has a clone.
-    load: Rc<()>,
-    events: Vec<String>,
-}
-
-impl FakeStage {
-    fn add(&mut self, fault: ScheduledFault, at: Instant, is_held: bool) -> u64 {
-        self.log(at, fault.fault.name(), &fault);
-        let heal = (!is_held).then_some(at + fault.lasts);
-        self.faults.push((fault, heal));
-        self.faults.len() as u64 - 1
-    }
-
-    fn log(&mut self, at: Instant, verb: &str, fault: &ScheduledFault) {
-        let seconds = (at - self.began).as_secs();
-        let idle = if Rc::strong_count(&self.load) > 1 {
-            " idle"
-        } else {
-            ""
-        };
-        self.events
-            .push(format!("{seconds}s {verb} {}{idle}", fault.targets));
-    }
-}
-
-impl Stage for FakeStage {
-    type LoadPause = Rc<()>;
-
-    async fn pause_load(&mut self) -> Result<Rc<()>, Miss> {
-        Ok(Rc::clone(&self.load))
-    }
-
-    fn note_step(&mut self, _: usize) {}
-
-    fn is_broken(&self) -> bool {
-        let mut faults = self.faults.iter();
-        faults.any(|(it, _)| it.fault == FaultKind::Terminate)
-    }
-
-    fn recovery_limit(&self) -> Duration {
-        30 * SECOND
-    }
-
-    fn request_limit(&self) -> Duration {
-        6 * SECOND
-    }
-
-    async fn leader_among(&self, nodes: &[Node]) -> Option<Node> {
-        match nodes {
-            [.., 3] => Some(3),
-            [1, 2] if self.began.elapsed() >= ELECTION => Some(2),
-            _ => None,
-        }
-    }
-
-    fn allows(&self, faults: Vec<ScheduledFault>) -> bool {
-        faults.len() <= self.faults_max
-    }
-
-    fn start(&mut self, fault: ScheduledFault, step: &FaultStep) -> u64 {
-        self.add(fault, Instant::now(), step.is_held())
-    }
-
-    fn start_timed(&mut self, faults: Vec<ScheduledFault>, _: Option<Duration>) -> Range<u64> {
-        let first = self.faults.len() as u64;
-        for fault in faults {
-            self.add(fault.clone(), self.began + fault.at, false);
-        }
-        first..self.faults.len() as u64
-    }
-
-    fn release(&mut self, id: u64) {
-        self.faults[id as usize].1 = Some(Instant::now());
-        self.log(Instant::now(), "heal", &self.faults[id as usize].0.clone());
-    }
-
-    async fn await_in_place(&self, _: u64) {}
-
-    async fn await_end(&self, id: u64) {
-        while !self.has_ended(id) {
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    fn has_ended(&self, id: u64) -> bool {
-        let (fault, Some(heal)) = &self.faults[id as usize] else {
-            return false;
-        };
-        match fault.fault {
-            FaultKind::Kill => Instant::now() >= *heal + RESTART,
-            // Its links are verified only when no other fault cuts them.
-            FaultKind::Partition if self.faults.iter().any(|it| it.1.is_none()) => false,
-            _ => Instant::now() >= *heal,
-        }
-    }
-
-    fn report(&self, id: u64) -> Option<FaultReport> {
-        let (fault, _) = &self.faults[id as usize];
-        let is_skipped = fault.after.is_some();
-        let hit = if is_skipped {
-            String::new()
-        } else {
-            fault.targets.to_string().replace("leader", "n3")
-        };
-        let report = json!({
-            "id": id, "fault": fault.fault, "shape": null, "targets": Vec::from_iter(hit.split(',')), "healed": true,
-            "outcome": if is_skipped { "skipped" } else { "installed" },
-            "effective": !is_skipped && fault.strength != Some(Strength::Percent(1)),
-            "evidence": {"says": "", "facts": {}}, "began_ns": 0,
-        });
-        Some(serde_json::from_value(report).unwrap())
-    }
-
-    fn explain_no_effect(&self, _: &FaultReport) -> Miss {
-        Miss::NotApplicable("no effect")
-    }
-
-    async fn await_goal(&self, _: Goal, away: &[Node], limit: Duration) -> bool {
-        let has_majority = away.len() < 2;
-        sleep(if has_majority { SECOND } else { limit }).await;
-        has_majority
-    }
-
-    async fn await_write_traffic(&mut self, _: &[Node], _: Duration) -> Result<(), Miss> {
-        Ok(())
-    }
-
-    async fn await_failover(
-        &mut self,
-        _: &Wait,
-        away: &[Node],
-        only_fault: Option<&ScheduledFault>,
-    ) -> Result<(), Miss> {
-        let is_alone = only_fault.is_some();
-        self.events.push(format!("failover {away:?} {is_alone}"));
-        Ok(())
-    }
-
-    async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
-        self.log(Instant::now(), "survive", fault);
-        Ok(())
-    }
-}
-
 async fn played_with(script: &str, turn: usize, faults_max: usize) -> String {
     let steps = Vec::from_iter(script.split(';').map(|it| it.parse().unwrap()));
-    Outline::of(&steps, 3).unwrap();
-    let mut stage = FakeStage {
-        began: Instant::now(),
-        faults: Vec::new(),
-        faults_max,
-        events: Vec::new(),
-        load: Rc::default(),
-    };
+    let script = Script::generated("test", steps);
+    Outline::of(&script, 3).unwrap();
+    let mut stage = FakeStage::new(&script, faults_max);
     let nodes = vec![2, 3, 1];
 
-    let result = timeout(100 * SECOND, async {
-        play(&steps, &NodeOrder { nodes, turn }, &mut stage).await
+    let result = timeout(RUN_TIME + 10 * SECOND, async {
+        play(&script, &NodeOrder { nodes, turn }, &mut stage).await
     });
     if let Err(MissedStep { position, miss }) = result.await.expect("the round ends") {
         let event = format!("step {}: {}", position + 1, miss.reason());
@@ -305,4 +145,124 @@ async fn the_load_is_off_until_a_step_or_the_end_of_the_round() {
         played("load off; kill n1; load on; heal n1; load off; pause n2").await,
         "0s kill n1 idle; 0s heal n1; 0s pause n2 idle; 0s heal n2"
     );
+}
+
+async fn assert_played(cases: &[(&str, &str)]) {
+    for (script, expected) in cases {
+        assert_eq!(played(script).await, *expected, "{script}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_hits_the_nodes_that_it_says() {
+    assert_played(&[
+        ("a = any; b = any; kill a,b --for 0s", "0s kill n2,n3"),
+        ("kill follower --for 0s", "0s kill n2"),
+        ("kill followers --for 0s", "0s kill n1,n2"),
+        ("follower = n3; kill follower --for 0s", "0s kill n3"),
+        ("a = any 2 except leader; kill a --for 0s", "0s kill n1,n2"),
+        (
+            "old = leader; rest = all except old; partition old rest; kill leader --for 0s",
+            "0s partition n1,n2,n3; 2s kill n2; 5s heal n1,n2,n3",
+        ),
+        (
+            "a = n3; kill a,leader",
+            "step 2: `a` and `leader` have a node in common; name a leader first, or use `except`",
+        ),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_that_went_together_can_return_one_by_one() {
+    assert_played(&[
+        (
+            "kill n1,n2; heal n1; sleep 5s",
+            "0s kill n1; 0s kill n2; 0s heal n1; 5s heal n2",
+        ),
+        (
+            "kill n1,n2; pause n3; heal pause; sleep 1s; heal all; sleep 1s",
+            "0s kill n1,n2; 0s pause n3; 0s heal n3; 1s heal n1,n2",
+        ),
+        (
+            "old = leader; kill n1,n2; start n2 --set join={address@old}; sleep 1s",
+            "0s kill n1; 0s kill n2; n2: start n2 --set join={n3}; 0s heal n2; 1s heal n1",
+        ),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_nobody_away_a_failover_needs_another_leader() {
+    assert_played(&[
+        (
+            "pause leader --for 1s; await failover",
+            "0s pause n3; failover [] false",
+        ),
+        (
+            "pause follower --for 1s; await failover",
+            "0s pause n2; step 2: no node is away, and none took the role of n3",
+        ),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_command_is_a_miss_and_a_wrong_output_a_violation() {
+    assert_played(&[
+        (
+            "run n1 -- false; kill n2",
+            "0s n1: false; step 1: at n1, it failed: 0",
+        ),
+        (
+            "run n1 --background -- false; sleep 2s",
+            "0s n1: false; step 1: at n1, it failed: 2",
+        ),
+        (
+            "run n1 --background -- hang; run n2 -- true",
+            "0s n1: hang; 0s n2: true",
+        ),
+        ("expect n1 2 -- get; kill n2", "0s n1: get; unmet by 0"),
+        (
+            "expect n1 2 --within 9s -- get",
+            "0s n1: get; 1s n1: get; 2s n1: get",
+        ),
+        ("expect n1 0 --not -- get", "0s n1: get; unmet by 0"),
+        (
+            "expect n1 2 --not -- false",
+            "0s n1: false; step 1: at n1, it failed: 0",
+        ),
+        (
+            "kill n1; heal; expect n1 3 -- get",
+            "0s kill n1; 0s heal n1; 3s n1: get",
+        ),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_counts_from_the_latest_action_on() {
+    assert_played(&[
+        ("run n1 -- log; sleep 1s; await log x at n1", "0s n1: log"),
+        (
+            "run n1 -- log; run n1 -- true; await log x at n1",
+            "0s n1: log; 1s n1: true; step 3: no new line in the log of n1 matched",
+        ),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_time_of_the_run_ends_any_step() {
+    for script in [
+        "pause n1; hold 9h",
+        "pause n1 --for 9h",
+        "pause n1 --for 1s --at 9h",
+    ] {
+        let events = played(script).await;
+        assert!(
+            events.contains("600s heal n1") && events.ends_with("--time"),
+            "{events}"
+        );
+    }
 }

@@ -191,7 +191,8 @@ impl StackStart<'_> {
             return Ok(());
         };
 
-        for node in service.nodes() {
+        let nodes = self.cluster.due_among(service.nodes());
+        for &node in &nodes {
             commands::prepare_node(&*run.system, lifecycle.plan(node)).await?;
             // The recording has begun before the node was prepared.
             if let Some(recorder) = self.cluster.recorder() {
@@ -200,7 +201,7 @@ impl StackStart<'_> {
                     .map_err(describe_error)?;
             }
         }
-        for node in service.nodes() {
+        for node in nodes {
             let (command, setup) = local.by_node[&node].clone();
             local
                 .supervisor
@@ -216,10 +217,11 @@ impl StackStart<'_> {
         self.publish(service, None);
         let began = Instant::now();
         let mut took = Duration::ZERO;
+        let nodes = self.cluster.due_among(service.nodes());
         loop {
             let asked = began.elapsed();
-            let answers = join_all(service.nodes().map(|node| self.cluster.ready(node))).await;
-            let answers = service.nodes().zip(answers);
+            let answers = join_all(nodes.iter().map(|node| self.cluster.ready(*node))).await;
+            let answers = nodes.iter().copied().zip(answers);
             let unready =
                 Vec::from_iter(answers.filter_map(|(node, answer)| Some((node, answer.err()?))));
             let Some((first, why)) = unready.first() else {
@@ -287,6 +289,6 @@ impl StackStart<'_> {
     }
 }
 
-fn describe_error(error: impl Into<anyhow::Error>) -> String {
+pub(super) fn describe_error(error: impl Into<anyhow::Error>) -> String {
     format!("{:#}", error.into())
 }

@@ -74,7 +74,12 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
 
     let why = match started {
         Ok(Ok(())) => {
-            for plan in cluster.run.plans.iter() {
+            for plan in cluster
+                .run
+                .plans
+                .iter()
+                .filter(|it| !cluster.is_unstarted(it.node))
+            {
                 cluster.use_restart_command(plan).map_err(usage)?;
             }
             cluster.end_first_start();
@@ -93,6 +98,12 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
     };
     if let Some(why) = system.gives_up() {
         refuse!("{}: {why}", system.name());
+    }
+    if !cluster.lifecycle.late_nodes.is_empty() {
+        refuse!(
+            "{} must serve before the first step, without the nodes in `down`; start more of them, or change `set`: {why}",
+            system.name()
+        );
     }
     Ok(FirstService::Silent(why))
 }
@@ -230,7 +241,7 @@ pub async fn await_all_ready(cluster: &LiveCluster, deadline: Instant) -> Result
 }
 
 pub async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), String> {
-    while cluster.statuses().await.len() < cluster.run.plans.len() {
+    while cluster.statuses().await.len() < cluster.due_among(cluster.nodes()).len() {
         if Instant::now() >= deadline {
             return Err("not every node was ready".to_owned());
         }
@@ -264,7 +275,7 @@ pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> S
     let is_described = system.described_in().is_some();
 
     let mut reasons = Vec::new();
-    for node in cluster.nodes() {
+    for node in cluster.due_among(cluster.nodes()) {
         if let Err(error) = cluster.ready(node).await {
             cluster.host.fetch_log(node).await;
             let mut reason = format!("{} is not ready: {error}", node_name(node));

@@ -9,7 +9,7 @@ use tribunal_nemesis::Nemesis;
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
-use tribunal_report::rounds::{RoundReport, StepReport};
+use tribunal_report::rounds::{CommandReport, RoundReport, StepReport};
 use tribunal_scripts::{Playlist, Script};
 use tribunal_terminal::units::{Time, whole_millis};
 
@@ -122,6 +122,12 @@ impl FaultJournal {
         if let Some(round) = &mut self.open_round {
             let due_ms = self.step_times[position].unwrap_or_default().as_millis() as u64;
             round.steps[position].from_ms = Some(now_ms.max(round.from_ms + due_ms));
+        }
+    }
+
+    pub fn add_commands(&mut self, commands: Vec<CommandReport>) {
+        if let Some(round) = &mut self.open_round {
+            round.commands = commands;
         }
     }
 

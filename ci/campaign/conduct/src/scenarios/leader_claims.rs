@@ -27,6 +27,19 @@ impl LeaderClaims {
         Some(chosen.node)
     }
 
+    /// The leader of each shard. Without shards, a claim counts only if it is the one newest.
+    pub fn current(&mut self, service: usize, mut leaders: Vec<Leader>) -> Vec<Node> {
+        self.choose(service, &leaders);
+        if !self.has_shards(service) {
+            let newest = leaders.iter().map(|it| it.epoch).max();
+            leaders.retain(|it| Some(it.epoch) == newest);
+            if leaders.len() > 1 {
+                return Vec::new();
+            }
+        }
+        leaders.iter().map(|it| it.node).collect()
+    }
+
     pub fn has_shards(&self, service: usize) -> bool {
         self.has_shards.get(&service) == Some(&true)
     }

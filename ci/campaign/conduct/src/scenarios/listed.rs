@@ -78,10 +78,17 @@ impl<'a> ListedScripts<'a> {
     }
 
     fn is_over(&self) -> bool {
+        // Its next round needs a run of its own.
+        if self.current().is_fresh {
+            return self.progress[self.index].played > 0;
+        }
+
         let time = self.plan.time;
         let is_stuck = self.index == 0 && self.progress.iter().any(|it| it.is_given_up);
         if time.can_grow {
-            return is_stuck || self.finished_passes >= self.playlist.repeat.max(1);
+            return is_stuck
+                || self.began.elapsed() >= time.most && !self.plan.series.is_steered()
+                || self.finished_passes >= self.playlist.repeat.max(1);
         }
 
         // However short the time is, it has room for one round.
@@ -100,11 +107,18 @@ impl<S> Supply<S> for ListedScripts<'_> {
         if self.is_over() {
             return None;
         }
+
+        // Damage may stay, so `any` keeps to its nodes as long as their rounds count.
+        let own = &self.progress[self.index];
+        let mut turn = own.played;
+        if self.current().corrupts_files() {
+            turn -= own.met as usize;
+        }
         Some(Round {
             script: self.current().clone(),
             index: Some(self.index),
             label: format!("scripts/{}", self.index),
-            turn: self.progress[self.index].played,
+            turn,
             timing: Timing::AfterCalm,
         })
     }

@@ -3,14 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_nemesis::nemesis::HeldFault;
-use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduledFault};
+use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome};
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
-use tribunal_scripts::player::{Miss, Stage};
+use tribunal_scripts::player::{Miss, Operator, Stage};
 use tribunal_scripts::scenarios::Evidence;
 use tribunal_scripts::wait::Wait;
 
@@ -23,6 +23,18 @@ const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 
 /// A client that has timed out sends its next request within this time.
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
+
+impl LiveStage<'_> {
+    fn end_first_starts(&mut self, fault: &ScheduledFault) {
+        let nodes = match &fault.targets {
+            Targets::Nodes(nodes) => nodes.clone(),
+            _ => self.load.plan.late_nodes(),
+        };
+        nodes
+            .into_iter()
+            .for_each(|node| self.operator.end_first_start(node));
+    }
+}
 
 impl Stage for LiveStage<'_> {
     type LoadPause = PauseGuard;
@@ -38,6 +50,32 @@ impl Stage for LiveStage<'_> {
 
     fn note_step(&mut self, position: usize) {
         self.journal.note_step(position);
+        self.operator.position = position;
+    }
+
+    async fn note_end_of_steps(&mut self, are_met: bool) {
+        self.is_halfway &= !are_met || self.has_failed();
+        if self.is_halfway && self.must_abandon() {
+            self.load.nemesis.keep_nodes_down();
+            self.abandonment = Some(self.load.run().gate.close(Duration::ZERO).await.0);
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    fn operator(&mut self) -> &mut dyn Operator {
+        &mut self.operator
+    }
+
+    fn is_running(&self, node: Node) -> bool {
+        self.load.live.is_running(node)
+    }
+
+    fn links_cut_by(&self, id: u64) -> Vec<(Node, Node)> {
+        let links = self.load.nemesis.links_cut_by(id);
+        links.iter().map(|link| (link.from, link.to)).collect()
     }
 
     fn is_broken(&self) -> bool {
@@ -59,6 +97,13 @@ impl Stage for LiveStage<'_> {
             .choose(self.layout.service_of(nodes), &leaders)
     }
 
+    async fn current_leaders(&self, nodes: &[Node]) -> Vec<Node> {
+        let leaders = self.load.live.leaders_among(nodes).await;
+        self.leaders
+            .lock()
+            .current(self.layout.service_of(nodes), leaders)
+    }
+
     fn allows(&self, faults: Vec<ScheduledFault>) -> bool {
         let mut together = Schedule {
             faults,
@@ -73,6 +118,7 @@ impl Stage for LiveStage<'_> {
     }
 
     fn start(&mut self, mut fault: ScheduledFault, step: &FaultStep) -> u64 {
+        self.end_first_starts(&fault);
         fault.at = self.journal.now();
         if step.can_change_file {
             fault.file = self.find_other_files(&fault).or(fault.file);
@@ -95,6 +141,7 @@ impl Stage for LiveStage<'_> {
         let (first, now) = (self.journal.len(), self.journal.now());
         let mut end = now;
         for mut fault in faults {
+            self.end_first_starts(&fault);
             fault.at += self.round_began;
             if plan.is_recorded_as_scripts() {
                 fault.at = fault.at.max(now);
@@ -123,8 +170,8 @@ impl Stage for LiveStage<'_> {
         self.handles[&id].release();
     }
 
-    async fn await_in_place(&self, id: u64) {
-        self.handles[&id].await_in_place().await;
+    async fn await_in_place(&self, id: u64) -> bool {
+        self.handles[&id].is_in_place_in_time().await
     }
 
     async fn await_end(&self, id: u64) {

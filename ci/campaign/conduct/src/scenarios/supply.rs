@@ -154,7 +154,11 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
                     &scripts.current().name,
                     result.clone().map_err(|it| it.miss),
                 );
+                let is_missed = result.is_err();
                 scripts.note_result(stage, result);
+                if is_missed && stage.abandonment.is_some() {
+                    self.unreached = scripts.describe_untested(&stage.load.nemesis.reports());
+                }
             }
             _ => {}
         }

@@ -5,14 +5,17 @@ use std::path::Path;
 
 use serde::Deserialize;
 use tribunal_adapter::toml_fields::{self, TomlError};
+use tribunal_nemesis::{FaultKind, Node, node_name};
+use tribunal_scripts::fault_order::{parse_kind, parse_nodes};
 use tribunal_scripts::outline::WrongStep;
 use tribunal_scripts::scenarios::{LAST_JOBS, MINORITY_DOWN, RANDOM};
-use tribunal_scripts::{Playlist, Script};
+use tribunal_scripts::{Playlist, Script, Step};
 use tribunal_terminal::exit::usage;
 use tribunal_workload::WorkloadInfo;
 
 use crate::UserOptions;
 use crate::fault_flags::FaultOptions;
+use crate::system::SystemPlan;
 
 /// The steps stay text until the system is known, with its services and its own faults.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -24,6 +27,9 @@ pub struct ScenarioTable {
     optional: bool,
     quiet: Option<bool>,
     drawn: Option<bool>,
+    fresh: Option<bool>,
+    #[serde(default)]
+    down: Vec<String>,
     steps: Vec<String>,
 }
 
@@ -46,6 +52,7 @@ pub fn find_idle_key(options: &UserOptions) -> Option<(&'static str, &'static st
 pub fn read_playlist(
     options: &UserOptions,
     workload: &WorkloadInfo,
+    system: &SystemPlan,
 ) -> anyhow::Result<Option<Playlist>> {
     if options.scenario.is_empty() {
         return Ok(None);
@@ -54,15 +61,33 @@ pub fn read_playlist(
     let mut scripts = Vec::new();
     for (index, table) in options.scenario.iter().enumerate() {
         let file = options.scenario_file.as_deref();
+        let refuse_key = |key, why: &str| {
+            error_at(
+                file,
+                index,
+                (key, 0),
+                format!("scenario {}: {why}", table.name),
+            )
+        };
         if table.quiet == Some(true) && !workload.has_jobs() {
-            let place = file.map_or_else(String::new, |it| format!("{}: ", it.display()));
-            refuse!(
-                "{place}scenario {}: `quiet` is for the workload jobs; remove it",
-                table.name
-            );
+            return Err(refuse_key(
+                "quiet",
+                "`quiet` is for the workload jobs; remove it",
+            ));
         }
-        let script = table.parse(workload, is_saved(options));
-        scripts.push(script.map_err(|wrong| refusal(file, index, &table.name, wrong))?);
+
+        let script = table.parse(workload, system, is_saved(options));
+        let mut script = script.map_err(|wrong| refusal(file, index, &table.name, wrong))?;
+        script.down = table
+            .parse_down(system)
+            .map_err(|why| refuse_key("down", &why))?;
+        if script.is_fresh && system.info.is_remote() {
+            return Err(refuse_key(
+                "fresh",
+                "nodes on other hosts cannot be made anew; remove `fresh` and `down`",
+            ));
+        }
+        scripts.push(script);
     }
     Ok(Some(Playlist {
         scripts,
@@ -72,12 +97,49 @@ pub fn read_playlist(
 }
 
 impl ScenarioTable {
-    fn parse(&self, workload: &WorkloadInfo, is_saved: bool) -> Result<Script, WrongStep> {
+    /// A command follows `--`.
+    pub(crate) fn may_have_commands(&self) -> bool {
+        self.steps
+            .iter()
+            .flat_map(|it| it.split_whitespace())
+            .any(|word| word == "--")
+    }
+
+    fn parse_down(&self, system: &SystemPlan) -> Result<Vec<Node>, String> {
+        if self.down.is_empty() {
+            return Ok(Vec::new());
+        }
+        if self.fresh == Some(false) {
+            return Err("only new nodes can begin down; remove `fresh = false`".to_owned());
+        }
+
+        let nodes = parse_nodes(&self.down.join(","))?;
+        if nodes.iter().any(|node| *node > system.nodes) {
+            return Err(format!(
+                "expected `down` to name some of {} nodes",
+                system.nodes
+            ));
+        }
+        if (1..=system.client_nodes()).all(|node| nodes.contains(&node)) {
+            return Err(
+                "the system must serve before the first step; leave a node out of `down`"
+                    .to_owned(),
+            );
+        }
+        Ok(nodes)
+    }
+
+    fn parse(
+        &self,
+        workload: &WorkloadInfo,
+        system: &SystemPlan,
+        is_saved: bool,
+    ) -> Result<Script, WrongStep> {
         let mut steps = Vec::new();
         // A scenario without steps gets the error of an empty step.
         for position in 0..self.steps.len().max(1) {
             let text = self.steps.get(position).map_or("", String::as_str);
-            steps.push(text.parse().map_err(|why| WrongStep { position, why })?);
+            steps.push(parse_step(text, system).map_err(|why| WrongStep { position, why })?);
         }
         Ok(Script {
             name: self.name.clone(),
@@ -88,9 +150,29 @@ impl ScenarioTable {
             has_drawn_nodes: self
                 .drawn
                 .unwrap_or(is_saved && was_drawn(&self.name, self.optional)),
+            is_fresh: self.fresh.unwrap_or(!self.down.is_empty()),
+            down: Vec::new(),
             steps,
         })
     }
+}
+
+/// The name of a command for maintenance is a step too, unless it is another word of scripts. The fault
+/// `compact` is only for built-in systems, so that name is free.
+fn parse_step(text: &str, system: &SystemPlan) -> Result<Step, String> {
+    let first = text.split_whitespace().next().unwrap_or_default();
+    let mut names = system.info.services().flat_map(|it| it.maintenance.keys());
+    let step = text.parse::<Step>();
+    let is_free = match (&step, parse_kind(first)) {
+        (Ok(Step::Name(_)), _) => false,
+        (_, Ok(kind)) => kind == FaultKind::Compact,
+        (step, Err(_)) => step.is_err(),
+    };
+
+    if is_free && names.any(|name| name.0 == first) {
+        return format!("maintenance {text}").parse();
+    }
+    step
 }
 
 /// Whether `shrink` or a run has written the file. Until a37c0ec0, the names in those stood for `quiet` and
@@ -118,6 +200,12 @@ pub fn write(script: &Script) -> String {
     if script.has_drawn_nodes || was_drawn(&script.name, script.is_optional) {
         text += &format!("drawn = {}\n", script.has_drawn_nodes);
     }
+    if !script.down.is_empty() {
+        let names = Vec::from_iter(script.down.iter().copied().map(node_name));
+        text += &format!("down = {}\n", toml::Value::from(names));
+    } else if script.is_fresh {
+        text += "fresh = true\n";
+    }
 
     text += "steps = [\n";
     for step in &script.steps {
@@ -129,20 +217,30 @@ pub fn write(script: &Script) -> String {
 /// The error for a step of the scenario with this index, with its line if it comes from a file.
 pub fn refusal(file: Option<&Path>, index: usize, name: &str, wrong: WrongStep) -> anyhow::Error {
     let what = format!("step {} of {name}: {}", wrong.position + 1, wrong.why);
+    error_at(file, index, ("steps", wrong.position), what)
+}
+
+/// `place` is a key of the scenario, and a position in its list if it has one.
+fn error_at(
+    file: Option<&Path>,
+    index: usize,
+    place: (&str, usize),
+    what: String,
+) -> anyhow::Error {
     let Some(file) = file else {
         return usage(what);
     };
 
     let text = std::fs::read_to_string(file).unwrap_or_default();
-    let at = find_step(&text, index, wrong.position);
+    let at = find_offset(&text, index, place);
     usage(TomlError { what, at }.in_file(file, &text))
 }
 
-fn find_step(text: &str, index: usize, position: usize) -> Option<usize> {
+fn find_offset(text: &str, index: usize, (key, position): (&str, usize)) -> Option<usize> {
     let file = toml_fields::parse(text).ok()?;
     let table = file.get("scenario")?.get_ref().get(index)?;
-    let steps = table.get_ref().get("steps")?;
-    Some(steps.get_ref().get(position).unwrap_or(steps).span().start)
+    let value = table.get_ref().get(key).unwrap_or(table);
+    Some(value.get_ref().get(position).unwrap_or(value).span().start)
 }
 
 #[cfg(test)]
@@ -158,8 +256,34 @@ mod tests {
     ]";
 
     fn read(text: &str) -> Vec<Script> {
-        let playlist = read_playlist(&toml::from_str(text).unwrap(), named("jobs").unwrap());
+        let playlist = read_playlist(
+            &toml::from_str(text).unwrap(),
+            named("jobs").unwrap(),
+            &crate::testing::planned("raft", 1).system,
+        );
         playlist.unwrap().unwrap().scripts
+    }
+
+    #[test]
+    fn maintenance_runs_as_a_step_or_on_request() {
+        let scenario =
+            "system = 'etcd'\nscenario = [{ name = 'a', steps = ['compact n1', 'defragment'] }]";
+        for (key, expected) in [
+            ("", false),
+            ("maintenance = true", true),
+            ("failed = '1 of 2'", true),
+        ] {
+            let plan =
+                crate::Plan::resolve(&toml::from_str(&format!("{key}\n{scenario}")).unwrap())
+                    .unwrap();
+            assert_eq!(plan.load.maintenance, expected, "{key}");
+
+            let steps = Vec::from_iter(plan.faults.playlist.unwrap().steps().map(Step::to_string));
+            assert_eq!(
+                steps,
+                ["maintenance compact n1", "maintenance defragment all"]
+            );
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tribunal_adapter::node_names::with_names;
 use tribunal_nemesis::schedule::{Schedule, TriggerEvent, stream};
 use tribunal_nemesis::{DiskCall, DiskError, FaultKind, FileAction};
+use tribunal_scripts::outline::{Outline, WrongStep};
 use tribunal_scripts::scenarios::*;
 use tribunal_scripts::{Playlist, Script, Step};
 
@@ -21,6 +22,12 @@ const NODE: &str = "node = { command = ['true'], ports = [7000] }\n";
 const SERVICES: &str = "
     service.app = { command = ['true'], ports = [7000], depends-on = ['db'] }
     service.db = { command = ['true'], ports = [7000], contract.stands.power-loss = 'all' }";
+
+impl Plan {
+    fn check_steps(&self, steps: &[Step]) -> Result<Outline, WrongStep> {
+        self.check_script(&Script::generated("test", steps.to_vec()))
+    }
+}
 
 fn plan_of(lines: &str, mut fields: Value) -> Plan {
     let folder = tempfile::tempdir().unwrap();

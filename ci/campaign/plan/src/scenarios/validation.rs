@@ -2,9 +2,10 @@
 
 use tribunal_adapter::System;
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, TriggerEvent};
-use tribunal_nemesis::{Node, node_name};
+use tribunal_nemesis::{Damage, FaultKind, Node, node_name};
 use tribunal_scripts::outline::{Outline, WrongStep};
-use tribunal_scripts::{Playlist, Step};
+use tribunal_scripts::{Playlist, Script, Step};
+use tribunal_terminal::exit::usage;
 
 use super::tables;
 use crate::fault_order::{check_clocks, check_role};
@@ -18,15 +19,15 @@ impl Plan {
             seed: self.seed,
             ..Schedule::default()
         };
-        self.check_each_script(playlist, |steps| {
-            let faults = self.check_steps(steps)?.faults.into_iter();
+        self.check_each_script(playlist, |script| {
+            let faults = self.check_script(script)?.faults.into_iter();
             schedule.faults.extend(faults.map(|(_, fault)| fault));
             Ok(())
         })?;
         Ok(schedule)
     }
 
-    /// Refuses the first step whose kind of fault the adapter or this host cannot inject.
+    /// Refuses the first step that the adapter or this host cannot carry out.
     pub(crate) fn check_script_support(&self, adapter: &dyn System) -> anyhow::Result<()> {
         let Some(playlist) = &self.faults.playlist else {
             return Ok(());
@@ -34,34 +35,56 @@ impl Plan {
         for kind in playlist.kinds() {
             if let Err(error) = support::check_faults(&self.system.info, adapter, &[kind]) {
                 let has_kind = |step: &Step| step.fault().is_some_and(|it| it.kind() == kind);
-                self.check_each_script(playlist, |steps| match steps.iter().position(has_kind) {
-                    Some(position) => Err(wrong_step(position, &error)),
-                    None => Ok(()),
+                self.check_each_script(playlist, |script| {
+                    match script.steps.iter().position(has_kind) {
+                        Some(position) => Err(wrong_step(position, &error)),
+                        None => Ok(()),
+                    }
                 })?;
             }
         }
-        Ok(())
+
+        self.check_each_script(playlist, |script| {
+            let outline = Outline::of(script, self.system.nodes)?;
+            check_all(&outline.commands, |(node, step)| {
+                self.check_command(*node, step).map_err(usage)
+            })?;
+            check_all(&outline.starts, |(node, step)| {
+                self.check_start(*node, step, adapter).map_err(usage)
+            })
+        })
+    }
+
+    /// The error for a step of the script with this index.
+    pub fn refuse_step(&self, index: usize, script: &Script, wrong: WrongStep) -> anyhow::Error {
+        tables::refusal(
+            self.faults.scenario_file.as_deref(),
+            index,
+            &script.name,
+            wrong,
+        )
     }
 
     fn check_each_script(
         &self,
         playlist: &Playlist,
-        mut check: impl FnMut(&[Step]) -> Result<(), WrongStep>,
+        mut check: impl FnMut(&Script) -> Result<(), WrongStep>,
     ) -> anyhow::Result<()> {
-        let file = self.faults.scenario_file.as_deref();
         for (index, script) in playlist.scripts.iter().enumerate() {
-            check(&script.steps).map_err(|it| tables::refusal(file, index, &script.name, it))?;
+            check(script).map_err(|it| self.refuse_step(index, script, it))?;
         }
         Ok(())
     }
 
-    pub(crate) fn check_steps(&self, steps: &[Step]) -> Result<Outline, WrongStep> {
-        let outline = Outline::of(steps, self.system.nodes)?;
+    pub(crate) fn check_script(&self, script: &Script) -> Result<Outline, WrongStep> {
+        let outline = Outline::of(script, self.system.nodes)?;
         check_all(&outline.leaders, |node| self.require_leader(*node))?;
         check_all(&outline.asked_nodes, |node| self.require_clients(*node))?;
         check_all(&outline.faults, |fault| self.check_fault(fault))?;
         check_all(&outline.survived, |fault| self.require_promise(fault))?;
-        if let Some(position) = steps.iter().position(|it| *it == Step::LoadOff)
+        check_all(&outline.logs, |_| self.require_local_logs())?;
+        self.require_one_removal(script, &outline)?;
+        if let Some(position) = script.steps.iter().position(|it| *it == Step::LoadOff)
             && self.load.workload.has_only_tests()
         {
             let why =
@@ -69,21 +92,38 @@ impl Plan {
             return Err(WrongStep { position, why });
         }
 
-        let mut schedule = Schedule::default();
-        for (position, fault) in &outline.faults {
-            // Later steps wait for a trigger point, so its fault cannot overlap theirs.
-            let after = fault.after.filter(|_| steps[*position].is_timed());
-            schedule.faults.push(ScheduledFault {
-                after,
-                ..fault.clone()
-            });
+        if !self.faults.is_beyond_contract {
+            self.check_promises(script, &outline)?;
         }
-        match self.system.find_unpromised(&schedule.faults) {
-            Some((index, error)) if !self.faults.is_beyond_contract => {
-                Err(wrong_step(outline.faults[index].0, &error))
+        Ok(outline)
+    }
+
+    fn require_local_logs(&self) -> anyhow::Result<()> {
+        if self.system.info.is_remote() {
+            refuse!(
+                "logs on other hosts cannot be followed; try `run NODE --within 30s -- COMMAND`"
+            );
+        }
+        Ok(())
+    }
+
+    /// The commands of a manifest add a member to a cluster that has all others.
+    fn require_one_removal(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
+        let mut removals = Vec::from_iter(&outline.faults);
+        removals.retain(|(position, it)| {
+            it.fault == FaultKind::Membership && !script.steps[*position].is_timed()
+        });
+
+        for ((_, earlier), (position, later)) in removals.iter().zip(removals.iter().skip(1)) {
+            if later.at < earlier.end() && !self.system.info.is_built_in() {
+                let why = "only one member can be out at a time; heal the other first, or let nodes begin `down`";
+                return Err(WrongStep {
+                    position: *position,
+                    why: why.to_owned(),
+                });
             }
-            _ => Ok(outline),
         }
+        Ok(())
     }
 
     fn require_leader(&self, node: Node) -> anyhow::Result<()> {
@@ -111,6 +151,17 @@ impl Plan {
         {
             refuse!("no node reports the role {role}; try `await 25 writes` before this step");
         }
+        let lists_files = self
+            .system
+            .info
+            .services()
+            .filter_map(|it| it.program())
+            .any(|it| !it.damage.is_empty());
+        if fault.damage == Some(Damage::Wipe) && !lists_files && !self.system.info.is_built_in() {
+            refuse!(
+                "the manifest lists no files for `damage`; write `kill NODE`, and then `start NODE --empty`"
+            );
+        }
         check_role(&fault.targets, self)?;
         check_clocks(fault, self)
     }
@@ -119,7 +170,8 @@ impl Plan {
         if self.promised_survival(fault).is_none() {
             refuse!(
                 "expected a workload, and a kill, pause or partition of nodes that `serves-without` \
-                 can spare; try `await failover`"
+                 can spare; try `await failover`, or put `contract.serves-without = \"minority\"` at the \
+                 top of the campaign file"
             );
         }
         Ok(())
@@ -132,7 +184,7 @@ impl Plan {
             targets: fault.targets.clone(),
         };
         // A cut in one direction, or of some links, leaves its node in the cluster.
-        let is_clean = tribunal_nemesis::FaultKind::DEFAULT.contains(&fault.fault)
+        let is_clean = FaultKind::DEFAULT.contains(&fault.fault)
             && fault.shape.is_none_or(|it| it.has_sides())
             && fault.cut.is_none_or(|it| it.ways() == (true, true));
 

@@ -205,7 +205,10 @@ fn assert_survives_as_steps(schedule: &Schedule, nodes: u8) {
             .iter()
             .map(|it| it.to_string().parse().unwrap()),
     );
-    let faults = Outline::of(&steps, nodes).unwrap().faults.into_iter();
+    let faults = Outline::of(&tribunal_scripts::Script::generated("test", steps), nodes)
+        .unwrap()
+        .faults
+        .into_iter();
     assert_eq!(Vec::from_iter(faults.map(|(_, it)| it)), schedule.faults);
 }
 

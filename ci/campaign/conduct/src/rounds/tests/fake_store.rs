@@ -19,7 +19,7 @@ use tribunal_record::live_check::{Backlog, LiveCheck, RoundFinding, Severity};
 use tribunal_record::testing::report;
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
-use tribunal_scripts::player::{self, Miss, NodeOrder, Stage};
+use tribunal_scripts::player::{self, Miss, NodeOrder, Operator, Stage};
 use tribunal_scripts::wait::Wait;
 
 use crate::rounds::{Round, RoundResult, RoundStage, Timing, await_true};
@@ -163,7 +163,7 @@ impl RoundStage for FakeStage {
             nodes: vec![1, 2, 3],
             turn: round.turn,
         };
-        Ok(player::play(&round.script.steps, &order, self).await)
+        Ok(player::play(&round.script, &order, self).await)
     }
 
     async fn heal(&mut self, _: &Round) {}
@@ -197,6 +197,28 @@ impl Stage for FakeStage {
     }
 
     fn note_step(&mut self, _: usize) {}
+
+    async fn note_end_of_steps(&mut self, _: bool) {}
+
+    fn deadline(&self) -> Option<Instant> {
+        None
+    }
+
+    fn operator(&mut self) -> &mut dyn Operator {
+        unreachable!("no script of these tests has a command")
+    }
+
+    fn is_running(&self, node: Node) -> bool {
+        self.store.state.lock().down != Some(node)
+    }
+
+    fn links_cut_by(&self, _: u64) -> Vec<(Node, Node)> {
+        Vec::new()
+    }
+
+    async fn current_leaders(&self, _: &[Node]) -> Vec<Node> {
+        Vec::new()
+    }
 
     fn is_broken(&self) -> bool {
         false
@@ -234,7 +256,9 @@ impl Stage for FakeStage {
         unreachable!("each kill has a length")
     }
 
-    async fn await_in_place(&self, _: u64) {}
+    async fn await_in_place(&self, _: u64) -> bool {
+        true
+    }
 
     async fn await_end(&self, id: u64) {
         await_true(|| self.has_ended(id)).await;
@@ -245,7 +269,11 @@ impl Stage for FakeStage {
     }
 
     fn report(&self, id: u64) -> Option<FaultReport> {
-        Some(report(id, "kill"))
+        let targets = ["n1", "n2", "n3"].map(String::from).into();
+        Some(FaultReport {
+            targets,
+            ..report(id, "kill")
+        })
     }
 
     fn explain_no_effect(&self, _: &FaultReport) -> Miss {

@@ -1,0 +1,82 @@
+//! The lines for which `await log` waits.
+
+use tribunal_adapter::log_kinds::without_colours;
+use tribunal_adapter::readiness::Pattern;
+use tribunal_cluster::outputs::rotation::LogFollower;
+use tribunal_nemesis::{LogPattern, Node};
+
+/// It lasts for the whole load, so that no round reads the lines of earlier ones again.
+pub struct LogWatch {
+    logs: Vec<(Node, LogFollower)>,
+    patterns: Vec<(LogPattern, Pattern)>,
+    /// One entry for each matching line that no wait has taken.
+    matches: Vec<(Node, LogPattern)>,
+}
+
+impl LogWatch {
+    pub fn new(logs: Vec<(Node, LogFollower)>) -> LogWatch {
+        LogWatch {
+            logs,
+            patterns: Vec::new(),
+            matches: Vec::new(),
+        }
+    }
+
+    pub fn begin(&mut self, patterns: &[LogPattern]) {
+        self.patterns.clear();
+        self.matches.clear();
+        self.read_new_lines();
+
+        for pattern in patterns {
+            if self.patterns.iter().all(|(known, _)| known != pattern) {
+                self.patterns.push((*pattern, pattern.compile()));
+            }
+        }
+    }
+
+    pub fn take(&mut self, pattern: LogPattern, nodes: &[Node]) -> bool {
+        self.read_new_lines();
+        let found = self
+            .matches
+            .iter()
+            .position(|(node, it)| *it == pattern && nodes.contains(node));
+        found.map(|index| self.matches.remove(index)).is_some()
+    }
+
+    fn read_new_lines(&mut self) {
+        let is_last = false;
+        for (node, log) in &mut self.logs {
+            log.read(is_last, &mut |line, _, _| {
+                for (pattern, compiled) in &self.patterns {
+                    if compiled.is_match(&without_colours(line)) {
+                        self.matches.push((*node, *pattern));
+                    }
+                }
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn a_new_line_meets_one_wait_at_its_node() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        let mut watch = LogWatch::new(vec![(2, LogFollower::new(file.path().into(), Vec::new()))]);
+        let pattern = "snapshot".parse().unwrap();
+
+        writeln!(file, "old snapshot").unwrap();
+        watch.begin(&[pattern, pattern]);
+        assert!(!watch.take(pattern, &[2]));
+
+        writeln!(file, "new snapshot").unwrap();
+        assert_eq!(
+            [1, 2, 2].map(|node| watch.take(pattern, &[node])),
+            [false, true, false]
+        );
+    }
+}

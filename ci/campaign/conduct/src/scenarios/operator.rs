@@ -1,0 +1,269 @@
+//! Carries out the commands and starts of scripts, and keeps their record.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tribunal_adapter::NodePlan;
+use tribunal_cluster::commands::manifest_folder;
+use tribunal_cluster::outputs::rotation::LogFollower;
+use tribunal_histories::escape::shell_word;
+use tribunal_nemesis::process::NodeCommand;
+use tribunal_nemesis::{BoxFuture, Cluster, LogPattern, Node, node_name};
+use tribunal_report::rounds::CommandReport;
+use tribunal_report::run::MaintenanceSpan;
+use tribunal_scripts::command_step::{CommandStep, StepProgram};
+use tribunal_scripts::outline::WrongStep;
+use tribunal_scripts::player::{CommandEnd, CommandOutcome, Operator, UnmetExpectation};
+use tribunal_scripts::start_step::StartStep;
+use tribunal_terminal::output::joined;
+
+use super::log_watch::LogWatch;
+use super::step_process::StepProcess;
+use crate::overtime::RunningLoad;
+
+/// The id under which the rule for recovery knows the steps of an operator. No fault gets it.
+const INTERVENTION: u64 = u64::MAX;
+
+pub struct LiveOperator<'a> {
+    load: RunningLoad<'a>,
+    /// The number of rounds with commands so far, and the position of the current step.
+    rounds: usize,
+    pub position: usize,
+    /// The commands of this round. Their ids are their indices.
+    reports: Vec<CommandReport>,
+    running: BTreeMap<usize, (CommandStep, Result<StepProcess, String>)>,
+    logs: LogWatch,
+    /// The late nodes that have started, until they are seen ready or meet a fault.
+    newcomers: BTreeSet<Node>,
+    /// The time of the history at which this round first changed something.
+    intervened: Option<Duration>,
+    pub unmet: Option<(Duration, UnmetExpectation)>,
+    /// A command that cannot work. That is the user's mistake.
+    pub mistake: Option<WrongStep>,
+}
+
+impl<'a> LiveOperator<'a> {
+    pub fn new(load: RunningLoad<'a>) -> LiveOperator<'a> {
+        let run = load.run();
+        let logs = run
+            .plans
+            .iter()
+            .map(|plan| (plan.node, LogFollower::of_node(&*run.system, plan)));
+        LiveOperator {
+            load,
+            rounds: 0,
+            position: 0,
+            reports: Vec::new(),
+            running: BTreeMap::new(),
+            logs: LogWatch::new(logs.collect()),
+            newcomers: BTreeSet::new(),
+            intervened: None,
+            unmet: None,
+            mistake: None,
+        }
+    }
+
+    pub fn has_intervened(&self) -> bool {
+        self.intervened.is_some()
+    }
+
+    /// Kills the commands that still run, and returns all of this round.
+    pub fn end_round(&mut self) -> Vec<CommandReport> {
+        let (run, now) = (self.load.run(), self.load.run().now());
+        for id in std::mem::take(&mut self.running).into_keys() {
+            self.reports[id].span.until_ms = now.as_millis() as u64;
+        }
+        if let Some(since) = self.intervened.take() {
+            run.meter().interventions.push(since..now);
+            run.recovery().note_heal(INTERVENTION);
+        }
+
+        self.rounds += usize::from(!self.reports.is_empty());
+        std::mem::take(&mut self.reports)
+    }
+
+    /// Learns that the next start of a late node is a restart.
+    pub fn end_first_start(&mut self, node: Node) {
+        if self.newcomers.remove(&node)
+            && let Err(why) = self.load.live.use_restart_command(self.plan_of(node))
+        {
+            self.mistake = Some(WrongStep {
+                position: self.position,
+                why,
+            });
+        }
+    }
+
+    /// A command may stop the service on purpose, so the system owes nothing until the round's end.
+    fn intervene(&mut self) {
+        self.intervened.get_or_insert(self.load.run().now());
+        self.load.run().recovery().note_fault(INTERVENTION);
+    }
+
+    fn plan_of(&self, node: Node) -> &'a NodePlan {
+        &self.load.run().plans[usize::from(node) - 1]
+    }
+
+    /// Another try of a command keeps its id.
+    fn add_report(&mut self, node: Node, command: &CommandStep) -> usize {
+        let (step, node) = (self.position + 1, node_name(node));
+        if self
+            .reports
+            .last()
+            .is_none_or(|last| (last.step, &last.span.node) != (step, &node))
+        {
+            let now_ms = self.load.run().now().as_millis() as u64;
+            self.reports.push(CommandReport {
+                step,
+                verb: command.verb().to_owned(),
+                line: String::new(),
+                output: format!("commands/{}-step-{step}-{node}.log", self.rounds + 1),
+                span: MaintenanceSpan {
+                    node,
+                    from_ms: now_ms,
+                    until_ms: now_ms,
+                    ok: false,
+                },
+            });
+        }
+        self.reports.len() - 1
+    }
+
+    async fn spawn(
+        &mut self,
+        id: usize,
+        node: Node,
+        step: &CommandStep,
+    ) -> Result<StepProcess, String> {
+        let (plan, run) = (self.load.plan, self.load.run());
+        let node = self.plan_of(node).seen_by_clients(&run.plans);
+        let (line, directory) = match &step.program {
+            StepProgram::Words(words) => (
+                plan.step_command(words, &node)?,
+                plan.step_directory().to_owned(),
+            ),
+            StepProgram::Maintenance(name) => {
+                let line = run
+                    .system
+                    .maintenance_command(name, &node)
+                    .ok_or("does not exist")?;
+                (line, manifest_folder(&*run.system, &node))
+            }
+        };
+
+        let program = line
+            .program
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        let report = &mut self.reports[id];
+        report.line = joined(
+            [&program]
+                .into_iter()
+                .chain(&line.arguments)
+                .map(|it| shell_word(it)),
+            " ",
+        );
+
+        let command = NodeCommand {
+            program: line.program,
+            arguments: line.arguments,
+            environment: line.environment,
+            directory,
+            log: node.run_folder().join(&report.output),
+        };
+        Ok(StepProcess::spawn(command).await)
+    }
+
+    async fn await_outcome(
+        &mut self,
+        id: usize,
+        limit: Duration,
+    ) -> Result<CommandOutcome, String> {
+        let (step, process) = self.running.remove(&id).expect("each command ends once");
+        let (outcome, ended) = process?.end(limit).await?;
+
+        let span = &mut self.reports[id].span;
+        span.until_ms = self
+            .load
+            .run()
+            .now()
+            .saturating_sub(ended.elapsed())
+            .as_millis() as u64;
+        span.ok =
+            outcome.satisfies(&step) || step.is_background && outcome.end == CommandEnd::Stopped;
+        Ok(outcome)
+    }
+}
+
+impl Operator for LiveOperator<'_> {
+    fn begin_command<'a>(&'a mut self, node: Node, step: &'a CommandStep) -> BoxFuture<'a, usize> {
+        Box::pin(async move {
+            self.intervene();
+            let id = self.add_report(node, step);
+            let process = self.spawn(id, node, step).await;
+            self.running.insert(id, (step.clone(), process));
+            id
+        })
+    }
+
+    fn end_command(&mut self, id: usize, limit: Duration) -> BoxFuture<'_, CommandOutcome> {
+        Box::pin(async move {
+            self.await_outcome(id, limit).await.unwrap_or_else(|why| {
+                self.mistake = Some(WrongStep {
+                    position: self.reports[id].step - 1,
+                    why: format!("its command {why}"),
+                });
+                CommandOutcome {
+                    end: CommandEnd::Failed(why),
+                    output: String::new(),
+                }
+            })
+        })
+    }
+
+    fn note_unmet(&mut self, unmet: UnmetExpectation) {
+        self.unmet = Some((self.load.run().now(), unmet));
+        self.load
+            .run()
+            .progress
+            .print_line("violation: an output is not as expected");
+    }
+
+    fn prepare_start<'a>(
+        &'a mut self,
+        node: Node,
+        step: &'a StartStep,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            self.intervene();
+            if self.load.live.is_unstarted(node) {
+                self.newcomers.insert(node);
+            }
+            let arguments = self.load.plan.start_arguments(step, self.plan_of(node))?;
+            self.load.live.prepare_start(node, step, arguments).await
+        })
+    }
+
+    fn note_started(&mut self, node: Node) -> Result<(), String> {
+        self.load.live.drop_start_arguments(node)
+    }
+
+    fn is_starting(&mut self, node: Node) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            if self.newcomers.contains(&node) && self.load.live.ready(node).await.is_ok() {
+                self.end_first_start(node);
+            }
+            self.newcomers.contains(&node)
+        })
+    }
+
+    fn watch_logs(&mut self, patterns: &[LogPattern]) {
+        self.logs.begin(patterns);
+    }
+
+    fn take_log_line(&mut self, pattern: LogPattern, nodes: &[Node]) -> bool {
+        self.logs.take(pattern, nodes)
+    }
+}

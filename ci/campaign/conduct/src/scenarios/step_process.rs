@@ -1,0 +1,85 @@
+//! The process of one command of a script.
+
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+use tribunal_adapter::log_kinds::without_colours;
+use tribunal_nemesis::process::{
+    self, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
+};
+use tribunal_scripts::player::{CommandEnd, CommandOutcome};
+
+/// With these, a shell or `env` says that it cannot run a program (POSIX, Shell Command Language, §2.8.2).
+const NOT_EXECUTABLE: i32 = 126;
+const NOT_FOUND: i32 = 127;
+
+/// It is killed when this is dropped.
+pub struct StepProcess {
+    task: JoinSet<io::Result<(process::CommandEnd, Instant)>>,
+    stop: oneshot::Sender<()>,
+    output: PathBuf,
+}
+
+impl StepProcess {
+    /// Returns when it runs, or has failed to. Its output replaces that of an earlier try.
+    pub async fn spawn(command: NodeCommand) -> StepProcess {
+        let (stop, stopped) = oneshot::channel();
+        let (started, start) = oneshot::channel::<()>();
+        let output = command.log.clone();
+
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            fs::create_dir_all(command.log.with_file_name(""))?;
+            fs::write(&command.log, "")?;
+
+            // The runner first looks at this when the process exists.
+            let until = Box::pin(async move {
+                drop(started);
+                let _ = stopped.await;
+            });
+            let end = CommandRunner::new()?
+                .run(command, NodeSetup::default(), until)
+                .await?;
+            Ok((end, Instant::now()))
+        });
+
+        let _ = start.await;
+        StepProcess { task, stop, output }
+    }
+
+    /// Returns how and when it has ended. An error says nothing about the system.
+    pub async fn end(mut self, limit: Duration) -> Result<(CommandOutcome, Instant), String> {
+        let joined = match timeout(limit, self.task.join_next()).await {
+            Ok(joined) => joined,
+            Err(_) => {
+                drop(self.stop);
+                self.task.join_next().await
+            }
+        };
+        let ran = joined
+            .expect("it has one task")
+            .map_err(|error| error.to_string())?;
+        let (end, at) = ran.map_err(|error| format!("cannot be run: {error}"))?;
+
+        let bytes =
+            fs::read(&self.output).map_err(|error| format!("has lost its output: {error}"))?;
+        let output = without_colours(&String::from_utf8_lossy(&bytes)).to_string();
+        let end = match end {
+            process::CommandEnd::Exited(Exit::Code(0)) => CommandEnd::Succeeded,
+            process::CommandEnd::Exited(exit @ Exit::Code(NOT_EXECUTABLE | NOT_FOUND)) => {
+                let last = output.trim_end().lines().last().unwrap_or_default();
+                return Err(format!("{exit}, so a program in it cannot be run: {last}"));
+            }
+            process::CommandEnd::Exited(exit) => CommandEnd::Failed(exit.to_string()),
+            process::CommandEnd::Stopped => CommandEnd::Stopped,
+            process::CommandEnd::Flooded => {
+                return Err(format!("printed more than {} MiB", OUTPUT_BYTES_MAX >> 20));
+            }
+        };
+        Ok((CommandOutcome { end, output }, at))
+    }
+}

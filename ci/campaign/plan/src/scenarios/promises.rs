@@ -1,0 +1,242 @@
+//! Finds the first step of a script that goes beyond the contract, and the line that would allow it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tribunal_adapter::Extent;
+use tribunal_nemesis::schedule::{ScheduledFault, Targets};
+use tribunal_nemesis::{Damage, FaultKind, Node};
+use tribunal_scripts::Script;
+use tribunal_scripts::outline::{Outline, WrongStep};
+use tribunal_terminal::units::{Time, plural};
+
+use crate::Plan;
+use crate::system::SystemPlan;
+use crate::wider_contract::WiderContract;
+
+/// A node whose files a step damages or deletes.
+struct DiskLoss {
+    position: usize,
+    node: Node,
+    is_whole: bool,
+}
+
+impl Plan {
+    pub(super) fn check_promises(
+        &self,
+        script: &Script,
+        outline: &Outline,
+    ) -> Result<(), WrongStep> {
+        let mut faults = Vec::new();
+        for (position, fault) in &outline.faults {
+            // Later steps wait for a trigger point, so its fault cannot overlap theirs.
+            let step = &script.steps[*position];
+            let after = fault.after.filter(|_| step.is_timed());
+            faults.push(ScheduledFault {
+                after,
+                ..fault.clone()
+            });
+        }
+
+        if self.find_excess(&faults).is_some() {
+            for (last, (position, _)) in outline.faults.iter().enumerate() {
+                if let Some(why) = self.find_excess(&faults[..=last]) {
+                    return Err(WrongStep {
+                        position: *position,
+                        why,
+                    });
+                }
+            }
+        }
+        self.check_disks(script, outline)
+    }
+
+    fn find_excess(&self, faults: &[ScheduledFault]) -> Option<String> {
+        self.system
+            .services_alone()
+            .iter()
+            .find_map(|(service, alone)| {
+                let own = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
+                let exceeded = alone.fault_budget().exceeded(&own, service.count.into());
+                let fault = &own[*exceeded.last()?];
+                Some(with_remedy(
+                    &alone.describe_promise(fault.fault),
+                    &widen_for(fault, alone),
+                ))
+            })
+    }
+
+    /// The damage of a schedule was bound when it was drawn.
+    fn check_disks(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
+        if script.has_drawn_nodes {
+            return Ok(());
+        }
+
+        let mut losses = Vec::from_iter(
+            outline
+                .faults
+                .iter()
+                .flat_map(|(position, fault)| losses_of(*position, fault)),
+        );
+        for &(position, (node, ref start)) in &outline.starts {
+            if start.is_empty {
+                losses.push(DiskLoss {
+                    position,
+                    node,
+                    is_whole: true,
+                });
+            }
+        }
+        losses.sort_by_key(|it| it.position);
+        self.check_losses(&losses)
+    }
+
+    fn check_losses(&self, losses: &[DiskLoss]) -> Result<(), WrongStep> {
+        for (service, alone) in &self.system.services_alone() {
+            let (name, contract) = (alone.name(), &alone.info.contract);
+            let most = contract
+                .damaged_nodes
+                .unwrap_or(Extent::One)
+                .of(service.count.into());
+
+            let mut damaged = BTreeSet::new();
+            for loss in losses
+                .iter()
+                .filter(|it| service.nodes().contains(&it.node))
+            {
+                damaged.insert(loss.node);
+                let mut wider = WiderContract::default();
+                let promise = if loss.is_whole && !contract.loses_disks {
+                    wider.loses_disks = Some(true);
+                    format!("{name} does not claim to survive the loss of a disk")
+                } else if damaged.len() > most {
+                    wider.damaged_nodes = Some(Extent::All);
+                    format!(
+                        "{name} claims to survive lost or damaged files on only {}",
+                        plural(most as u64, "node")
+                    )
+                } else {
+                    continue;
+                };
+                let why = with_remedy(&promise, &wider);
+                return Err(WrongStep {
+                    position: loss.position,
+                    why,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether its scripts go beyond the contract with the disks: in one round, or in all that have led to
+    /// these faults. A wiped node catches up within its round, but other damage may stay unnoticed.
+    pub fn has_unpromised_damage(&self, played: &[ScheduledFault]) -> bool {
+        let Some(playlist) = &self.faults.playlist else {
+            return false;
+        };
+        let is_beyond = |script: &Script| {
+            let outline = Outline::of(script, self.system.nodes);
+            outline.is_ok_and(|it| self.check_disks(script, &it).is_err())
+        };
+        if self.faults.is_beyond_contract && playlist.scripts.iter().any(is_beyond) {
+            return true;
+        }
+
+        let mut lasting = Vec::from_iter(played.iter().flat_map(|it| losses_of(0, it)));
+        lasting.retain(|it| !it.is_whole);
+        playlist.scripts.iter().all(|it| !it.has_drawn_nodes)
+            && self.check_losses(&lasting).is_err()
+    }
+}
+
+fn losses_of(position: usize, fault: &ScheduledFault) -> Vec<DiskLoss> {
+    let nodes = match &fault.targets {
+        _ if fault.fault != FaultKind::Damage => return Vec::new(),
+        Targets::Nodes(nodes) => &nodes[..],
+        // Any node may have the role.
+        _ => &[1],
+    };
+    let is_whole = fault.damage == Some(Damage::Wipe);
+    nodes
+        .iter()
+        .map(|&node| DiskLoss {
+            position,
+            node,
+            is_whole,
+        })
+        .collect()
+}
+
+fn widen_for(fault: &ScheduledFault, system: &SystemPlan) -> WiderContract {
+    let (kind, mut wider) = (fault.fault.name(), WiderContract::default());
+    match fault.clock {
+        Some(clock) if system.info.contract.stands(kind) == Extent::All => {
+            let seconds = clock.farthest(fault.lasts).as_secs_f64().ceil();
+            wider.clocks_within = Some(Time(Duration::from_secs_f64(seconds)));
+        }
+        _ => wider.stands = [(kind.to_owned(), Extent::All)].into(),
+    }
+    wider
+}
+
+fn with_remedy(promise: &str, wider: &WiderContract) -> String {
+    let line = wider.lines().concat();
+    format!(
+        "{promise}; if it must, put `{line}` at the top of the campaign file, or else add --beyond-contract to see what happens"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Plan, UserOptions};
+
+    fn plan_of(head: &str, steps: &[&str]) -> Plan {
+        let text = format!("{head}\n[[scenario]]\nname = 'mine'\nsteps = {steps:?}");
+        Plan::resolve(&toml::from_str::<UserOptions>(&text).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn each_refusal_shows_the_line_that_lifts_it_and_a_run_saves_those() {
+        let steps = ["power-loss n1,n2", "start n1,n2 --empty"];
+        let mut head = "system = 'redis'\n".to_owned();
+        for line in [
+            r#"contract.stands.power-loss = "all""#,
+            "contract.loses-disks = true",
+            r#"contract.damaged-nodes = "all""#,
+        ] {
+            let error = plan_of(&head, &steps)
+                .load_schedule()
+                .unwrap_err()
+                .to_string();
+            assert!(error.contains(&format!("`{line}`")), "{error}");
+            head += &format!("{line}\n");
+        }
+
+        let plan = plan_of(&head, &steps);
+        for text in [plan.to_toml(".".as_ref()), plan.to_short_toml(".".as_ref())] {
+            let saved = Plan::resolve(&toml::from_str(&text.unwrap()).unwrap()).unwrap();
+            assert_eq!(saved.load_schedule().unwrap().faults.len(), 1);
+        }
+    }
+
+    #[test]
+    fn damage_beyond_the_contract_excuses_a_violation() {
+        let wipe = ["kill n1", "start n1 --empty"];
+        assert!(
+            plan_of("system = 'redis'\nbeyond-contract = true", &wipe).has_unpromised_damage(&[])
+        );
+        assert!(
+            !plan_of("system = 'redis'\ncontract.loses-disks = true", &wipe)
+                .has_unpromised_damage(&[])
+        );
+
+        // Each round keeps to the contract, but not both together.
+        let rounds = ["damage n1", "damage n2"].map(|step| plan_of("system = 'nats'", &[step]));
+        let played = rounds
+            .each_ref()
+            .map(|it| it.load_schedule().unwrap().faults)
+            .concat();
+        assert!(!rounds[0].has_unpromised_damage(&played[..1]));
+        assert!(rounds[0].has_unpromised_damage(&played));
+    }
+}

@@ -1,0 +1,72 @@
+//! The key `contract` of a campaign file: further promises to which its run holds every service.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use tribunal_adapter::{Contract, Extent};
+use tribunal_catalog::lookup::faults_named;
+use tribunal_terminal::units::Time;
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(
+    deny_unknown_fields,
+    rename_all = "kebab-case",
+    default,
+    expecting = "a table, as in `contract.loses-disks = true`"
+)]
+pub struct WiderContract {
+    pub stands: BTreeMap<String, Extent>,
+    pub serves_without: Option<Extent>,
+    pub clocks_within: Option<Time>,
+    pub damaged_nodes: Option<Extent>,
+    pub loses_disks: Option<bool>,
+}
+
+impl WiderContract {
+    pub fn check_names(&self) -> Result<(), String> {
+        for name in self.stands.keys() {
+            faults_named(name).map_err(|error| format!("`contract.stands`: {error}"))?;
+        }
+        Ok(())
+    }
+
+    pub fn apply_to(&self, contract: &mut Contract) {
+        for (name, extent) in &self.stands {
+            for kind in faults_named(name).unwrap_or_default() {
+                // A kind that is listed itself outranks its package.
+                let extent = self.stands.get(kind.name()).unwrap_or(extent);
+                contract.stands.insert(kind.name().to_owned(), *extent);
+            }
+        }
+
+        contract.serves_without = self.serves_without.unwrap_or(contract.serves_without);
+        contract.clocks_within = self.clocks_within.map(|it| it.0).or(contract.clocks_within);
+        contract.damaged_nodes = self.damaged_nodes.or(contract.damaged_nodes);
+        contract.loses_disks = self.loses_disks.unwrap_or(contract.loses_disks);
+    }
+
+    /// Its lines in a campaign file.
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (name, extent) in &self.stands {
+            lines.push(format!("contract.stands.{name} = \"{extent}\""));
+        }
+        lines.extend(
+            self.serves_without
+                .map(|it| format!("contract.serves-without = \"{it}\"")),
+        );
+        lines.extend(
+            self.clocks_within
+                .map(|it| format!("contract.clocks-within = \"{it}\"")),
+        );
+        lines.extend(
+            self.damaged_nodes
+                .map(|it| format!("contract.damaged-nodes = \"{it}\"")),
+        );
+        lines.extend(
+            self.loses_disks
+                .map(|it| format!("contract.loses-disks = {it}")),
+        );
+        lines
+    }
+}

@@ -1,0 +1,163 @@
+//! The runs of a file whose scenarios ask for fresh nodes: one for each such round, and one for each
+//! stretch of other scenarios.
+//!
+//! New nodes have none of the earlier writes, so they need a history of their own.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tribunal_plan::{Plan, SEED_MAX};
+use tribunal_report::failure::FailureKind;
+use tribunal_report::rounds::{EarlierRounds, count_met};
+use tribunal_report::run::{Check, RunReport, overall_verdict};
+use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
+use tribunal_scripts::playlist::RoundCount;
+use tribunal_scripts::{Playlist, Script};
+use tribunal_terminal::exit::Conclusion;
+
+pub struct FreshRuns<'a> {
+    plan: &'a Plan,
+    playlist: &'a Playlist,
+    /// The scripts that this pass has left, in the groups that share their nodes.
+    groups: VecDeque<&'a [Script]>,
+    count: RoundCount,
+    finished_passes: u32,
+    runs: u64,
+    /// The sums of all runs so far.
+    rounds: EarlierRounds,
+    scenarios: Vec<ScenarioReport>,
+}
+
+impl<'a> FreshRuns<'a> {
+    /// `None` if one run has all rounds.
+    pub fn of(plan: &'a Plan) -> Option<FreshRuns<'a>> {
+        let playlist = plan
+            .faults
+            .playlist
+            .as_ref()
+            .filter(|it| it.has_fresh_rounds())?;
+        Some(FreshRuns {
+            plan,
+            playlist,
+            groups: groups_of(playlist),
+            count: RoundCount::default(),
+            finished_passes: 0,
+            runs: 0,
+            rounds: EarlierRounds::default(),
+            scenarios: Vec::new(),
+        })
+    }
+
+    pub fn next_plan(&self, elapsed: Duration) -> Option<Plan> {
+        let time = self.plan.time;
+        let has_all_passes = time.can_grow && self.finished_passes >= self.playlist.repeat.max(1);
+        if has_all_passes || self.runs > 0 && elapsed >= time.limit() {
+            return None;
+        }
+
+        let mut scripts = self.groups[0].to_vec();
+        if scripts[0].is_fresh {
+            scripts[0].rounds = 1;
+        }
+        let mut plan = self.plan.with_playlist(Playlist::new(scripts), None);
+        if !time.can_grow {
+            plan.time.most = time.length.0.saturating_sub(elapsed);
+        }
+        // With the same seed, `any` would always choose the same node.
+        plan.seed = plan.seed.wrapping_add(self.runs) & SEED_MAX;
+        Some(plan)
+    }
+
+    /// Returns whether this run decides the verdict of all.
+    pub fn add(&mut self, report: &RunReport) -> bool {
+        let met = count_met(&report.rounds);
+        self.runs += 1;
+        self.rounds.met += met as u32;
+        self.rounds.missed += (report.rounds.len() - met) as u32;
+        report.scenarios.iter().for_each(|it| self.add_scenario(it));
+
+        let script = &self.groups[0][0];
+        if report.verdict != Conclusion::Valid && !(script.is_fresh && has_only_missed(report)) {
+            return true;
+        }
+        self.count.add(script, met > 0);
+        if self.count.has_given_up() {
+            return true;
+        }
+
+        if !script.is_fresh || !self.count.needs_more(script) {
+            self.advance();
+        }
+        false
+    }
+
+    fn add_scenario(&mut self, new: &ScenarioReport) {
+        match self.scenarios.iter_mut().find(|it| it.name == new.name) {
+            Some(known) if known.result == ScenarioResult::Reached => known.times += new.times,
+            Some(known) => known.clone_from(new),
+            None => self.scenarios.push(new.clone()),
+        }
+    }
+
+    fn advance(&mut self) {
+        self.count = RoundCount::default();
+        self.groups.pop_front();
+        if self.groups.is_empty() {
+            self.groups = groups_of(self.playlist);
+            self.finished_passes += 1;
+        }
+    }
+
+    /// Lets the report of one run stand for all.
+    pub fn sum_up(self, report: &mut RunReport, is_interrupted: bool) {
+        let met = count_met(&report.rounds);
+        report.earlier_rounds = EarlierRounds {
+            met: self.rounds.met - met as u32,
+            missed: self.rounds.missed - (report.rounds.len() - met) as u32,
+        };
+        report.scenarios = self.scenarios;
+        if report.verdict != Conclusion::Valid {
+            return;
+        }
+
+        let mut left = self.groups.iter().copied().flatten();
+        let reason = match left.find(|it| !it.is_optional) {
+            _ if is_interrupted => {
+                FailureKind::Interrupted.because("interrupted between two rounds")
+            }
+            Some(Script { name, .. }) if self.finished_passes == 0 => FailureKind::UnreachedStep
+                .because(format!(
+                    "{name} has not had all its rounds; raise --time, or leave it out"
+                )),
+            _ => return,
+        };
+        report
+            .checks
+            .push(Check::unknown("rounds", "the rounds ended early", reason));
+        report.is_interrupted = is_interrupted;
+        (report.verdict, report.reason) = overall_verdict(&report.checks);
+    }
+}
+
+fn groups_of(playlist: &Playlist) -> VecDeque<&[Script]> {
+    playlist
+        .scripts
+        .chunk_by(|one, next| !one.is_fresh && !next.is_fresh)
+        .collect()
+}
+
+/// Whether its round did not count, and no checker has seen anything that another round could hide.
+fn has_only_missed(report: &RunReport) -> bool {
+    let mut doubts = report
+        .checks
+        .iter()
+        .filter(|it| it.verdict != Conclusion::Valid);
+    let is_missed = report.rounds.iter().any(|it| it.missed_step.is_some());
+    is_missed
+        && doubts.all(|it| {
+            matches!(
+                it.kind,
+                Some(FailureKind::UnreachedStep | FailureKind::NothingToCheck)
+            )
+        })
+}

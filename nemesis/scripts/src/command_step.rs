@@ -1,0 +1,206 @@
+//! The steps that run a command: `run`, `expect` and `maintenance`.
+
+use std::fmt;
+use std::time::Duration;
+
+use clap::Parser;
+use tribunal_adapter::readiness::Pattern;
+use tribunal_nemesis::schedule::Seconds;
+
+use crate::fault_order::parse_time;
+use crate::step::{parse_flags, quote, split_at_dashes, write_after_dashes, write_option};
+
+/// The operators of a POSIX shell that hardly any program takes as an argument. `find` takes `;`, and
+/// Redis `>`, so those cannot be refused.
+const SHELL_OPERATORS: [&str; 5] = ["|", "||", "&&", "&", "2>&1"];
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct CommandStep {
+    /// The command runs once for each of these.
+    pub nodes: String,
+    pub program: StepProgram,
+    /// Without one, the command must exit with 0.
+    pub expectation: Option<Expectation>,
+    /// The time for which it is repeated until it succeeds.
+    pub within: Option<Duration>,
+    pub is_optional: bool,
+    pub is_background: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StepProgram {
+    /// A program and its arguments, with placeholders.
+    Words(Vec<String>),
+    /// The name of a command under `[maintenance]`.
+    Maintenance(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Expectation {
+    pub pattern: String,
+    pub is_negated: bool,
+}
+
+#[derive(Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+struct CommandWords {
+    #[arg(allow_negative_numbers = true)]
+    head: Vec<String>,
+    #[arg(long, value_parser = parse_time)]
+    within: Option<Duration>,
+    #[arg(long)]
+    optional: bool,
+    #[arg(long, conflicts_with = "within")]
+    background: bool,
+    #[arg(long)]
+    not: bool,
+}
+
+impl CommandStep {
+    pub(crate) fn parse(verb: &str, words: &[&str]) -> Result<CommandStep, String> {
+        let (words, command) = split_at_dashes(words);
+        if command.is_empty() != (verb == "maintenance") {
+            return Err(describe_form(verb));
+        }
+        if let Some(word) = command
+            .iter()
+            .find(|it| SHELL_OPERATORS.contains(&it.as_str()))
+        {
+            return Err(format!(
+                "no shell reads `{word}` here; write `-- sh -c '…'`"
+            ));
+        }
+
+        let given: CommandWords = parse_flags(words)?;
+        if verb == "expect" && (given.optional || given.background) {
+            return Err("`expect` takes only --within and --not".to_owned());
+        }
+        if verb != "expect" && given.not {
+            return Err("only `expect` takes --not".to_owned());
+        }
+
+        let mut program = StepProgram::Words(command);
+        let mut expectation = None;
+        let nodes = match (verb, &given.head[..]) {
+            ("run", [nodes]) => nodes,
+            ("expect", [nodes, pattern]) => {
+                expectation = Some(Expectation::new(pattern, given.not)?);
+                nodes
+            }
+            ("maintenance", [name, nodes @ ..]) if nodes.len() <= 1 => {
+                program = StepProgram::Maintenance(name.clone());
+                nodes.first().map_or("all", String::as_str)
+            }
+            _ => return Err(describe_form(verb)),
+        };
+
+        Ok(CommandStep {
+            nodes: nodes.to_owned(),
+            program,
+            expectation,
+            within: given.within,
+            is_optional: given.optional,
+            is_background: given.background,
+        })
+    }
+
+    pub fn verb(&self) -> &'static str {
+        match (&self.program, &self.expectation) {
+            (StepProgram::Maintenance(_), _) => "maintenance",
+            (StepProgram::Words(_), Some(_)) => "expect",
+            (StepProgram::Words(_), None) => "run",
+        }
+    }
+
+    /// Empty for maintenance.
+    pub fn words(&self) -> &[String] {
+        match &self.program {
+            StepProgram::Words(words) => words,
+            StepProgram::Maintenance(_) => &[],
+        }
+    }
+}
+
+fn describe_form(verb: &str) -> String {
+    let form = match verb {
+        "run" => "NODES -- COMMAND",
+        "expect" => "NODES 'PATTERN' -- COMMAND",
+        _ => "NAME NODES",
+    };
+    format!("expected `{verb} {form}`")
+}
+
+impl Expectation {
+    fn new(pattern: &str, is_negated: bool) -> Result<Expectation, String> {
+        if pattern.is_empty() {
+            return Err(
+                "an empty pattern matches everything; for no output, write '^$'".to_owned(),
+            );
+        }
+        Pattern::new(pattern)?;
+        Ok(Expectation {
+            pattern: pattern.to_owned(),
+            is_negated,
+        })
+    }
+
+    pub fn position_in(&self, lines: &[&str]) -> Option<usize> {
+        let pattern = Pattern::new(&self.pattern).ok()?;
+        lines.iter().position(|line| pattern.is_match(line))
+    }
+
+    /// Whether the pattern is in this output. `^` and `$` are the ends of its lines.
+    pub fn is_in(&self, output: &str) -> bool {
+        let pattern = Pattern::new(&format!("(?mR){}", self.pattern));
+        pattern.is_ok_and(|it| it.is_match(output.trim_end_matches(['\r', '\n'])))
+    }
+}
+
+impl fmt::Display for CommandStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.verb())?;
+        if let StepProgram::Maintenance(name) = &self.program {
+            write!(f, " {}", quote(name))?;
+        }
+        write!(f, " {}", self.nodes)?;
+
+        let expectation = self.expectation.as_ref();
+        write_option(f, "", &expectation.map(|it| &it.pattern))?;
+        write_option(f, "--within", &self.within.map(Seconds))?;
+        for (flag, is_set) in [
+            (" --not", expectation.is_some_and(|it| it.is_negated)),
+            (" --background", self.is_background),
+            (" --optional", self.is_optional),
+        ] {
+            if is_set {
+                f.write_str(flag)?;
+            }
+        }
+        write_after_dashes(f, self.words())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn anchors_mean_lines_and_the_last_line_end_begins_none() {
+        for (pattern, output, expected) in [
+            (
+                "^role:master$",
+                "# Replication\r\nrole:master\r\nslaves:2\r\n",
+                true,
+            ),
+            ("^1$", "12\n", false),
+            ("^$", "", true),
+            ("^$", "NOSPACE\n", false),
+        ] {
+            assert_eq!(
+                Expectation::new(pattern, false).unwrap().is_in(output),
+                expected,
+                "{pattern}"
+            );
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! The nodes for which the words of a step stand in one round.
+
+use std::collections::BTreeMap;
+
+use tribunal_adapter::node_names::declared_stack;
+use tribunal_nemesis::schedule::{ScheduledFault, Targets};
+use tribunal_nemesis::{FaultKind, Node};
+
+use super::{Naming, NodeChoice, address_of};
+use crate::Step;
+use crate::command_step::{CommandStep, StepProgram};
+use crate::fault_order::{parse_nodes, parse_targets};
+use crate::fault_step::FaultStep;
+use crate::start_step::StartStep;
+
+/// The names that a round has bound so far.
+pub(crate) struct RoundNames {
+    node_count: Node,
+    bound: BTreeMap<String, Vec<Node>>,
+    /// The nodes that were picked for a name, or that a step spells out.
+    used: Vec<Node>,
+}
+
+impl RoundNames {
+    pub fn new(steps: &[Step], node_count: Node) -> RoundNames {
+        let listed = steps
+            .iter()
+            .flat_map(Step::node_words)
+            .flat_map(parse_nodes);
+        RoundNames {
+            node_count,
+            bound: BTreeMap::new(),
+            used: listed.filter(|nodes| nodes.len() == 1).flatten().collect(),
+        }
+    }
+
+    pub fn bind(&mut self, name: &str, nodes: Vec<Node>) -> Result<(), String> {
+        match self.bound.insert(name.to_owned(), nodes) {
+            Some(_) => Err(format!("`{name}` is already bound; choose another name")),
+            None => Ok(()),
+        }
+    }
+
+    /// Takes the first of these nodes. Two names get the same one only if no other is left.
+    pub fn pick(&mut self, mut nodes: Vec<Node>, count: usize, turn: usize) -> Vec<Node> {
+        let mut used = Vec::from_iter(nodes.extract_if(.., |node| self.used.contains(node)));
+        for group in [&mut nodes, &mut used] {
+            let first = turn.checked_rem(group.len()).unwrap_or(0);
+            group.rotate_left(first);
+        }
+
+        nodes.append(&mut used);
+        nodes.truncate(count);
+        self.used.extend(&nodes);
+        nodes
+    }
+
+    /// The nodes of a choice among these, which has found this leader if it needs one.
+    pub fn choose(
+        &mut self,
+        choice: NodeChoice,
+        mut nodes: Vec<Node>,
+        leader: Option<Node>,
+        turn: usize,
+    ) -> Vec<Node> {
+        nodes.retain(|node| Some(*node) != leader);
+        match choice {
+            NodeChoice::Leader => self.pick(Vec::from_iter(leader), 1, turn),
+            NodeChoice::Follower => self.pick(nodes, 1, turn),
+            NodeChoice::Any(count) => self.pick(nodes, count, turn),
+            NodeChoice::Followers | NodeChoice::All | NodeChoice::Listed => {
+                nodes.sort_unstable();
+                nodes
+            }
+        }
+    }
+
+    /// The namings for the roles in a step, as in `kill follower`. They hold for that step alone.
+    pub fn implied_by(&self, step: &Step) -> Vec<Naming> {
+        // These mean the words of an earlier fault.
+        if matches!(step, Step::Heal(_) | Step::Start(_)) {
+            return Vec::new();
+        }
+
+        let mut namings: Vec<Naming> = Vec::new();
+        for naming in step.node_words().filter_map(Naming::of_role) {
+            let is_known = self.bound.contains_key(&naming.name) || namings.contains(&naming);
+            let is_left_open =
+                naming.choice == NodeChoice::Leader && step.fault().is_some_and(finds_own_leader);
+            if !is_known && !is_left_open {
+                namings.push(naming);
+            }
+        }
+        namings
+    }
+
+    pub fn forget(&mut self, namings: &[Naming]) {
+        self.bound
+            .retain(|name, _| namings.iter().all(|it| it.name != *name));
+    }
+
+    /// The nodes from which a step chooses. There are enough of them.
+    pub fn candidates(&self, naming: &Naming, away: &[Node]) -> Result<Vec<Node>, String> {
+        let is_composed = declared_stack().is_some_and(|it| it.lasting_services().count() > 1);
+        let mut nodes = match &naming.among {
+            Some(among) => self.nodes(among)?,
+            None if is_composed => {
+                return Err("expected a service, as in `any of db` or `db.leader`".to_owned());
+            }
+            None => (1..=self.node_count).collect(),
+        };
+        if let Some(except) = &naming.except {
+            let excepted = self.nodes(except)?;
+            nodes.retain(|node| !excepted.contains(node));
+        }
+        if !matches!(naming.choice, NodeChoice::All | NodeChoice::Listed) {
+            nodes.retain(|node| !away.contains(node));
+        }
+
+        let needed = match naming.choice {
+            NodeChoice::Any(count) => count,
+            _ => 1,
+        };
+        if nodes.len() < needed {
+            return Err("too few nodes are left; name fewer, heal some, or add --nodes".to_owned());
+        }
+        Ok(nodes)
+    }
+
+    /// The nodes of a list of names, nodes and services.
+    pub fn nodes(&self, list: &str) -> Result<Vec<Node>, String> {
+        if list == "all" {
+            return Ok((1..=self.node_count).collect());
+        }
+        let nodes = parse_nodes(&self.substitute(list)?)?;
+        if nodes.iter().any(|node| *node > self.node_count) {
+            return Err(format!("expected one of {} nodes", self.node_count));
+        }
+        Ok(nodes)
+    }
+
+    pub fn one_node(&self, name: &str) -> Result<Node, String> {
+        match self.nodes(name)?[..] {
+            [node] => Ok(node),
+            _ => Err(format!("expected one node; name it: `one = any of {name}`")),
+        }
+    }
+
+    /// The fault of a step on the nodes of this round.
+    pub fn fault(&self, step: &FaultStep) -> Result<ScheduledFault, String> {
+        let mut step = step.clone();
+        let ends = [&mut step.order.target, &mut step.order.peer];
+        for list in ends.into_iter().flatten().chain(&mut step.links) {
+            self.require_distinct(list)?;
+            *list = self.substitute(list)?;
+        }
+        step.to_fault(self.node_count)
+    }
+
+    /// `kill a,b` must not hit fewer nodes than it says.
+    fn require_distinct(&self, list: &str) -> Result<(), String> {
+        let mut words_by_node = BTreeMap::new();
+        for word in list.split(',') {
+            for node in self.nodes(word).unwrap_or_default() {
+                if let Some(other) = words_by_node.insert(node, word)
+                    && [other, word].iter().any(|it| self.bound.contains_key(*it))
+                {
+                    return Err(format!(
+                        "`{other}` and `{word}` have a node in common; name a leader first, or use `except`"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A command for this node, without any name in its placeholders.
+    pub fn command_at(&self, node: Node, step: &CommandStep) -> Result<CommandStep, String> {
+        let mut step = step.clone();
+        if let StepProgram::Words(words) = &mut step.program {
+            words
+                .iter_mut()
+                .try_for_each(|word| self.insert_addresses(node, word))?;
+        }
+        Ok(step)
+    }
+
+    /// The same for its start.
+    pub fn start_of(&self, node: Node, step: &StartStep) -> Result<StartStep, String> {
+        let mut step = step.clone();
+        let values = step.settings.iter_mut().map(|(_, value)| value);
+        values
+            .chain(&mut step.arguments)
+            .try_for_each(|word| self.insert_addresses(node, word))?;
+        Ok(step)
+    }
+
+    /// Turns `{address@old}` into `{n2}`, which counts within the service of this node.
+    fn insert_addresses(&self, node: Node, text: &mut String) -> Result<(), String> {
+        for name in self.bound.keys() {
+            if text.contains(&address_of(name)) {
+                let named = self.one_node(name)?;
+                let index = self.peers_of(node).iter().position(|it| *it == named);
+                let index = index.ok_or(format!(
+                    "`{name}` is in another service; write `{{address@SERVICE}}`"
+                ))?;
+                *text = text.replace(&address_of(name), &format!("{{n{}}}", index + 1));
+            }
+        }
+        Ok(())
+    }
+
+    /// The nodes of the same service, with this one.
+    pub fn peers_of(&self, node: Node) -> Vec<Node> {
+        let nodes = declared_stack().and_then(|stack| Some(stack.service_of(node)?.nodes()));
+        nodes.unwrap_or(1..=self.node_count).collect()
+    }
+
+    fn substitute(&self, list: &str) -> Result<String, String> {
+        let mut words = Vec::new();
+        for word in list.split(',') {
+            words.push(match (self.bound.get(word), parse_targets(word)) {
+                (Some(nodes), _) => Targets::Nodes(nodes.clone()).to_string(),
+                (None, Ok(_)) => word.to_owned(),
+                (None, Err(why)) if !self.bound.is_empty() => {
+                    let known = Vec::from_iter(self.bound.keys().cloned()).join(", ");
+                    return Err(format!("{why}; earlier steps have named {known}"));
+                }
+                (None, Err(why)) => return Err(format!("{why}; or name it first: `{word} = any`")),
+            });
+        }
+        Ok(words.join(","))
+    }
+}
+
+/// The nemesis finds the leader of a fault that comes later or that has a shape, and the successor in
+/// `transfer leader`.
+fn finds_own_leader(fault: &FaultStep) -> bool {
+    let is_later = fault.at.is_some() || fault.after.is_some();
+    is_later || fault.order.shape.is_some() || fault.kind() == FaultKind::Transfer
+}

@@ -1,0 +1,274 @@
+//! The faults of a round, from their start to their heal.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use tribunal_nemesis::schedule::{ScheduledFault, Targets};
+use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome, node_name, parse_node};
+
+use super::{Miss, MissedStep, POLL_INTERVAL, Round, Stage, before};
+use crate::Step;
+use crate::absence::Topology;
+use crate::fault_step::FaultStep;
+use crate::heal::{FaultFilter, HeldPart, planned_nodes, split_for_heals};
+use crate::start_step::ENDING_KINDS;
+
+pub(super) struct StartedFault<'a> {
+    pub id: u64,
+    pub position: usize,
+    pub step: &'a FaultStep,
+    pub fault: ScheduledFault,
+    /// Whether it still waits for its heal.
+    pub is_held: bool,
+    pub began: Instant,
+}
+
+impl<'a, S: Stage> Round<'a, S> {
+    pub(super) async fn start_fault(
+        &mut self,
+        position: usize,
+        step: &'a FaultStep,
+        fault: ScheduledFault,
+    ) -> Result<(), Miss> {
+        self.await_room_for(&fault).await?;
+
+        let first = self.faults.len();
+        for part in split_for_heals(fault, self.steps, position, self.node_count()) {
+            let id = self.stage.start(part.clone(), step);
+            self.add_fault(id, position, step, part);
+        }
+        for index in first..self.faults.len() {
+            self.await_installation(index).await?;
+        }
+        Ok(())
+    }
+
+    async fn await_installation(&mut self, index: usize) -> Result<(), Miss> {
+        let StartedFault { id, step, .. } = self.faults[index];
+        if !self.stage.await_in_place(id).await {
+            self.release(index);
+            return Err(Miss::Goal("the fault was not in place in time".to_owned()));
+        }
+
+        self.faults[index].began = Instant::now();
+        if let Some(lasts) = step.order.lasts {
+            self.await_own_heal(id, step, lasts).await;
+        }
+
+        match self.stage.report(id) {
+            Some(report)
+                if !step.order.is_optional
+                    && has_spared_target(&self.faults[index].fault, &report) =>
+            {
+                Err(self.stage.explain_no_effect(&report))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A node that is still restarting counts against the contract.
+    async fn await_room_for(&self, fault: &ScheduledFault) -> Result<(), Miss> {
+        let deadline = Instant::now() + self.stage.recovery_limit();
+        loop {
+            let open = self.faults.iter().filter(|it| !self.stage.has_ended(it.id));
+            let together = open.map(|it| &it.fault).chain([fault]);
+            if self.stage.allows(together.cloned().collect()) {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(Miss::Goal("the contract left no room for it".to_owned()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Next to a held fault, a heal may not be verified before that one is healed, too.
+    pub(super) async fn await_own_heal(&self, id: u64, step: &FaultStep, mut limit: Duration) {
+        if self.held().next().is_none() {
+            return self.stage.await_end(id).await;
+        }
+        if step.kind().ends_processes() {
+            limit += self.stage.recovery_limit();
+        }
+        // The end of the round waits for the rest.
+        let _ = timeout(limit, self.stage.await_end(id)).await;
+    }
+
+    pub(super) fn start_timed(&mut self, first: usize, group: &'a [Step]) -> Result<(), Miss> {
+        let mut timed = Vec::new();
+        for (position, step) in (first..).zip(group.iter().filter_map(Step::fault)) {
+            timed.push((position, step, self.names.fault(step).map_err(Miss::Goal)?));
+        }
+        timed.sort_by_key(|(_, step, _)| step.at);
+
+        let within = timed.iter().filter_map(|(_, step, _)| step.within).max();
+        let faults = timed.iter().map(|(_, _, fault)| fault.clone()).collect();
+        for (id, (position, step, fault)) in self.stage.start_timed(faults, within).zip(timed) {
+            self.add_fault(id, position, step, fault);
+        }
+        Ok(())
+    }
+
+    fn add_fault(&mut self, id: u64, position: usize, step: &'a FaultStep, fault: ScheduledFault) {
+        self.faults.push(StartedFault {
+            id,
+            position,
+            step,
+            fault,
+            is_held: step.is_held(),
+            began: Instant::now(),
+        });
+    }
+
+    pub(super) fn heal(&mut self, filter: &FaultFilter) -> Result<(), Miss> {
+        let healed = filter
+            .find_healed(&self.held_parts(), &self.names)
+            .map_err(Miss::Goal)?;
+        for index in healed {
+            if self.faults[index].is_held {
+                self.release(index);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn release(&mut self, index: usize) {
+        self.faults[index].is_held = false;
+        self.stage.release(self.faults[index].id);
+    }
+
+    /// Faults with a length get it, unless the time of the run is over.
+    pub(super) async fn heal_all(&mut self) -> Result<(), MissedStep> {
+        // A node may get ready only when the other faults are healed, too.
+        for held in self.held_parts() {
+            self.release(held.index);
+        }
+
+        let mut result = Ok(());
+        for fault in self.faults.iter().filter(|it| !it.step.is_held()) {
+            if let Err(miss) = before(self.stage.deadline(), self.stage.await_end(fault.id)).await {
+                self.stage.release(fault.id);
+                let position = fault.position;
+                result = result.and(Err(MissedStep { position, miss }));
+            }
+        }
+
+        for fault in &self.faults {
+            self.stage.await_end(fault.id).await;
+        }
+        result
+    }
+
+    /// Timed faults may get in each other's way, so one of them is enough.
+    pub(super) fn require_effects(&self) -> Result<(), MissedStep> {
+        let mut timed = self.faults.iter().filter(|it| it.step.at.is_some());
+        let has_timed_effect = timed.any(|it| self.has_effect(it.id));
+
+        for fault in &self.faults {
+            let is_excused =
+                fault.step.order.is_optional || fault.step.at.is_some() && has_timed_effect;
+            if let Some(report) = self.stage.report(fault.id)
+                && !report.effective
+                && !is_excused
+            {
+                return Err(MissedStep {
+                    position: fault.position,
+                    miss: self.stage.explain_no_effect(&report),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_effect(&self, id: u64) -> bool {
+        self.stage.report(id).is_some_and(|it| it.effective)
+    }
+
+    pub(super) fn held(&self) -> impl Iterator<Item = &StartedFault<'a>> {
+        self.faults.iter().filter(|it| it.is_held)
+    }
+
+    pub(super) fn held_parts(&self) -> Vec<HeldPart<'a>> {
+        let held = self.faults.iter().enumerate().filter(|(_, it)| it.is_held);
+        let parts = held.map(|(index, it)| HeldPart {
+            index,
+            step: it.step,
+            nodes: planned_nodes(&it.fault, self.node_count()),
+        });
+        parts.collect()
+    }
+
+    /// The nodes that are down, paused or cut off now. A heal counts from its step on, so that the next
+    /// step does not race with it.
+    pub(super) fn away(&self) -> Vec<Node> {
+        let mut topology = self.topology_of(
+            self.faults
+                .iter()
+                .filter(|it| it.is_held || it.step.at.is_some()),
+        );
+        let nodes = self.order.nodes.iter();
+        topology.down.extend(
+            nodes.filter(|node| !self.stage.is_running(**node) && !self.is_returning(**node)),
+        );
+        topology.away(self.node_count())
+    }
+
+    /// Those that stay away until a later step.
+    pub(super) fn held_away(&self) -> Vec<Node> {
+        let mut topology = self.topology_of(self.held());
+        topology.down.extend(&self.unstarted);
+        topology.away(self.node_count())
+    }
+
+    fn topology_of<'f>(&self, faults: impl Iterator<Item = &'f StartedFault<'f>>) -> Topology {
+        let mut topology = Topology::default();
+        for it in faults {
+            topology.add(
+                &it.fault,
+                &self.nodes_under(it.id),
+                self.stage.links_cut_by(it.id),
+            );
+        }
+        topology
+    }
+
+    /// Whether the script has let the process of a node come back, which is not ready yet.
+    pub(super) fn is_returning(&self, node: Node) -> bool {
+        let mut healed = self
+            .faults
+            .iter()
+            .filter(|it| !it.is_held && it.step.at.is_none());
+        healed.any(|it| it.fault.fault.claims_nodes() && self.nodes_under(it.id).contains(&node))
+    }
+
+    /// Only the report knows the node of a role, and that a fault has not begun or was skipped.
+    fn nodes_under(&self, id: u64) -> Vec<Node> {
+        match self.stage.report(id) {
+            Some(report) if report.outcome != Outcome::Skipped && !self.stage.has_ended(id) => {
+                report
+                    .targets
+                    .iter()
+                    .filter_map(|it| parse_node(it))
+                    .collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    pub(super) fn latest(&self, filter: &FaultFilter) -> &StartedFault<'a> {
+        let latest = self.faults.iter().rfind(|it| filter.selects(it.step));
+        latest.expect("the outline has found one")
+    }
+}
+
+/// The nemesis leaves out the nodes that another fault still has.
+fn has_spared_target(fault: &ScheduledFault, report: &FaultReport) -> bool {
+    let hits_each = ENDING_KINDS.contains(&fault.fault) || fault.fault == FaultKind::Pause;
+    match &fault.targets {
+        _ if report.outcome == Outcome::Skipped => true,
+        Targets::Nodes(nodes) if hits_each => nodes
+            .iter()
+            .any(|it| !report.targets.contains(&node_name(*it))),
+        _ => false,
+    }
+}

@@ -1,0 +1,183 @@
+//! The steps that an operator would take by hand: commands, and starts of nodes.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_nemesis::{Node, node_name};
+
+use super::{
+    CommandEnd, CommandOutcome, Miss, MissedStep, POLL_INTERVAL, Round, Stage, UnmetExpectation,
+};
+use crate::command_step::CommandStep;
+use crate::start_step::StartStep;
+
+/// Each try starts a program.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) struct BackgroundCommand {
+    id: usize,
+    position: usize,
+    node: Node,
+    is_optional: bool,
+}
+
+impl<S: Stage> Round<'_, S> {
+    pub(super) async fn run_command(
+        &mut self,
+        position: usize,
+        step: &CommandStep,
+    ) -> Result<(), Miss> {
+        for node in self.names.nodes(&step.nodes).map_err(Miss::Goal)? {
+            let command = self.names.command_at(node, step).map_err(Miss::Goal)?;
+            if step.within.is_none() {
+                self.await_return(node).await;
+            }
+            if self.stage.is_broken() {
+                break;
+            }
+
+            if step.is_background {
+                let id = self.stage.operator().begin_command(node, &command).await;
+                let is_optional = step.is_optional;
+                self.background.push(BackgroundCommand {
+                    id,
+                    position,
+                    node,
+                    is_optional,
+                });
+            } else {
+                self.run_at(node, &command).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A command with one try must not race with the start of its node.
+    async fn await_return(&mut self, node: Node) {
+        let deadline = Instant::now() + self.stage.recovery_limit();
+        while Instant::now() < deadline && !self.stage.is_broken() {
+            if !self.is_returning(node) && !self.stage.operator().is_starting(node).await {
+                return;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn run_at(&mut self, node: Node, step: &CommandStep) -> Result<(), Miss> {
+        let began = Instant::now();
+        let Err(outcome) = self.try_until_success(node, step).await else {
+            return Ok(());
+        };
+
+        // A command that fails prints no pattern either, which proves nothing.
+        if let Some(expected) = step.expectation.clone()
+            && expected.is_in(&outcome.output) == expected.is_negated
+            && !self.stage.is_broken()
+        {
+            self.stage.operator().note_unmet(UnmetExpectation {
+                node,
+                expected,
+                took: began.elapsed(),
+                within: step.within,
+                outcome,
+            });
+            return Ok(());
+        }
+
+        if step.is_optional {
+            return Ok(());
+        }
+        Err(describe_failure(node, &outcome))
+    }
+
+    /// The error is the last try.
+    async fn try_until_success(
+        &mut self,
+        node: Node,
+        step: &CommandStep,
+    ) -> Result<(), CommandOutcome> {
+        let deadline = Instant::now() + step.within.unwrap_or_default();
+        loop {
+            // The last try must have time for an answer too.
+            let limit = match step.within {
+                Some(_) => self.stage.request_limit().max(deadline - Instant::now()),
+                None => self.stage.recovery_limit(),
+            };
+            let id = self.stage.operator().begin_command(node, step).await;
+            let outcome = self.stage.operator().end_command(id, limit).await;
+            if outcome.satisfies(step) {
+                return Ok(());
+            }
+
+            if Instant::now() >= deadline || self.stage.is_broken() {
+                return Err(outcome);
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// A command that has failed was not there when the later steps counted on it.
+    pub(super) async fn end_background(&mut self) -> Result<(), MissedStep> {
+        let mut result = Ok(());
+        for command in std::mem::take(&mut self.background) {
+            let outcome = self
+                .stage
+                .operator()
+                .end_command(command.id, Duration::ZERO)
+                .await;
+            if matches!(outcome.end, CommandEnd::Failed(_)) && !command.is_optional {
+                result = result.and(Err(MissedStep {
+                    position: command.position,
+                    miss: describe_failure(command.node, &outcome),
+                }));
+            }
+        }
+        result
+    }
+
+    /// Waits for the processes, but not until they are ready: that may need the next step.
+    pub(super) async fn start_nodes(&mut self, step: &StartStep) -> Result<(), Miss> {
+        let nodes = step
+            .find_nodes(&self.held_parts(), &self.unstarted, &self.names)
+            .map_err(Miss::Goal)?;
+        for &(node, _) in &nodes {
+            if self.stage.is_running(node) {
+                return Err(Miss::Goal(format!("{} is not down", node_name(node))));
+            }
+            let start = self.names.start_of(node, step).map_err(Miss::Goal)?;
+            self.stage
+                .operator()
+                .prepare_start(node, &start)
+                .await
+                .map_err(Miss::Goal)?;
+            self.unstarted.retain(|it| *it != node);
+        }
+
+        for index in nodes.iter().filter_map(|(_, fault)| *fault) {
+            self.release(index);
+        }
+
+        let deadline = Instant::now() + self.stage.recovery_limit();
+        for (node, _) in nodes {
+            while !self.stage.is_running(node) && !self.stage.is_broken() {
+                if Instant::now() >= deadline {
+                    return Err(Miss::Goal(format!("{} did not start", node_name(node))));
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+            self.stage
+                .operator()
+                .note_started(node)
+                .map_err(Miss::Goal)?;
+        }
+        Ok(())
+    }
+}
+
+fn describe_failure(node: Node, outcome: &CommandOutcome) -> Miss {
+    let mut why = format!("at {}, it {}", node_name(node), outcome.end);
+    if let Some(line) = outcome.output.lines().rfind(|it| !it.trim().is_empty()) {
+        why += &format!(": {line:.0$}", CommandOutcome::LINE_LENGTH_MAX);
+    }
+    Miss::Goal(why)
+}

@@ -1,0 +1,206 @@
+//! The waits of a round. Each has a limit.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_nemesis::schedule::Targets;
+use tribunal_nemesis::{LogPattern, Node, node_name};
+
+use super::{LEADER_POLL_INTERVAL, Miss, POLL_INTERVAL, Round, Stage, await_leader};
+use crate::Step;
+use crate::heal::FaultFilter;
+use crate::observations::Goal;
+use crate::wait::{Condition, Wait};
+
+impl<S: Stage> Round<'_, S> {
+    pub(super) async fn wait(&mut self, wait: &Wait) -> Result<(), Miss> {
+        let mut away = self.held_away();
+        let mut at = Vec::from_iter(1..=self.node_count());
+        if let Some(list) = &wait.at {
+            at = self.names.nodes(list).map_err(Miss::Goal)?;
+            away = self.order.nodes.clone();
+            away.retain(|node| !at.contains(node));
+        }
+
+        let (recovery, request) = (self.stage.recovery_limit(), self.stage.request_limit());
+        let (goal, usual_limit) = match wait.condition {
+            Condition::Writes(count) => (Goal::Writes(count), recovery),
+            Condition::Success => (Goal::AnySuccess, recovery),
+            Condition::Requests(count) => (Goal::RequestsAt(at[0], count), request),
+            Condition::OpenWrite => (Goal::OpenWrite(wait.at.as_ref().and(Some(at[0]))), request),
+            Condition::Responses => (Goal::OpenRequestsEnd, request),
+            Condition::WriteTraffic => {
+                let limit = wait.within.unwrap_or(request);
+                return self.stage.await_write_traffic(&at, limit).await;
+            }
+            Condition::Effect => return self.await_effect(wait).await,
+            Condition::Survivors => return self.await_survivors().await,
+            Condition::Failover => return self.await_failover(wait).await,
+            Condition::Leader => {
+                return self
+                    .await_leader_at(&at, wait.within.unwrap_or(recovery))
+                    .await;
+            }
+            Condition::Log(pattern) => {
+                return self
+                    .await_log(pattern, &at, wait.within.unwrap_or(recovery))
+                    .await;
+            }
+        };
+
+        let limit = wait.within.unwrap_or(usual_limit);
+        if self.stage.await_goal(goal, &away, limit).await {
+            return Ok(());
+        }
+        Err(Miss::Goal(goal.describe_miss(&away)))
+    }
+
+    async fn await_failover(&mut self, wait: &Wait) -> Result<(), Miss> {
+        let away = self.away();
+        if away.is_empty() && !wait.is_optional {
+            self.await_other_leader(wait.within.unwrap_or(self.stage.recovery_limit()))
+                .await?;
+        }
+
+        // No promise covers a fault together with nodes that have never run.
+        let mut held = self
+            .faults
+            .iter()
+            .filter(|it| it.is_held && self.unstarted.is_empty());
+        let first = held.next().map(|it| &it.fault);
+        let only_fault = first.filter(|first| held.all(|it| it.fault.targets == first.targets));
+        self.stage.await_failover(wait, &away, only_fault).await
+    }
+
+    /// If nobody is away, only another leader shows a failover.
+    async fn await_other_leader(&self, limit: Duration) -> Result<(), Miss> {
+        let why = "no node is away, and no step has named the leader before the fault";
+        let former = self.former_leader.ok_or(Miss::Goal(why.to_owned()))?;
+
+        let mut others = self.names.peers_of(former);
+        others.retain(|it| *it != former);
+        match await_leader(self.stage, &others, limit).await {
+            Some(_) => Ok(()),
+            None => Err(Miss::Goal(format!(
+                "no node is away, and none took the role of {}",
+                node_name(former)
+            ))),
+        }
+    }
+
+    /// The others are asked too, because a leader that has just returned may not know its successor yet.
+    async fn await_leader_at(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss> {
+        let deadline = Instant::now() + limit;
+        loop {
+            let leaders = self
+                .stage
+                .current_leaders(&self.present_peers_of(nodes[0]))
+                .await;
+            if let Some(leader) = leaders.iter().find(|it| nodes.contains(it)) {
+                self.leader = Some(*leader);
+                return Ok(());
+            }
+
+            if Instant::now() >= deadline || self.stage.is_broken() {
+                return Err(Miss::Goal(match leaders[..] {
+                    [] => "no node reported that it leads".to_owned(),
+                    _ => format!("the leader is {}", Targets::Nodes(leaders)),
+                }));
+            }
+            sleep(LEADER_POLL_INTERVAL).await;
+        }
+    }
+
+    /// An action may cause its line before it is over, so the waits that follow it begin to look now.
+    pub(super) fn watch_logs_from(&mut self, position: usize) {
+        let following = self.steps[position + 1..]
+            .iter()
+            .take_while(|it| !it.is_action());
+        let mut patterns = Vec::new();
+        for step in [&self.steps[position]].into_iter().chain(following) {
+            if let Step::Await(wait) = step
+                && let Condition::Log(pattern) = wait.condition
+            {
+                patterns.push(pattern);
+            }
+        }
+        if !patterns.is_empty() {
+            self.stage.operator().watch_logs(&patterns);
+        }
+    }
+
+    async fn await_log(
+        &mut self,
+        pattern: LogPattern,
+        nodes: &[Node],
+        limit: Duration,
+    ) -> Result<(), Miss> {
+        let deadline = Instant::now() + limit;
+        while !self.stage.operator().take_log_line(pattern, nodes) {
+            if Instant::now() >= deadline || self.stage.is_broken() {
+                let nodes = Targets::Nodes(nodes.to_vec());
+                return Err(Miss::Goal(format!(
+                    "no new line in the log of {nodes} matched"
+                )));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    async fn await_survivors(&mut self) -> Result<(), Miss> {
+        let held = self.held().next().expect("the outline has found one");
+        let (id, fault) = (held.id, held.fault.clone());
+        self.await_effect_of(id, self.stage.request_limit()).await?;
+        self.stage.await_survivors(&fault).await
+    }
+
+    async fn await_effect(&mut self, wait: &Wait) -> Result<(), Miss> {
+        let limit = wait.within.unwrap_or(self.stage.request_limit());
+        let id = self.latest(&FaultFilter::default()).id;
+        if wait.escalate.is_none()
+            && self.held().count() > 1
+            && self.held().all(|it| it.step.order.is_optional)
+        {
+            return self.await_any_effect(limit).await;
+        }
+
+        let result = self.await_effect_of(id, limit).await;
+        if result.is_ok() || wait.escalate.is_none() {
+            return result;
+        }
+
+        // The weaker fault no longer counts for the round.
+        let mut weaker = self.faults.pop().expect("it was the latest");
+        self.stage.release(id);
+        self.await_own_heal(id, weaker.step, limit).await;
+        weaker.fault.strength = wait.escalate;
+        self.start_fault(weaker.position, weaker.step, weaker.fault)
+            .await?;
+
+        let id = self.latest(&FaultFilter::default()).id;
+        self.await_effect_of(id, limit).await
+    }
+
+    async fn await_any_effect(&self, limit: Duration) -> Result<(), Miss> {
+        let deadline = Instant::now() + limit;
+        while !self.held().any(|it| self.has_effect(it.id)) {
+            if Instant::now() >= deadline {
+                return Err(Miss::Goal("no fault took effect".to_owned()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    async fn await_effect_of(&self, id: u64, limit: Duration) -> Result<(), Miss> {
+        let deadline = Instant::now() + limit;
+        while !self.has_effect(id) && !self.stage.has_ended(id) && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+        }
+        if self.has_effect(id) {
+            return Ok(());
+        }
+        Err(Miss::Goal("no fault took effect".to_owned()))
+    }
+}
