@@ -147,6 +147,13 @@ pub trait Workload: Send {
         let _ = (worker, invocation, completion);
     }
 
+    /// Whether an operation reads from a stream that should outlast faults. The worker sends those
+    /// through a second client, because a write that hangs ends the first one.
+    fn is_on_lasting_stream(&self, worker: usize, invocation: &Invocation) -> bool {
+        let _ = (worker, invocation);
+        false
+    }
+
     /// Learns that a node has crashed, and may have lost the latest writes.
     fn note_crash(&mut self) {}
 

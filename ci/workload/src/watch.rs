@@ -1,8 +1,9 @@
 //! Keys that are written, erased and compacted, and watchers that follow their changes.
 //!
 //! Each worker is a watcher too. It goes on after its last event, so its driver can keep one stream
-//! open, and resumes there after a fault. Every second worker also jumps back to a recent change now
-//! and then, where the system must tell old events from compacted ones.
+//! open. Half of the workers watch through a separate client, whose stream stays open while its node is
+//! cut off and catches up. The others resume on a new stream after a fault. They also jump back to a
+//! recent change now and then, where the system must tell old events from compacted ones.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -36,6 +37,7 @@ pub struct WatchWorkload {
     worker_streams: Vec<ChaCha8Rng>,
     /// The checker takes no longer for a long history of one key, so the keys stay.
     keys: Range<i64>,
+    nodes: usize,
     can_compact: bool,
     next_value: i64,
     /// Where the next watch of each worker starts.
@@ -55,6 +57,7 @@ impl WatchWorkload {
             worker_streams: params.worker_streams(),
             watchers: watchers.take(params.workers).collect(),
             keys,
+            nodes: params.nodes.max(1).into(),
             can_compact: !params.unsupported.contains(&COMPACT),
             next_value: 0,
             recent: VecDeque::new(),
@@ -63,8 +66,14 @@ impl WatchWorkload {
         }
     }
 
+    /// Workers take the nodes in turn. Each node gets both kinds, also among an even number of nodes.
+    fn can_jump(&self, worker: usize) -> bool {
+        (worker % self.nodes + worker / self.nodes) % 2 == 1
+    }
+
     fn draw_watch(&mut self, worker: usize) -> Invocation {
-        let jumps = worker % 2 == 1 && self.worker_streams[worker].random_ratio(1, JUMP_PERIOD);
+        let jumps =
+            self.can_jump(worker) && self.worker_streams[worker].random_ratio(1, JUMP_PERIOD);
         if jumps {
             let to_boundary = self.worker_streams[worker].random_bool(0.5);
             let recent = self.draw_recent(worker);
@@ -120,6 +129,10 @@ impl Workload for WatchWorkload {
         }
         self.next_value += 1;
         op(STORE, key, Value::Int(self.next_value))
+    }
+
+    fn is_on_lasting_stream(&self, worker: usize, invocation: &Invocation) -> bool {
+        invocation.f == WATCH && !self.can_jump(worker)
     }
 
     fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
@@ -196,5 +209,22 @@ mod tests {
         let starts = starts(&mut workload, 1);
         assert!(starts.ends_with(&[12.into(), 30.into()]), "{starts:?}");
         assert_eq!(workload.final_reads(), [watch((2, 30))]);
+    }
+
+    #[test]
+    fn one_of_two_workers_at_each_node_has_a_lasting_stream() {
+        for nodes in 1..=5 {
+            let workload = WatchWorkload::new(LoadParams {
+                nodes,
+                ..test_params(3)
+            });
+            for first in 0..usize::from(nodes) {
+                let second = first + usize::from(nodes);
+                assert_ne!(
+                    workload.is_on_lasting_stream(first, &watch((1, 1))),
+                    workload.is_on_lasting_stream(second, &watch((1, 1)))
+                );
+            }
+        }
     }
 }

@@ -126,7 +126,8 @@ async fn run_worker(
     mut stop: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
     let mut background = JoinSet::new();
-    let mut free = None;
+    let mut usual_client = None;
+    let mut stream_client = None;
     let node = run.plans[worker % run.client_plans().len()].node;
     loop {
         let now = Instant::now();
@@ -146,8 +147,14 @@ async fn run_worker(
             operation = run.gate.enter(node) => operation,
         };
 
-        let client = free.take().unwrap_or_else(|| run.client(worker));
         let invocation = run.workload().next(worker);
+        let free = if run.workload().is_on_lasting_stream(worker, &invocation) {
+            &mut stream_client
+        } else {
+            &mut usual_client
+        };
+        let client = free.take().unwrap_or_else(|| run.client(worker));
+
         let mut pending: BoxFuture<'static, _> =
             Box::pin(invoke(Arc::clone(&run), worker, client, invocation.clone()));
         let has_room = background.len() < BACKGROUND_MAX;
@@ -161,7 +168,7 @@ async fn run_worker(
         drop(operation);
 
         if !matches!(completion, Completion::Info(_)) {
-            free = Some(client);
+            *free = Some(client);
         }
         let is_usual = run.entry.refusable.contains(&invocation.f.as_str());
         if matches!(completion, Completion::Fail(_)) && !is_usual {

@@ -324,3 +324,43 @@ fn nemesis_limits(system: &dyn System) -> Limits {
     }
     limits
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use serde_json::json;
+    use tribunal_adapter::Completion;
+    use tribunal_cluster::workers::{LoadPace, Workers};
+    use tribunal_histories::Value;
+    use tribunal_plan::testing::resolved;
+
+    use crate::testing::fake_run_of;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_watcher_keeps_its_client_while_no_write_gets_a_response() {
+        let plan = resolved(json!({ "system": "etcd", "workload": "watch", "seed": 1 })).unwrap();
+        let (run, _folder) = fake_run_of(
+            &plan,
+            Arc::new(|_, request, _| match &*request.f {
+                "watch" => Completion::Ok(Value::List(Vec::new())),
+                _ => Completion::Info("no leader".to_owned()),
+            }),
+        );
+        let run = Arc::new(run);
+        let events = run.recorder.watch();
+
+        let pace = LoadPace {
+            seed: 1,
+            rate: 100.0,
+            patience: Duration::from_secs(1),
+        };
+        let _workers = Workers::spawn(&run, &[0], pace);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+
+        let watches = Vec::from_iter(events.try_iter().filter(|event| event.f == "watch"));
+        assert!(watches.len() > 20);
+        assert!(watches.iter().all(|it| it.process == watches[0].process));
+    }
+}

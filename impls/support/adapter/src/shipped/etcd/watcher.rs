@@ -49,11 +49,7 @@ impl Watcher {
                 break;
             };
             if let Some(oldest) = revision_in(&message["compact_revision"]) {
-                // The next watch finds the compaction again.
-                return Ok(match events.is_empty() {
-                    true => Value::Int(oldest),
-                    false => Value::List(events),
-                });
+                return end_at_compaction(events, from, oldest);
             }
             for event in message["events"].as_array().into_iter().flatten() {
                 let (revision, value) = read_event(event)?;
@@ -101,6 +97,23 @@ impl Stream {
     }
 }
 
+/// The response of a watch whose stream etcd has cancelled because of a compaction.
+fn end_at_compaction(events: Vec<Value>, from: i64, oldest: i64) -> Result<Value, OpError> {
+    // The next watch finds the compaction again.
+    if !events.is_empty() {
+        return Ok(Value::List(events));
+    }
+
+    // After a snapshot, some versions compare the compaction with the revision at which the stream
+    // began (etcd-io/etcd#15271). No event is lost, so a new stream can go on.
+    if oldest <= from {
+        return Err(OpError::Failed(format!(
+            "etcd ended the stream at an earlier compaction, to revision {oldest}"
+        )));
+    }
+    Ok(Value::Int(oldest))
+}
+
 fn read_event(event: &Json) -> Result<(i64, Value), OpError> {
     let revision = revision_in(&event["kv"]["mod_revision"]);
     let revision =
@@ -108,5 +121,18 @@ fn read_event(event: &Json) -> Result<(i64, Value), OpError> {
     match event["type"].as_str() {
         Some("DELETE") => Ok((revision, Value::Null)),
         _ => Ok((revision, decode(&event["kv"]["value"]))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_compaction_beyond_the_watch_is_its_response() {
+        assert_eq!(end_at_compaction(Vec::new(), 7, 8).unwrap(), Value::Int(8));
+
+        let ended = end_at_compaction(Vec::new(), 7, 7);
+        assert!(matches!(ended, Err(OpError::Failed(_))), "{ended:?}");
     }
 }
