@@ -494,6 +494,7 @@ command = ["sh", "{here}/driver"]
         };
         assert_eq!(operations("").unwrap(), "txn read write cas transfer scan");
         assert_eq!(operations("operations = [\"cas\"]").unwrap(), "cas");
+        assert_eq!(operations("operations = ['cas', 'off']").unwrap(), "cas");
         let error = operations("operations = [\"enqueue\"]").unwrap_err();
         assert!(
             error.starts_with("system.toml:4:1: the client for postgres does not support"),

@@ -215,6 +215,10 @@ impl ManifestSchema {
             }
             return Ok(());
         };
+
+        // This lets a setting turn an operation off. A user's driver may have one of that name.
+        self.operations.retain(|f| f != "off");
+
         let known = protocol.operations;
         if self.operations.is_empty() {
             // A compaction also hits the keys of others, so a manifest must ask for it.
