@@ -20,7 +20,7 @@
 //! | `{here}` | the folder of the manifest |
 //! | `{tribunal}` | this program |
 //!
-//! After a colon, a list takes the name, numbers, address, port and host of the listed node.
+//! After a colon, a list takes the name, numbers, address, port, host and folders of the listed node.
 //! Within a service, lists and numbers mean the nodes of that service: `{node}` is `app-2`, and its
 //! `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain text.
 
@@ -133,6 +133,31 @@ impl TemplateContext<'_> {
         given.unwrap_or(plan.peers.get(&node).unwrap_or(&plan.client_listen).port())
     }
 
+    /// The data folder of a node. The folders of all nodes are next to each other.
+    fn data_of(&self, node: NodeNumber, plan: &NodePlan) -> PathBuf {
+        if node == plan.node {
+            return plan.data.clone();
+        }
+
+        let stack = self.nodes.and_then(Nodes::in_stack);
+        let name = stack.and_then(|(stack, _)| stack.name_of(node));
+        let name = name.unwrap_or_else(|| node.to_string());
+        plan.run_folder().join("nodes").join(name).join("data")
+    }
+
+    /// The node that the text is for, with its address.
+    fn own_node(&self) -> Option<(NodeNumber, String)> {
+        let plan = self.plan?;
+        self.addresses(plan).remove_entry(&plan.node)
+    }
+
+    /// The nodes of a list, with their addresses.
+    fn nodes_of(&self, list: &NodeList, plan: &NodePlan) -> Vec<(NodeNumber, String)> {
+        let mut nodes = self.addresses_in(list.service.as_deref(), plan);
+        nodes.retain(|(node, _)| !list.skips_self || *node != plan.node);
+        nodes
+    }
+
     fn name_of(&self, node: NodeNumber) -> String {
         let stack = self.nodes.and_then(Nodes::in_stack);
         let name = stack.and_then(|(stack, _)| stack.name_of(node));
@@ -231,8 +256,7 @@ impl Template {
 
     /// Replaces all placeholders.
     pub fn fill(&self, context: TemplateContext<'_>) -> String {
-        let own = |plan: &NodePlan| Some((plan.node, context.addresses(plan).remove(&plan.node)?));
-        self.expand(context, context.plan.and_then(own).as_ref())
+        self.expand(context, context.own_node().as_ref())
     }
 
     /// The arguments that it gives in a command: one, or any number for `{split:…}`.
@@ -241,27 +265,37 @@ impl Template {
             return vec![self.fill(context)];
         }
 
-        let mut words = Vec::new();
-        let mut word = String::new();
+        let mut words = vec![String::new()];
+        self.split_into(&mut words, context, context.own_node().as_ref());
+        words.retain(|word| !word.is_empty());
+        words
+    }
+
+    fn split_into(
+        &self,
+        words: &mut Vec<String>,
+        context: TemplateContext<'_>,
+        listed: Option<&(NodeNumber, String)>,
+    ) {
         for token in &self.tokens {
+            if let (Token::Each(list), Some(plan)) = (token, context.plan) {
+                for (position, node) in context.nodes_of(list, plan).iter().enumerate() {
+                    if position > 0 {
+                        extend_words(words, &list.between, true);
+                    }
+                    list.of.split_into(words, context, Some(node));
+                }
+                continue;
+            }
+
             let part = Template {
                 tokens: vec![token.clone()],
                 is_split: false,
             };
             // A space in the name of a folder separates nothing.
-            let can_split = matches!(token, Token::Text(_) | Token::Each(_));
-            for character in part.fill(context).chars() {
-                if can_split && character.is_whitespace() {
-                    words.push(std::mem::take(&mut word));
-                } else {
-                    word.push(character);
-                }
-            }
+            let can_split = matches!(token, Token::Text(_));
+            extend_words(words, &part.expand(context, listed), can_split);
         }
-
-        words.push(word);
-        words.retain(|word| !word.is_empty());
-        words
     }
 
     /// Replaces the placeholders that do not depend on a node.
@@ -299,16 +333,16 @@ impl Template {
                 (Token::AddressOfService(name), Some(plan), _) => {
                     context.address_at(Some(name), 1, plan)
                 }
-                (Token::Data, Some(plan), _) => plan.data.to_string_lossy().into_owned(),
-                (Token::Folder, Some(plan), _) => {
-                    let folder = plan.data.parent().unwrap_or(&plan.data);
+                (Token::Data, Some(plan), Some((node, _))) => {
+                    context.data_of(*node, plan).to_string_lossy().into_owned()
+                }
+                (Token::Folder, Some(plan), Some((node, _))) => {
+                    let data = context.data_of(*node, plan);
+                    let folder = data.parent().unwrap_or(&data);
                     folder.to_string_lossy().into_owned()
                 }
                 (Token::Each(list), Some(plan), _) => {
-                    let nodes = context
-                        .addresses_in(list.service.as_deref(), plan)
-                        .into_iter();
-                    let nodes = nodes.filter(|(node, _)| !list.skips_self || *node != plan.node);
+                    let nodes = context.nodes_of(list, plan).into_iter();
                     let each = nodes.map(|listed| list.of.expand(context, Some(&listed)));
                     each.collect::<Vec<String>>().join(&list.between)
                 }
@@ -317,6 +351,17 @@ impl Template {
             };
         }
         text
+    }
+}
+
+/// Continues the last word with a text, in which each space begins a new word if `can_split`.
+fn extend_words(words: &mut Vec<String>, text: &str, can_split: bool) {
+    for character in text.chars() {
+        if can_split && character.is_whitespace() {
+            words.push(String::new());
+        } else if let Some(word) = words.last_mut() {
+            word.push(character);
+        }
     }
 }
 
@@ -357,8 +402,8 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         let of = Template::parse(&listed[..length])?;
         if of.is_split || !of.tokens.iter().all(is_listed) {
             return Err(format!(
-                "expected only {{node}}, {{number}}, {{index}}, {{address}}, {{port}} and {{host}} \
-                 within {{{name}:…}}"
+                "expected only {{node}}, {{number}}, {{index}}, {{address}}, {{port}}, {{host}}, {{data}}, \
+                 {{folder}}, {{run}}, {{here}} and {{tribunal}} within {{{name}:…}}"
             ));
         }
         let each = Token::Each(NodeList {
@@ -423,6 +468,11 @@ fn is_listed(token: &Token) -> bool {
             | Token::Port
             | Token::Address
             | Token::Host
+            | Token::Data
+            | Token::Folder
+            | Token::Run
+            | Token::Here
+            | Token::Tribunal
     )
 }
 
@@ -552,6 +602,15 @@ mod tests {
             ("{peers(:):{index}} {peers():{index}}", "0:1:2 012"),
             ("{split: --dir  {here}/{node} }", "--dir|/my kv/n2"),
             ("{split:{others( ):-p {node}}}", "-p|n1|-p|n3"),
+            ("{others:{data}}", "/run/nodes/1/data,/run/nodes/3/data"),
+            (
+                "{others:{run} {folder}}",
+                "/run /run/nodes/1,/run /run/nodes/3",
+            ),
+            (
+                "{split:{others( ):-d {here}/{node}}}",
+                "-d|/my kv/n1|-d|/my kv/n3",
+            ),
             ("{lines:{number}}", "1\n2\n3"),
             ("{host} {others:{host}} {run}", "n2 n1,n3 /run"),
             ("{n1} {n2} {n9}", "127.1.2.1 127.1.0.2 "),
@@ -589,6 +648,6 @@ mod tests {
         assert!(error.starts_with("unknown placeholder `{id}`"), "{error}");
         assert!(error.ends_with("braces: {{id}}"), "{error}");
         assert!(filled("{peers:{address}").is_err());
-        assert!(filled("{peers:{data}}").is_err());
+        assert!(filled("{peers:{peers}}").is_err());
     }
 }
