@@ -208,7 +208,14 @@ fn default_workload(
         .iter()
         .filter(|it| it.is_supported_by(operations))
         .collect();
-    fitting.sort_by_key(|entry| !entry.operations.contains(&operations[0].as_str()));
+    // Operations cannot tell `set` from `g-set`, so the client's list decides between them.
+    let listed = &manifest.says.client.workloads;
+    fitting.sort_by_key(|entry| {
+        let has_first_operation = entry.operations.contains(&operations[0].as_str());
+        let is_listed = listed.iter().any(|name| name == entry.name);
+        (!has_first_operation, !is_listed)
+    });
+
     let Some(workload) = fitting.first() else {
         let asked = |entry: &&WorkloadInfo| entry.needs.is_none();
         let needs = WORKLOADS.iter().filter(asked);

@@ -228,4 +228,20 @@ mod tests {
             assert!(error.contains(expected), "{error}");
         }
     }
+
+    #[test]
+    fn the_clients_list_decides_between_workloads_with_the_same_operations() {
+        let folder = tempfile::tempdir().unwrap();
+        for (listed, expected) in [("", "set"), ("'g-set'", "g-set"), ("'g-set', 'set'", "set")] {
+            let manifest = format!(
+                "version = 1\nname = 'mine'\noperations = ['add', 'read']\n\
+                 [node]\ncommand = ['true']\nports = [7000]\n\
+                 [client]\ncommand = ['true']\nworkloads = [{listed}]"
+            );
+            std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+
+            let plan = resolved(json!({ "system": folder.path() })).unwrap();
+            assert_eq!(plan.load.workload.name, expected);
+        }
+    }
 }
