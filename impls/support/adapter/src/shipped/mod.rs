@@ -362,4 +362,11 @@ mod tests {
         assert_eq!(parse_stored("\"7:abc\""), "7:abc".into());
         assert_eq!(parse_stored("\"7:a"), "\"7:a".into());
     }
+
+    #[test]
+    fn redis_gets_its_folder_in_quotes_because_it_splits_lines_at_spaces() {
+        for (name, text) in MANIFESTS.iter().filter(|it| it.0.starts_with("redis")) {
+            assert!(text.contains(r#"dir "{data}""#), "{name}");
+        }
+    }
 }
