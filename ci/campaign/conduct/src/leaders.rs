@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tokio::time::timeout;
 use tribunal_cluster::live::{LiveCluster, NodePoller};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_report::roles::{PROBE_GAP_MAX_MS, ProbedRole};
@@ -18,8 +19,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// If answers are slow, the pause between polls is this many times as long as they take.
 const PAUSE_FACTOR: u32 = 20;
 
-/// There are no polls if they would need a longer pause.
-const PAUSE_MAX: Duration = Duration::from_secs(4);
+/// Polls that are further apart than the gap show no role. The margin is for timers on a busy host.
+const PAUSE_MAX: Duration = Duration::from_millis(PROBE_GAP_MAX_MS - 200);
+
+/// There are no polls if one takes longer: they would fill more than a fifth of the run.
+const POLL_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// A probe that fails after so long has probably met its time limit, which is at least a second by default.
 const SLOW_PROBE: Duration = Duration::from_millis(900);
@@ -43,10 +47,7 @@ pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<RoleL
 
     let asked = Instant::now();
     cluster.statuses().await;
-    let pause = POLL_INTERVAL.max(PAUSE_FACTOR * asked.elapsed());
-    if pause > PAUSE_MAX {
-        return None;
-    }
+    let pause = choose_pause(asked.elapsed())?;
 
     let nodes = cluster.run.plans.iter().map(|plan| plan.node);
     let unasked = nodes
@@ -62,9 +63,27 @@ pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<RoleL
     ))
 }
 
+/// The time from one poll to the next. `None` if polls cost too much.
+fn choose_pause(poll_time: Duration) -> Option<Duration> {
+    if poll_time > POLL_TIME_MAX {
+        return None;
+    }
+    Some((PAUSE_FACTOR * poll_time).clamp(POLL_INTERVAL, PAUSE_MAX))
+}
+
 /// Ends the polls. The leaders are in the order of their elections.
-pub fn finish(poller: NodePoller<RoleLog>) -> RoleLog {
+pub async fn finish(poller: NodePoller<RoleLog>, cluster: &LiveCluster) -> RoleLog {
     let mut log = poller.state().clone();
+    drop(poller);
+
+    // The last operations need a poll after them too, and counterexamples often have a final read.
+    let clock = cluster.run.recorder.started();
+    let asked = clock.elapsed();
+    let statuses = timeout(SLOW_PROBE, cluster.statuses()).await;
+    for (node, status) in statuses.unwrap_or_default() {
+        log.add(node, asked..clock.elapsed(), Some(status));
+    }
+
     log.leaders.sort_by_key(|it| it.from_ms);
     if log.leaders.iter().all(|it| it.epoch > 0) {
         log.leaders.sort_by_key(|it| it.epoch);
@@ -207,5 +226,21 @@ mod tests {
         let times = leaders.iter().map(|it| (it.from_ms, it.until_ms));
         let expected = [(0, Some(13_000)), (12_100, Some(15_000)), (16_000, None)];
         assert_eq!(times.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_probe_that_starts_a_process_still_shows_a_stable_leader() {
+        let poll_time = Duration::from_millis(150);
+        let pause = choose_pause(poll_time).unwrap();
+        let leads = NodeStatus {
+            leads: true,
+            ..NodeStatus::default()
+        };
+
+        let mut log = RoleLog::default();
+        for asked in [Duration::ZERO, pause, 2 * pause] {
+            log.add(1, asked..asked + poll_time, Some(leads.clone()));
+        }
+        assert_eq!(log.roles.len(), 1);
     }
 }

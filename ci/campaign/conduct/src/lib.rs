@@ -184,7 +184,10 @@ impl<'a> Conductor<'a> {
         let finished_jobs = self.finished_jobs();
         let machine = self.machine.finish();
         // Stopping the nodes one after the other can cause elections, which do not count.
-        let RoleLog { leaders, roles, .. } = self.leaders.map(leaders::finish).unwrap_or_default();
+        let RoleLog { leaders, roles, .. } = match self.leaders {
+            Some(poller) => leaders::finish(poller, &self.running.live).await,
+            None => RoleLog::default(),
+        };
 
         let live = Arc::clone(&self.running.live);
         let run = &live.run;
