@@ -337,6 +337,12 @@ mod sweeps {
                 "`no-such-server` was not found",
             ),
             (
+                "digest",
+                "[node]",
+                "[limits]\nsettle = '1s'\n[node]\ndigest = ['false']",
+                "`digest` of n1 ",
+            ),
+            (
                 "script",
                 "server.py",
                 "sever.py",

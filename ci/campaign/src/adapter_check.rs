@@ -19,6 +19,7 @@ use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::start::ClusterStart;
 use tribunal_cluster::{net_choice, open_adapter, readiness, tested_program};
 use tribunal_conduct::own_tests::OwnTests;
+use tribunal_conduct::printed_states;
 use tribunal_judge::notes;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
@@ -181,6 +182,10 @@ async fn check_faults(
         check_driver(plan, folder, cluster, report).await?;
     }
 
+    if printed_states::has_replicas(&cluster.run) {
+        report("digest", check_digest(plan, &cluster.run).await?)?;
+    }
+
     let maintenance = &cluster.maintenance;
     if !maintenance.names().is_empty() {
         maintenance.try_all().await?;
@@ -216,6 +221,20 @@ async fn check_faults(
         )?;
     }
     Ok(())
+}
+
+/// Only the command is tried. States that differ may be the system's mistake, which a run reports.
+async fn check_digest(plan: &Plan, run: &RunState) -> anyhow::Result<StepResult> {
+    if let Err(failure) = printed_states::try_commands(run, plan.load.settle).await {
+        refuse!(
+            "{failure}; it kept failing for {}, so a run could not compare the replicas. Correct \
+             `digest` in the manifest, or raise `settle` under [limits]",
+            HumanTime(plan.load.settle)
+        );
+    }
+    Ok(StepResult::without_note(
+        "the command succeeds for each replica",
+    ))
 }
 
 /// Waits for a leader, if the system has one. If none leads in time, its troubles say why.

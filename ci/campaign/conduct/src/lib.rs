@@ -44,7 +44,7 @@ pub mod on_demand;
 mod overtime;
 pub mod own_tests;
 mod pressure;
-mod printed_states;
+pub mod printed_states;
 mod recovery;
 mod rounds;
 mod scenarios;

@@ -56,6 +56,26 @@ pub async fn compare(run: &RunState, patience: Duration) -> Digests {
     Digests::Agree(count)
 }
 
+/// Checks that the command succeeds for each replica. As in a run, it may fail until `patience` is over.
+pub async fn try_commands(run: &RunState, patience: Duration) -> Result<(), String> {
+    await_states(&find_replicas(run).concat(), ask_all, patience).await
+}
+
+async fn await_states(
+    printers: &[Printer],
+    ask: impl AsyncFn(&[Printer]) -> Round,
+    patience: Duration,
+) -> Result<(), String> {
+    let began = Instant::now();
+    while let Some(failure) = describe_failure(&ask(printers).await) {
+        if began.elapsed() >= patience {
+            return Err(failure);
+        }
+        sleep(poll_interval(began.elapsed())).await;
+    }
+    Ok(())
+}
+
 /// Whether any service has replicas that print their states.
 pub fn has_replicas(run: &RunState) -> bool {
     !find_replicas(run).is_empty()
@@ -164,11 +184,16 @@ fn judge_still_states(printers: &[Printer], round: &Round, still: Duration) -> D
         };
     }
 
+    Digests::NotCompared(describe_failure(round).unwrap_or_default())
+}
+
+/// Describes the first command that has failed.
+fn describe_failure(round: &Round) -> Option<String> {
     let mut failures = round.iter().filter_map(|(node, state)| {
         let how = state.as_ref().err()?;
         Some(format!("`digest` of {} {how}", node_name(*node)))
     });
-    Digests::NotCompared(failures.next().unwrap_or_default())
+    failures.next()
 }
 
 fn find_difference(odd: &Printer, usual: &Printer, still: Duration) -> io::Result<StateDifference> {
@@ -273,5 +298,19 @@ mod tests {
         };
         assert!(why.contains("still differed and changed"), "{why}");
         assert!((120..122).contains(&seconds), "{seconds}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_command_may_fail_only_until_the_patience_is_over() {
+        let began = Instant::now();
+        let ask = async |_: &[Printer]| match began.elapsed().as_secs() {
+            0..40 => Round::from([(1, Ok(7)), (2, Err("exited with 3".to_owned()))]),
+            _ => Round::from([(1, Ok(7)), (2, Ok(8))]),
+        };
+        let patience = Duration::from_secs(30);
+
+        let failure = await_states(&[], &ask, patience).await.unwrap_err();
+        assert_eq!(failure, "`digest` of n2 exited with 3");
+        assert_eq!(await_states(&[], &ask, patience).await, Ok(()));
     }
 }
