@@ -106,6 +106,24 @@ case $1 in
 esac
 "#;
 
+/// The sample's driver, with `fail` for every timeout. If it is `right`, it meets a pause in a read
+/// that precedes each request.
+const IMPATIENT_DRIVER: &str = r#"
+import sys, tribunal_driver
+serve, tribunal_driver.serve = tribunal_driver.serve, lambda *functions: None
+import sample
+
+def perform(connection, f, key, value):
+    try:
+        if "right" in sys.argv:
+            sample.perform(connection, "read", key, None)
+        return sample.perform(connection, f, key, value)
+    except OSError as error:
+        raise tribunal_driver.Failed(error)
+
+serve(sample.connect, perform, sample.close)
+"#;
+
 /// Ends nodes that a failed test would leave.
 struct Hosted(PathBuf);
 
@@ -203,6 +221,26 @@ mod sweeps {
             "{}",
             refused.stderr
         );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_driver_is_called_wrong_only_if_its_failed_write_takes_effect() {
+        for (mode, code, expected) in [
+            ("right", 0, "That is right if it had not sent the write"),
+            ("wrong", 254, "but a later read returned its value"),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let system = sample(folder.path());
+            fs::rename(system.join("driver.py"), system.join("sample.py")).unwrap();
+            fs::write(system.join("driver.py"), IMPATIENT_DRIVER).unwrap();
+            edited(&system, "/driver.py\"", &format!("/driver.py\", '{mode}'"));
+
+            let (exit, report, stderr) = json(&["adapter", "check", system.to_str().unwrap()]);
+            let said = format!("{report} {stderr}");
+            assert_eq!(exit, code, "{said}");
+            assert!(said.contains(expected), "{said}");
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use tribunal_adapter::{Completion, Invocation};
+use tribunal_adapter::{Client, Completion, Invocation};
 use tribunal_cluster::lifecycle::STOP_GRACE;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::readiness::await_recovery;
@@ -15,11 +15,15 @@ use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
 use tribunal_record::followers::LastResponses;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::HumanTime;
+use tribunal_workload::ObjectKind;
 
-use super::StepResult;
+use super::{POLL_INTERVAL, StepResult};
 
-/// A client that waits longer than this was blocked by another client's request to a paused node.
+/// A client that waits longer than this may be blocked by another client's request to a paused node.
 const BLOCKED_AFTER: Duration = Duration::from_millis(800);
+
+/// A node that resumes has handled the requests in its sockets well within this time.
+const LATE_WRITE_WITHIN: Duration = Duration::from_secs(1);
 
 /// Pauses the last of so many nodes. While the leader is paused, all clients may wait, so a note is
 /// dropped if the pause of another node does not repeat it.
@@ -41,12 +45,14 @@ pub async fn check_pauses(
 /// Pauses a node. Only clients of that node should have to wait.
 async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
     let (processes, run) = (cluster.processes(), &cluster.run);
-    processes.pause(paused).await.map_err(to_usage)?;
+    let index = usize::from(paused) - 1;
+    let (write, read) = choose_write(run);
+    let mut client = connect_client(run, index).await;
 
-    let write = some_write(run);
+    processes.pause(paused).await.map_err(to_usage)?;
     let at_paused = async {
-        let (index, began) = (usize::from(paused) - 1, Instant::now());
-        (run.invoke(index, &write).await, began.elapsed())
+        let began = Instant::now();
+        (client.invoke(&write).await, began.elapsed())
     };
     let at_first = async {
         // The write must reach the driver first.
@@ -65,25 +71,68 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
     };
     let about = format!("{node} was paused: `{f}` there {}", describe(&completion));
 
-    // `fail` after some waiting means that the request was sent, and may still take effect.
-    let has_given_up = matches!(completion, Completion::Fail(_)) && write_time > BLOCKED_AFTER / 4;
+    let has_failed = matches!(completion, Completion::Fail(_));
+    if has_failed
+        && let Some(read) = read
+        && await_value(run, &read, &write.value).await
+    {
+        refuse!(
+            "{about}, but a later read returned its value, {}. `fail` means that an operation never takes \
+             effect, so the driver must return `info` here",
+            write.value
+        );
+    }
+
+    // Times prove nothing: a driver may wait for a login, and a node for its peer.
+    let has_given_up = has_failed && write_time > BLOCKED_AFTER / 4;
     // With a single node, all clients wait.
     let is_blocked = paused > 1 && probe_time > BLOCKED_AFTER;
     let note = if has_given_up {
         Some(format!(
-            "a driver that has sent the {f} and gives up waiting must answer `info`: {node} may still \
-             carry it out, and a wrong `fail` makes a correct system look invalid"
+            "the driver returned `fail` after {}. That is right if it had not sent the {f} yet; \
+             otherwise return `info`, because {node} may still carry it out",
+            HumanTime(write_time)
         ))
     } else if is_blocked {
         Some(format!(
-            "another client waited {} meanwhile, because the driver serves one client after the other; \
-             give each client a thread, or set `processes` under [client]",
-            HumanTime(probe_time)
+            "a client of {first} waited {} meanwhile. That is right if {first} needs {node}; but if the \
+             driver serves one client at a time, give each a thread, or set `processes` under [client]",
+            HumanTime(probe_time),
+            first = node_name(1)
         ))
     } else {
         None
     };
     Ok(StepResult { about, note })
+}
+
+/// A client that has logged in. Otherwise a pause would stop it before it sends its request.
+async fn connect_client(run: &RunState, index: usize) -> Box<dyn Client> {
+    let (_, mut client) = run.client(index);
+    let probe = run.workload().probe();
+    let completion = client.invoke(&probe).await;
+    if run.entry.is_answer(&completion) && client.answered_by() == client.node() {
+        return client;
+    }
+
+    // That one may still be waiting, or may stay with the node to which it was redirected.
+    run.client(index).1
+}
+
+/// Whether a read at any node returns this value soon, alone or within a set.
+async fn await_value(run: &RunState, read: &Invocation, value: &Value) -> bool {
+    let deadline = Instant::now() + LATE_WRITE_WITHIN;
+    while Instant::now() < deadline {
+        for index in 0..run.client_plans().len() {
+            if let Completion::Ok(seen) = run.invoke(index, read).await
+                && (seen == *value || seen.as_list().is_some_and(|all| all.contains(value)))
+            {
+                return true;
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    false
 }
 
 /// Kills and restarts a node, which must serve again with its data.
@@ -244,6 +293,17 @@ pub fn to_usage(error: ProcessError) -> anyhow::Error {
         ProcessError::Command { .. } => usage(error.to_string()),
         other => other.into(),
     }
+}
+
+/// A write, and a read that shows whether it took effect, if the workload has one.
+fn choose_write(run: &RunState) -> (Invocation, Option<Invocation>) {
+    // Other objects do not return values as they were written.
+    if matches!(run.entry.object, ObjectKind::Keys | ObjectKind::Sets)
+        && let Some([write, read]) = run.workload().write_to_fresh_key()
+    {
+        return (write, Some(read));
+    }
+    (some_write(run), None)
 }
 
 /// An operation that changes the state, if the workload has one.

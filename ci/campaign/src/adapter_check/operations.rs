@@ -89,8 +89,8 @@ impl OperationTally {
             }
         };
         refuse!(
-            "a {f} at {} returned {value}, which no client wrote: the driver must return \
-             values as it received them, a number as a number{of_sizes}",
+            "a {f} at {} returned {value}, which no client wrote. Either the system or the driver has \
+             changed a value. A driver must return values as it received them, a number as a number{of_sizes}",
             node_name(node)
         )
     }
