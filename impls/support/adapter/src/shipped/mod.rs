@@ -369,4 +369,25 @@ mod tests {
             assert!(text.contains(r#"dir "{data}""#), "{name}");
         }
     }
+
+    #[test]
+    fn rabbitmqs_probe_finds_the_leader_of_a_mirrored_queue() {
+        let script = include_str!("../../systems/rabbitmq/leader.awk");
+        let log = tempfile::NamedTempFile::new().unwrap();
+
+        for (event, leads) in [
+            ("Adding mirror on node rabbit@n10: <1.2.0>", true),
+            ("Adding mirror on node rabbit@n1: <1.2.0>", false),
+            ("Adding mirror on node 'rabbit@n1': <1.2.0>", false),
+            ("Promoting mirror <1.2.0> to leader", true),
+            ("Promoting mirror <1.2.0>\nStarting RabbitMQ", false),
+        ] {
+            let line = format!("Mirrored queue 'classic-1' in vhost '/': {event}\n");
+            std::fs::write(&log, line).unwrap();
+
+            let mut awk = std::process::Command::new("awk");
+            awk.args(["-v", "node=rabbit@n1", script]).arg(log.path());
+            assert_eq!(awk.status().unwrap().success(), leads, "{event}");
+        }
+    }
 }
