@@ -89,10 +89,10 @@ fn assert_valid_on_one_screen(run: &Done) {
     // No warning is left out, and a busy machine causes more of them than fit. `tribunal-judge` tests the
     // whole screen of a run with the usual ones.
     let lines: Vec<&str> = run.stdout.lines().collect();
-    let from_verdict = lines.iter().skip_while(|it| !it.starts_with("verdict:"));
-    let warnings = from_verdict
+    let from_summary = lines.iter().skip_while(|it| !it.starts_with("tested:"));
+    let warnings = from_summary
         .skip(1)
-        .take_while(|it| !it.starts_with("page:"))
+        .take_while(|it| !it.starts_with("verdict:"))
         .count();
     let room_for_warnings = 3;
     assert!(
@@ -101,13 +101,13 @@ fn assert_valid_on_one_screen(run: &Done) {
         run.stdout
     );
     assert_narrow(&run.stdout);
+    assert_narrow(&run.stderr);
 
     let parts = [
         "ok/s ",
         "\nlinearizability  valid  ",
-        "\nverdict: valid\n",
-        "\npage:    tribunal-runs/",
-        "\nagain:   tribunal replay tribunal-runs/",
+        "\ntested:  ",
+        "\nverdict: valid\npage:    tribunal-runs/",
     ];
     assert_contains(&run.stdout, &parts);
 }
@@ -123,6 +123,7 @@ fn help_is_grouped_and_the_short_one_of_run_fits_on_a_screen() {
         "\nRun it in CI:\n",
     ];
     assert_contains(&place.run("--help").stdout, &parts);
+    assert_one_screen(&place.run("check -h").stdout);
 
     assert_one_screen(&place.run("run -h").stdout);
     assert_one_screen(&place.run("soak -h").stdout);

@@ -1,11 +1,11 @@
-//! The report of a run on one screen: the chart, the checkers, the verdict, and what to type next.
+//! The report of a run on one screen: the chart, the checkers, what was tested, and the verdict with its page.
 //!
 //! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full. Words
 //! are cut only on a terminal, and never from advice.
 
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, Detail, SUMMARY_HEIGHT, Screen, wrap_beside};
-use tribunal_terminal::units::HumanTime;
+use tribunal_terminal::units::{HumanTime, plural};
 
 use super::circumstances::Room;
 use super::note::NoteText;
@@ -17,8 +17,9 @@ use super::tested_program::OWN_VERSION;
 struct RunScreen {
     /// The chart, the checkers and the evidence, if there is any.
     blocks: Vec<Vec<String>>,
-    verdict: Vec<String>,
+    tested: Vec<String>,
     warnings: Vec<WrappedWarning>,
+    verdict: Vec<String>,
     next_steps: Vec<String>,
 }
 
@@ -57,22 +58,31 @@ impl RunScreen {
         blocks.push(run_text::circumstances(report, room));
         blocks.retain(|block| !block.is_empty());
 
-        let mut verdict = output::wrap_line(&figures(report), width);
-        verdict.extend(server_line(report, width));
+        let mut tested = wrap_beside("tested:  ", &describe_test(report), width);
+        tested.extend(server_line(report, width));
+
         let sentence = run_text::verdict_with_reason(report);
-        verdict.extend(wrap_beside("verdict: ", &sentence, width));
+        let mut verdict = wrap_beside("verdict: ", &sentence, width);
+        if let Some(failed) = &report.failed_in {
+            verdict.extend(wrap_beside(
+                "in:      ",
+                &report.hosts.label_in(&failed.says),
+                width,
+            ));
+        }
 
         // A violation is proven, whichever faults the run has left out.
         let is_proven = report.verdict == Conclusion::Invalid;
-        let mut warnings = run_text::warnings(report);
+        let mut warnings = run_text::warnings(report, Detail::Summary);
         warnings.retain(|warning| !(is_proven && warning.is_about_coverage));
         let wrap = |warning| WrappedWarning::new(warning, width);
 
         RunScreen {
             blocks,
+            tested,
             verdict,
             warnings: warnings.iter().map(wrap).collect(),
-            next_steps: run_text::next_steps(report),
+            next_steps: run_text::next_steps(report, Detail::Summary),
         }
     }
 
@@ -82,10 +92,11 @@ impl RunScreen {
             lines.extend_from_slice(block);
             lines.push(String::new());
         }
-        lines.extend_from_slice(&self.verdict);
+        lines.extend_from_slice(&self.tested);
         for warning in &self.warnings {
             lines.extend_from_slice(&warning.lines);
         }
+        lines.extend_from_slice(&self.verdict);
         lines.extend_from_slice(&self.next_steps);
         lines
     }
@@ -186,15 +197,34 @@ fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
     lines
 }
 
-fn figures(report: &RunReport) -> String {
-    let mut figures = Vec::new();
-    if report.ok_per_second > 0.0 && !report.has_only_tests() {
-        figures.push(format!("{:.0} ok/s", report.ok_per_second));
-        figures.push(report.describe_longest_outage());
+/// `raft on 5 nodes, 12 scenarios, 71 faults, 9000 operations, in 38.0 s`
+fn describe_test(report: &RunReport) -> String {
+    let mut parts = vec![format!(
+        "{} on {}",
+        report.system,
+        plural(report.nodes, "node")
+    )];
+    match Vec::from_iter(report.scenarios.iter().filter(|it| it.times > 0))[..] {
+        [] => {}
+        [only] => parts.push(format!("{} {}×", only.name, only.times)),
+        ref several => parts.push(plural(several.len() as u64, "scenario")),
     }
-    figures.push(format!("{} in all", HumanTime::secs(report.seconds)));
-    figures.push("more in the HTML report".to_owned());
-    figures.join("; ")
+
+    // The counts would be only those of the last nodes.
+    if report.earlier_rounds.is_empty() {
+        let faults = report.faults.iter().filter(|it| it.effective).count();
+        let unit = if report.has_only_tests() {
+            "execution"
+        } else {
+            "operation"
+        };
+        parts.extend([
+            plural(faults as u64, "fault"),
+            plural(report.operations.total(), unit),
+        ]);
+    }
+    parts.push(format!("in {}", HumanTime::secs(report.seconds)));
+    parts.join(", ")
 }
 
 #[cfg(test)]
@@ -211,7 +241,8 @@ mod tests {
         };
         let screen = RunScreen {
             blocks: vec![lines(7), lines(6)],
-            verdict: lines(2),
+            tested: lines(1),
+            verdict: lines(1),
             warnings: (0..count)
                 .map(|_| WrappedWarning::new(&warning, 80))
                 .collect(),

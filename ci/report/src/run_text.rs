@@ -25,7 +25,7 @@ const BEFORE_EVIDENCE: usize = 86;
 /// The page of the run has all of them.
 const ASSERTIONS_SHOWN: usize = 40;
 
-/// A sentence below the verdict, which a reader must know to trust it.
+/// A sentence next to the verdict, which a reader must know to trust it.
 pub struct Warning {
     pub label: &'static str,
     pub text: NoteText,
@@ -87,12 +87,18 @@ fn footer(report: &RunReport) -> String {
         lines[0].insert_str(0, &service);
     }
     lines.push(format!("verdict: {}", verdict_with_reason(report)));
-    for Warning { label, text, .. } in warnings(report) {
+    lines.extend(
+        report
+            .failed_in
+            .iter()
+            .map(|it| format!("in:      {}", report.hosts.label_in(&it.says))),
+    );
+    for Warning { label, text, .. } in warnings(report, Detail::Full) {
         lines.push(format!("{label}{text}"));
     }
     lines.push(format!("program: {}", report.program));
     lines.push(format!("run:     {}", report.run.display()));
-    lines.extend(next_steps(report));
+    lines.extend(next_steps(report, Detail::Full));
     lines.join("\n")
 }
 
@@ -164,20 +170,16 @@ pub fn verdict_with_reason(report: &RunReport) -> String {
     }
 }
 
-pub fn warnings(report: &RunReport) -> Vec<Warning> {
+pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    if let Some(failed) = &report.failed_in {
+    let (label, text) = match detail {
+        Detail::Full => ("reached: ", scenarios::summarize(&report.scenarios)),
+        Detail::Summary => (NOTE, scenarios::describe_omissions(&report.scenarios)),
+    };
+    if !text.is_empty() {
         warnings.push(Warning {
-            label: "in:      ",
-            text: NoteText::Whole(failed.says.clone()),
-            is_about_coverage: false,
-        });
-    }
-    let reached = scenarios::summarize(&report.scenarios);
-    if !reached.is_empty() {
-        warnings.push(Warning {
-            label: "reached: ",
-            text: NoteText::Whole(reached),
+            label,
+            text: NoteText::Whole(text),
             is_about_coverage: true,
         });
     }
@@ -223,11 +225,12 @@ pub fn warnings(report: &RunReport) -> Vec<Warning> {
 }
 
 /// The pages to open, and the command that repeats the run.
-pub fn next_steps(report: &RunReport) -> Vec<String> {
+pub fn next_steps(report: &RunReport, detail: Detail) -> Vec<String> {
     let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
     let pages = report.page.iter().chain(drawn);
     let mut lines = Vec::from_iter(pages.map(|page| format!("page:    {}", page.display())));
-    if !report.replay.is_empty() {
+    if !report.replay.is_empty() && (detail == Detail::Full || report.verdict != Conclusion::Valid)
+    {
         lines.push(format!("again:   {}", report.replay));
     }
     lines

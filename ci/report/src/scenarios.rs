@@ -64,19 +64,16 @@ pub fn summarize(scenarios: &[ScenarioReport]) -> String {
         .filter(|it| it.result == ScenarioResult::Reached);
     let counts = reached.map(|it| format!("{} {}×", it.name, it.times));
 
-    let mut clauses = vec![joined(counts, ", ")];
-    clauses.extend(group_by_reason(
-        "only in part",
-        scenarios,
-        ScenarioResult::Reached,
-    ));
-    clauses.extend(group_by_reason(
-        "not tried",
-        scenarios,
-        ScenarioResult::NotTried,
-    ));
+    let mut clauses = vec![joined(counts, ", "), describe_omissions(scenarios)];
     clauses.retain(|clause| !clause.is_empty());
     clauses.join("; ")
+}
+
+/// Those that were reached only in part, or not tried. Empty without any.
+pub fn describe_omissions(scenarios: &[ScenarioReport]) -> String {
+    let in_part = group_by_reason("only in part", scenarios, ScenarioResult::Reached);
+    let not_tried = group_by_reason("not tried", scenarios, ScenarioResult::NotTried);
+    joined(in_part.into_iter().chain(not_tried), "; ")
 }
 
 pub fn describe_unreached(scenarios: &[ScenarioReport]) -> Option<String> {

@@ -7,7 +7,7 @@ use clap::Command;
 
 const START: &str = "\
 Start with:
-  tribunal run raft          five real nodes, 20 s of faults, and a verdict
+  tribunal run raft          five real nodes under faults; a verdict in a minute
   tribunal adapter new mine  an example to turn into a test of your own system
   tribunal run mine          the same run for it; see docs/tutorial.md
   tribunal check raft        every state of small clusters; takes a minute";
@@ -88,8 +88,34 @@ const SHORT_SOAK_HELP: &str = "\
 
 `tribunal soak --help` lists all options, with their defaults.";
 
+const SHORT_CHECK_HELP: &str = "\
+{about-with-newline}
+{usage-heading} {usage}
+
+  SYSTEM  A name from `tribunal list systems`
+
+      --bug <NAME>        Check with a seeded bug (`tribunal list bugs`)
+      --bounds <SET>      narrow: without the widest search; wide: with a wider
+      --profile <NAME>    Run only this search (`tribunal list profiles`)
+      --property <NAME>   Check only this property (`tribunal list properties`)
+      --for <TIME>        Go on with further searches until this time is up
+      --html <PAGE>       Write the counterexample as an HTML report
+  -v, --verbose           Print all tables
+      --format json       Print one JSON object
+
+One search within your own bounds:
+  -n, --nodes <N>         Members of the cluster
+      --operations <N>    At most N writes; also --reads, --elections, --crashes
+      --set <NAME=VALUE>  Change a setting (`tribunal list settings`)
+
+`tribunal check --help` lists all options, with their defaults.";
+
 /// The commands with more options than fit on a screen, and what `-h` prints for them.
-const SHORT_HELPS: [(&str, &str); 2] = [("run", SHORT_RUN_HELP), ("soak", SHORT_SOAK_HELP)];
+const SHORT_HELPS: [(&str, &str); 3] = [
+    ("run", SHORT_RUN_HELP),
+    ("check", SHORT_CHECK_HELP),
+    ("soak", SHORT_SOAK_HELP),
+];
 
 /// Adds our layouts to the command line that is about to parse `words`.
 pub fn lay_out(cli: Command, words: &[OsString]) -> Command {

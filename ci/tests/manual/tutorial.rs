@@ -37,7 +37,7 @@ mod sweeps {
             "after:",
             "a vote survives a crash (invalid, expected valid)",
             "a vote survives a crash (valid)",
-            "reached: voter-restarts 2×",
+            " nodes, voter-restarts 2×",
         ] {
             assert!(printed.contains(promised), "no `{promised}` in\n{printed}");
         }

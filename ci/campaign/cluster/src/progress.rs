@@ -1,17 +1,22 @@
-//! The progress of a run on stderr: an updated line on a terminal, or a new line every few
-//! seconds elsewhere. A run in a series leaves no lines, because the series reports its result.
+//! The progress of a run on stderr: a line for each finished scenario. Below them, a terminal has an
+//! updated line, and a log gets that line after a long silence. A run in a series leaves no lines, because
+//! the series reports its result.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
+use tribunal_report::circumstances::cut;
 use tribunal_report::counts::OpCounts;
 use tribunal_report::phase::Phase;
-use tribunal_terminal::output::{joined, summary_width, wrap_line};
+use tribunal_terminal::output::{joined, summary_width};
 use tribunal_terminal::progress::{period, redraw};
 
 const SPINNER: &[char] = &['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
+
+/// Most scenarios take less, so their lines are enough to show that a run is alive.
+const SILENCE_MAX: Duration = Duration::from_secs(9);
 
 pub struct RunProgress {
     /// When the run began, for the user.
@@ -27,8 +32,8 @@ struct ProgressState {
     phase: String,
     /// The finished and the total number of steps in this phase.
     done: Option<(usize, usize)>,
-    /// The time of the run at which this phase will probably end.
-    expected_end: Option<Duration>,
+    /// The time of the run at which the last line was printed that stays.
+    printed: Duration,
     open_faults: BTreeMap<u64, String>,
     /// When and with which counts the line was last updated.
     shown: Duration,
@@ -61,11 +66,11 @@ impl RunProgress {
         let name = &phase.to_string();
         let mut state = self.state();
         (state.phase, state.done) = (name.to_owned(), None);
-        state.expected_end = None;
         if self.is_terminal {
             let seconds = self.began.elapsed().as_secs_f64();
             self.redraw(&mut state, &format!("{seconds:>6.1} s  {name}"));
-        } else {
+        } else if phase == Phase::Check {
+            // No tick shows that this phase goes on.
             drop(state);
             self.print_line(name);
         }
@@ -74,10 +79,6 @@ impl RunProgress {
     /// Shows the name of a scenario in place of that of the load.
     pub fn set_scenario(&self, name: &str) {
         name.clone_into(&mut self.state().phase);
-    }
-
-    pub fn set_time_left(&self, time: Duration) {
-        self.state().expected_end = Some(self.began.elapsed() + time);
     }
 
     pub fn set_total(&self, parts: usize) {
@@ -96,7 +97,8 @@ impl RunProgress {
             return;
         }
         let line = format!("{:>6.1} s  {line}", self.began.elapsed().as_secs_f64());
-        let state = self.state();
+        let mut state = self.state();
+        state.printed = self.began.elapsed();
         if self.is_terminal {
             let _ = redraw("");
         }
@@ -121,8 +123,11 @@ impl RunProgress {
         match (self.is_terminal, &self.prefix) {
             (true, _) => self.redraw(&mut state, &line),
             // A log is as narrow as the report that follows.
-            (false, None) => eprintln!("{}", wrap_line(&line, summary_width()).join("\n")),
-            (false, Some(_)) => {}
+            (false, None) if state.shown >= state.printed + SILENCE_MAX => {
+                state.printed = state.shown;
+                eprintln!("{}", cut(&line, summary_width()));
+            }
+            (false, _) => {}
         }
     }
 
@@ -155,14 +160,10 @@ impl ProgressState {
         let rate = |now: u64, before: u64| (now.saturating_sub(before)) as f64 / since;
         let before = std::mem::replace(&mut self.shown_counts, counts);
         self.shown = elapsed;
-        let mut place = match self.done {
+        let place = match self.done {
             Some((done, of)) => format!("{} {done} of {of}", self.phase),
             None => self.phase.clone(),
         };
-        if let Some(end) = self.expected_end {
-            let seconds = end.saturating_sub(elapsed).as_secs().max(1);
-            place += &format!(", about {seconds} s left");
-        }
         let faults = if self.open_faults.is_empty() {
             "no fault".to_owned()
         } else {
@@ -171,8 +172,8 @@ impl ProgressState {
         let (ok, fail) = (rate(counts.ok, before.ok), rate(counts.fail, before.fail));
         let info = rate(counts.info, before.info);
         let rates = format!("ok {ok:.0}/s  fail {fail:.0}/s  info {info:.0}/s");
-        let (seconds, total) = (elapsed.as_secs_f64(), counts.total());
-        format!("{seconds:>6.1} s  {place}  {total} operations  {rates}  {faults}")
+        let seconds = elapsed.as_secs_f64();
+        format!("{seconds:>6.1} s  {place}  {rates}  {faults}")
     }
 }
 
@@ -185,12 +186,10 @@ mod tests {
         let progress = RunProgress::new(Instant::now(), None);
         let line = || progress.state().line(OpCounts::default(), Duration::ZERO);
         progress.set_phase(Phase::FinalReads);
-        assert!(line().contains("final reads  0 operations"));
+        assert!(line().contains("final reads  ok 0/s"));
         progress.set_total(1000);
         (0..250).for_each(|_| progress.advance());
         assert!(line().contains("final reads 250 of 1000  "));
-        progress.state().expected_end = Some(Duration::from_secs(90));
-        assert!(line().contains("of 1000, about 90 s left  "));
         progress.set_phase(Phase::Digests);
         assert!(line().contains("  digests  "));
     }

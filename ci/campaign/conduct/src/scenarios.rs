@@ -9,7 +9,7 @@
 //! | `operator`, `step_process`, `log_watch` | the commands, starts and log lines of a script |
 //! | `failover`, `leader_claims` | the wait until other nodes have taken over |
 //! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
-//! | `journal`, `tally` | the scripts and faults as they were played, and the result of each scenario |
+//! | `journal`, `tally`, `summary_line` | the scripts and faults as they were played, and the result of each scenario |
 
 mod casting;
 mod failover;
@@ -23,6 +23,7 @@ mod make_up;
 mod operator;
 mod stage;
 mod step_process;
+mod summary_line;
 pub mod supply;
 pub mod tally;
 mod time_budget;
@@ -47,6 +48,7 @@ use self::failover_limits::FailoverLimits;
 use self::journal::FaultJournal;
 use self::leader_claims::LeaderClaims;
 use self::operator::LiveOperator;
+use self::summary_line::SummaryLine;
 use self::tally::ScenarioTally;
 use self::time_budget::TimeBudget;
 use crate::digests;
@@ -70,6 +72,8 @@ pub struct LiveStage<'a> {
     /// Set if it will never take them. It holds the clients back.
     abandonment: Option<PauseGuard>,
     tally: ScenarioTally,
+    /// It is printed when another scenario follows, because its last round has been checked by then.
+    summary: Option<SummaryLine>,
     survivors: Option<MinorityLoss>,
     missed_failovers: Vec<MissedFailover>,
     /// Set from a heal of everything until the next fault.
@@ -105,6 +109,7 @@ impl<'a> LiveStage<'a> {
             deadline: None,
             is_halfway: false,
             abandonment: None,
+            summary: None,
             survivors: None,
             missed_failovers: Vec::new(),
             healing: None,
@@ -124,7 +129,8 @@ impl<'a> LiveStage<'a> {
         if course.is_abandoned {
             self.load.nemesis.keep_nodes_down();
         }
-        self.journal.add_commands(self.operator.end_round());
+        self.record_round(false);
+        self.print_summary();
         course.unmet = self.operator.unmet;
         // The rest of its script may have been meant to undo some commands.
         course.stopped |= course.unmet.is_some();
@@ -204,6 +210,8 @@ impl<'a> LiveStage<'a> {
             index = self.journal.save_script(script, self.load.folder)?;
         }
         if let Some(index) = index {
+            self.summary
+                .get_or_insert_with(|| SummaryLine::new(&script.name));
             let number = self.journal.begin_round(script, index);
             self.load
                 .run()
@@ -211,6 +219,30 @@ impl<'a> LiveStage<'a> {
                 .set_scenario(&format!("{} #{number}", script.name));
         }
         Ok(())
+    }
+
+    /// Does nothing between rounds.
+    fn record_round(&mut self, is_missed: bool) {
+        let commands = self.operator.end_round();
+        if let Some(summary) = &mut self.summary
+            && self.journal.is_in_round()
+        {
+            let faults = self
+                .handles
+                .keys()
+                .filter_map(|id| self.load.nemesis.report(*id));
+            summary.add_round(faults, commands.len(), is_missed);
+        }
+        self.journal.add_commands(commands);
+    }
+
+    fn print_summary(&mut self) {
+        if let Some(summary) = self.summary.take() {
+            self.load
+                .run()
+                .progress
+                .print_line(&summary.show(summary.began.elapsed()));
+        }
     }
 
     async fn take_steps(&mut self, round: &Round) -> RoundResult {
@@ -232,6 +264,13 @@ impl<'a> LiveStage<'a> {
 
 impl RoundStage for LiveStage<'_> {
     async fn play(&mut self, round: &Round) -> anyhow::Result<RoundResult> {
+        if self
+            .summary
+            .as_ref()
+            .is_some_and(|it| it.name != round.script.name)
+        {
+            self.print_summary();
+        }
         if self.healing.take().is_some() && !self.load.nemesis.resume().await {
             return Ok(miss_first_step("the cluster was not whole"));
         }
@@ -250,7 +289,7 @@ impl RoundStage for LiveStage<'_> {
         }
 
         self.seen.has_intervention = self.operator.has_intervened();
-        self.journal.add_commands(self.operator.end_round());
+        self.record_round(result.is_err());
         self.journal
             .end_round(result.as_ref().err().map(|it| it.position));
         if round.script.has_faults() {

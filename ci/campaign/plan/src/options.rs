@@ -48,7 +48,7 @@ pub struct UserOptions {
     /// workload that fits the system]
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
     pub workload: Option<String>,
-    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this host support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers; power-loss and clock where `stands` names them]
+    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this host support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers; power-loss and clock where `stands` names them; paxos, raft, zab and two-phase add power-loss and crash-at, and the first three slow-disk]
     #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
     pub faults: Option<FaultsArg>,
     /// Inject exactly the faults in this file, instead of generating them from the seed
@@ -80,7 +80,7 @@ pub struct UserOptions {
     /// lines), or auto [default: auto]
     #[arg(long, value_name = "KIND", help_heading = "Faults")]
     pub net: Option<NetKind>,
-    /// Time during which clients send operations and faults occur [default: 20s; longer until each scenario has had its turn]
+    /// Time during which clients send operations and faults occur [default: until each scenario has had its turns, and at least 20s]
     #[arg(long, short, value_name = "TIME")]
     pub time: Option<Time>,
     /// Seed of the operations and faults [default: random, and printed]
@@ -125,22 +125,22 @@ pub struct UserOptions {
     /// Retry an operation while its outcome is unknown, with the same session and serial number [default: half of the clients in the scenarios of paxos, raft and zab]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
     pub retry: Option<bool>,
-    /// Time without a sign of life after which nodes elect a new leader: from this to twice this, at random [default: the system's]
+    /// Time without a sign of life after which nodes elect a new leader: from this to twice this, at random [default: the system's; 150ms in a default run of paxos, raft, zab or two-phase]
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub election_timeout: Option<Time>,
-    /// Time between two heartbeats of a leader [default: the system's]
+    /// Time between two heartbeats of a leader [default: the system's; 25ms in a default run of paxos, raft, zab or two-phase]
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub heartbeat: Option<Time>,
-    /// Delay every write to a node's disk by this much [default: 0s]
+    /// Delay every write to a node's disk by this much [default: 0s; 3ms in a default run of paxos, raft, zab or two-phase]
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub disk_delay: Option<Time>,
-    /// Delay each write further, by a random time up to this [default: 0s]
+    /// Delay each write further, by a random time up to this [default: 0s; 10ms in a default run of paxos, raft, zab or two-phase]
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub disk_jitter: Option<Time>,
     /// Record every step of every node, for `tribunal verify RUN --trace`
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking")]
     pub trace: Option<bool>,
-    /// Number of log entries after which a node compacts its log [default: the system's]
+    /// Number of log entries after which a node compacts its log [default: the system's; 150 in a default run of paxos, raft or zab]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Nodes")]
     pub compact_after: Option<u32>,
     /// Run the system's commands for maintenance during the load [default: if it has any, except in your own scenarios]

@@ -1,6 +1,6 @@
 //! A run as a few lines for the terminal: rate, latency and faults over time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 
 use tribunal_report::circumstances::{cut, cut_name};
@@ -21,6 +21,9 @@ const FAULT_ROWS_MAX: usize = 3;
 
 /// The same for a stack, whose reader needs its services more than the blank lines of the screen.
 const SERVICE_ROWS_MAX: usize = 5;
+
+/// With fewer columns than this for each of its bars, a row shows no single one.
+const BAR_WIDTH_MIN: usize = 3;
 
 /// A longer name is cut, so that its row has room.
 const NAME_WIDTH_MAX: usize = 24;
@@ -105,6 +108,8 @@ fn draw<'a>(
     let beside = lengths.fold("ok/s".len(), usize::max).min(NAME_WIDTH_MAX);
     let width = widest.saturating_sub(beside + LABEL_WIDTH).clamp(10, 72);
 
+    remove_crowded_rows(&mut bars, width);
+
     let parts = merge_buckets(&data.parts, width);
     let mut rows = vec![
         ("ok/s", rate_row(data, &parts)),
@@ -118,6 +123,19 @@ fn draw<'a>(
     rows.into_iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
+/// The HTML report has them. A row with labels stays, because those say what has hit a service.
+fn remove_crowded_rows(bars: &mut Vec<Bar<'_>>, width: usize) {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for bar in bars.iter().filter(|bar| bar.label.is_empty()) {
+        *counts.entry(bar.row.clone()).or_default() += 1;
+    }
+    bars.retain(|bar| {
+        counts
+            .get(&bar.row)
+            .is_none_or(|count| count * BAR_WIDTH_MIN <= width)
+    });
+}
+
 fn rate_row(data: &PlotData, parts: &[TimeBucket]) -> String {
     let served = paced_rates(data, parts);
     let seconds = (data.length_ms / 1_000.0).max(0.001);
@@ -125,7 +143,7 @@ fn rate_row(data: &PlotData, parts: &[TimeBucket]) -> String {
 
     let mut pairs = parts.iter().zip(&served);
     let is_cut = pairs.any(|(part, shown)| f64::from(part.ok) > *shown);
-    let scale = if is_cut { "cut at" } else { "up to" };
+    let scale = if is_cut { "█ ≥" } else { "up to" };
     format!("{}  {scale} {most:.0}", sparkline(&served))
 }
 
@@ -220,7 +238,7 @@ fn bar_of_target<'a>(
 fn bar_rows<'a>(bars: &'a [Bar<'_>], length_ms: f64, width: usize) -> Vec<(&'a str, String)> {
     let column = |ms: f64| ((ms / length_ms.max(0.001) * width as f64) as usize).min(width - 1);
     let mut rows: Vec<(&str, Vec<char>)> = Vec::new();
-    for bar in bars {
+    for (index, bar) in bars.iter().enumerate() {
         let known = rows.iter().position(|(name, _)| *name == bar.row);
         let row = known.unwrap_or_else(|| {
             rows.push((&bar.row, vec![' '; width]));
@@ -229,7 +247,19 @@ fn bar_rows<'a>(bars: &'a [Bar<'_>], length_ms: f64, width: usize) -> Vec<(&'a s
 
         let from = column(bar.from_ms);
         let until = bar.until_ms.map_or(width - 1, column).max(from);
-        let letters = bar.word.chars().chain(iter::repeat(bar.filler));
+
+        // Half of a name would read as another one.
+        let next = bars.get(index + 1).filter(|next| next.row == bar.row);
+        let room = next
+            .map_or(width, |next| column(next.from_ms))
+            .min(until + 1)
+            .saturating_sub(from);
+        let word = if bar.word.chars().count() < room {
+            bar.word
+        } else {
+            ""
+        };
+        let letters = word.chars().chain(iter::repeat(bar.filler));
         for (cell, letter) in rows[row].1[from..=until].iter_mut().zip(letters) {
             *cell = letter;
         }
@@ -312,7 +342,7 @@ mod tests {
         };
         let chart = chart(&data, 100);
         let rate = chart.lines().next().unwrap();
-        assert!(!rate.contains('▁') && rate.contains(" cut at "), "{chart}");
+        assert!(!rate.contains('▁') && rate.contains(" █ ≥ "), "{chart}");
     }
 
     #[test]
@@ -346,6 +376,27 @@ mod tests {
         };
         assert_eq!(row(short_chart(&data, 80), 2), "app >> ->db");
         assert_eq!(row(chart(&data, 80), 3), "app-1->db == lost-answers");
+    }
+
+    #[test]
+    fn only_whole_names_and_rows_that_fit_are_drawn() {
+        let bar = |word, from_ms, until_ms| Bar {
+            row: "leader".to_owned(),
+            word,
+            label: String::new(),
+            filler: '-',
+            from_ms,
+            until_ms: Some(until_ms),
+        };
+        let mut bars = vec![
+            bar("n1", 0.0, 4.0),
+            bar("n2", 4.0, 9.0),
+            bar("n3", 5.0, 9.0),
+        ];
+        assert_eq!(bar_rows(&bars, 10.0, 10)[0].1, "n1---n3---");
+
+        remove_crowded_rows(&mut bars, 8);
+        assert!(bars.is_empty());
     }
 
     #[test]

@@ -136,16 +136,6 @@ impl GeneratedScripts {
             Some(AgendaItem::EndOfPass { .. }) => self.add_attempts(stage, 0, &[Rank::Closing]),
             Some(AgendaItem::Attempt(_)) | None => {}
         }
-
-        let ahead = self.agenda.iter().filter_map(|item| match item {
-            AgendaItem::Attempt(turns) if turns.rank != Rank::Spare => Some(&turns.planned),
-            _ => None,
-        });
-        stage
-            .load
-            .run()
-            .progress
-            .set_time_left(stage.budget.estimate_rest(ahead));
     }
 
     fn draw_random(&mut self, stage: &mut LiveStage<'_>, pass: u64) {

@@ -125,6 +125,10 @@ impl FaultJournal {
         }
     }
 
+    pub fn is_in_round(&self) -> bool {
+        self.open_round.is_some()
+    }
+
     pub fn add_commands(&mut self, commands: Vec<CommandReport>) {
         if let Some(round) = &mut self.open_round {
             round.commands = commands;

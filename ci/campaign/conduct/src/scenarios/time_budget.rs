@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tribunal_plan::Plan;
-use tribunal_scripts::scenarios::{PlannedAttempt, Rank};
+use tribunal_scripts::scenarios::Rank;
 
 /// Without `--time`, the first pass may last so long. Only the turns that every run must have come later.
 const FIRST_PASS_MAX: Duration = Duration::from_secs(110);
@@ -75,25 +75,6 @@ impl TimeBudget {
     fn is_guaranteed(&self, rank: Rank) -> bool {
         let is_in_time = rank == Rank::First && self.began.elapsed() < self.most;
         self.can_grow && (rank == Rank::Essential || is_in_time)
-    }
-
-    /// The time until the load ends, if these attempts of the first pass are as slow as the earlier ones.
-    pub fn estimate_rest<'a>(
-        &self,
-        attempts: impl Iterator<Item = &'a PlannedAttempt>,
-    ) -> Duration {
-        let mut end = self.began.elapsed();
-        for planned in attempts {
-            let turns = (planned.attempt.turns - planned.first_turn) as u32;
-            let time = planned.attempt.repeats_for.max(turns * self.mean_turn());
-            match planned.attempt.rank {
-                _ if !self.can_grow => {}
-                Rank::Basic | Rank::Further => end += time.min(self.limit.saturating_sub(end)),
-                Rank::Spare => {}
-                Rank::Essential | Rank::First | Rank::Closing | Rank::Last => end += time,
-            }
-        }
-        end.max(self.length).saturating_sub(self.began.elapsed())
     }
 
     pub fn add_turn(&mut self, time: Duration) {
