@@ -9,7 +9,7 @@ mod needs_browser {
 
     use crate::explorer::{Explorer, TWO_LEADERS};
     use crate::support::tab::{Tab, browser};
-    use crate::support::{address, json};
+    use crate::support::{address, json, run_in};
 
     const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
 
@@ -165,6 +165,48 @@ mod needs_browser {
             return [all('u').length, all('.node')[0].textContent.split(markup).length - 1];",
         );
         assert_eq!(shown, serde_json::json!([0, 5]));
+    }
+
+    /// Draws the plots again, and returns all labels, and those whose ink meets that of another.
+    const FIND_OVERLAPS: &str = "
+        const boxes = [];
+        CanvasRenderingContext2D.prototype.fillText = function (words, x, y) {
+            const ink = this.measureText(words);
+            const [left, right] = [x - ink.actualBoundingBoxLeft, x + ink.actualBoundingBoxRight];
+            boxes.push({ words, left, right, top: y - ink.actualBoundingBoxAscent, bottom: y + ink.actualBoundingBoxDescent });
+        };
+        await until(() => document.body.dataset.until);
+        boxes.length = 0;
+        all('#plots')[0].dispatchEvent(new MouseEvent('dblclick'));
+        await until(() => boxes.length);
+        const meet = (a, b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+        return [boxes, boxes.filter(a => boxes.some(b => meet(a, b)))].map(list => list.map(it => it.words));";
+
+    #[test]
+    #[ignore = "needs a browser: run by .ci/run"]
+    fn each_node_has_a_lane_and_no_label_overlaps_another() {
+        let folder = tempfile::tempdir().unwrap();
+        let steps = [
+            "old = leader",
+            "partition old --optional",
+            "pause old",
+            "new = leader",
+        ];
+        let campaign =
+            format!("system = 'raft'\n[[scenario]]\nname = 'mine'\nrounds = 6\nsteps = {steps:?}");
+        fs::write(folder.path().join("mine.toml"), campaign).unwrap();
+        run_in(&folder, "run --campaign mine.toml --nodes 3 --rate 50");
+
+        let mut tab = Tab::start();
+        tab.open(
+            &at(&folder.path().join("tribunal-runs/latest/report.html")),
+            1200,
+            "light",
+        );
+        let [labels, overlapping]: [Vec<String>; 2] =
+            serde_json::from_value(tab.run(FIND_OVERLAPS)).unwrap();
+        assert_eq!(labels[..4], ["scenario", "n1", "n2", "n3"]);
+        assert_eq!(overlapping, [""; 0]);
     }
 
     #[test]

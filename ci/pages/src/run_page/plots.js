@@ -26,26 +26,26 @@ const shown = { outcomes: [true, true, true], function: -1, node: -1, key: -1, p
 const canvas = byId('plots');
 const paint = canvas.getContext('2d');
 
-// Above the plots there is a lane for the leaders, and one for each kind of fault. A system of
-// services has one for each node instead, and for each edge that a fault has hit. Each kind has a
-// colour of its own, which none of the outcomes has.
-const LANE = 15;
+// Above the plots each node has a lane with its faults, and a line under them while it leads. So has
+// each edge that a fault has hit. Each kind has a colour of its own, which none of the outcomes has.
+const LANE = 19;
+const BAR = 12;
+const ROLE_LINE = 3;
 const HUES = [265, 160, 320, 90, 190, 55, 235, 130];
 const kinds = [...new Set(gathered.faults.map(fault => fault.kind))];
 const USUAL = ['kill', 'pause', 'partition'];
 const others = kinds.filter(kind => !USUAL.includes(kind));
 const hue = kind => HUES[USUAL.includes(kind) ? USUAL.indexOf(kind) : USUAL.length + others.indexOf(kind) % (HUES.length - USUAL.length)];
 
-const namedNodes = gathered.services.flatMap(service => service.nodes);
+const faultColour = (kind, opacity) => `hsl(${hue(kind)} 60% 50% / ${opacity})`;
+
+const namedNodes = gathered.services.length > 0
+  ? gathered.services.flatMap(service => service.nodes)
+  : Array.from({ length: verdict.nodes ?? 0 }, (_, index) => `n${index + 1}`);
 
 function lanesOf({ kind, targets }) {
   const hit = targets.filter(target => namedNodes.includes(target) || isEdge(target));
   return hit.length > 0 ? hit : [kind];
-}
-
-function leaderLane(node) {
-  const service = gathered.services.find(({ nodes }) => nodes.includes(node));
-  return service ? `${service.name} leader` : 'leader';
 }
 
 const commands = [
@@ -58,8 +58,8 @@ const rounds = verdict.rounds ?? [];
 const faultLanes = gathered.faults.flatMap(lanesOf);
 const lanes = [...new Set([
   ...(rounds.length > 0 ? ['scenario'] : []),
-  ...gathered.leaders.map(({ node }) => leaderLane(node)),
   ...namedNodes,
+  ...gathered.leaders.map(({ node }) => node),
   ...faultLanes.filter(isEdge).sort(),
   ...faultLanes,
   ...commands.map(command => command.lane),
@@ -68,7 +68,7 @@ const lanes = [...new Set([
 // Left of the plots stand their scales, and the names of the lanes.
 const FONT = '11px system-ui, sans-serif';
 paint.font = FONT;
-const widestLane = Math.max(0, ...lanes.map(name => paint.measureText(name).width));
+const widestLane = Math.max(0, ...lanes.map(name => paint.measureText(withHost(name)).width));
 const LEFT = Math.round(Math.max(74, Math.min(widestLane + 12, 220, window.innerWidth / 3)));
 const TOP = 8 + lanes.length * LANE;
 const PANELS = [
@@ -133,7 +133,17 @@ function seconds(ms) {
   return `${(ms / 1000).toFixed(digits)} s`;
 }
 
+// The labels of this drawing. One that would overlap an earlier one is left out.
+const LINE_HEIGHT = 11;
+let written = [];
+
 function text(words, at, y, colour = colours.muted, align = 'left') {
+  const length = paint.measureText(words).width;
+  const left = at - length * { left: 0, center: 0.5, right: 1 }[align];
+  const right = left + length;
+  if (written.some(other => Math.abs(other.y - y) < LINE_HEIGHT && other.left < right && left < other.right)) return;
+
+  written.push({ left, right, y });
   paint.fillStyle = colour;
   paint.textAlign = align;
   paint.fillText(words, at, y);
@@ -150,26 +160,45 @@ function fitted(name, room) {
   return withoutMiddle(name, kept);
 }
 
+// The first of these words for which a bar has room.
+function labelBar(choices, left, wide, top) {
+  const words = choices.find(choice => paint.measureText(choice).width + 4 < wide);
+  if (words) text(words, left + 2, top + 10, colours.ink);
+}
+
+// Most bars are too short for their names.
+function showLegend() {
+  const entries = kinds.map(kind => [kind, faultColour(kind, 0.6), BAR]);
+  if (gathered.leaders.length > 0) entries.unshift(['leader', 'var(--ink)', ROLE_LINE]);
+  for (const [name, background, height] of entries) {
+    const swatch = document.createElement('i');
+    Object.assign(swatch.style, { background, height: `${height}px` });
+    const entry = document.createElement('span');
+    entry.append(swatch, name);
+    byId('legend').append(entry);
+  }
+}
+showLegend();
+
 function drawLanes() {
   lanes.forEach((name, lane) => {
-    text(fitted(name, LEFT - 8), LEFT - 6, 12 + lane * LANE, colours.muted, 'right');
+    text(fitted(withHost(name), LEFT - 8), LEFT - 6, 12 + lane * LANE, colours.muted, 'right');
     paint.fillStyle = colours.line;
-    if (namedNodes.length > 0) paint.fillRect(LEFT, 8 + lane * LANE, width() - LEFT - 8, 1);
+    paint.fillRect(LEFT, 1 + BAR + ROLE_LINE + lane * LANE, width() - LEFT - 8, 1);
   });
-  // Later epochs come last, and cover a leader that has not heard of them.
+  drawRounds();
+  drawCommands();
+}
+
+function drawLeaders() {
   for (const { node, epoch, from_ms: begins, until_ms: ends } of gathered.leaders) {
     const [left, right] = [Math.max(x(begins), LEFT), Math.min(x(ends ?? whole), width())];
     if (right <= left) continue;
-    const top = 2 + lanes.indexOf(leaderLane(node)) * LANE;
-    paint.clearRect(left - 1, top, right - left + 1, LANE - 3);
-    paint.fillStyle = colours.line;
-    paint.fillRect(left, top, right - left, LANE - 3);
-    const withTerm = epoch > 0 ? [`${withHost(node)}, term ${epoch}`, `${node}:${epoch}`] : [];
-    const name = [...withTerm, withHost(node), node].find(words => paint.measureText(words).width + 4 < right - left);
-    if (name) text(name, left + 3, top + 10, colours.ink);
+    const top = 2 + lanes.indexOf(node) * LANE;
+    paint.fillStyle = colours.ink;
+    paint.fillRect(left, top + BAR, Math.max(right - left, 1), ROLE_LINE);
+    if (epoch > 0) labelBar([`leads in term ${epoch}`], left, right - left, top);
   }
-  drawRounds();
-  drawCommands();
 }
 
 // The round of the violation has a frame, and one that missed a wait is pale.
@@ -182,21 +211,27 @@ function drawRounds() {
     if (wide < 0) continue;
 
     paint.fillStyle = `hsl(210 25% 55% / ${round.missed_step ? 0.15 : 0.45})`;
-    paint.fillRect(left, top, Math.max(wide, 1), LANE - 3);
+    paint.fillRect(left, top, Math.max(wide, 1), BAR);
     if (round === failed) {
       paint.strokeStyle = colours.ink;
-      paint.strokeRect(left, top, wide, LANE - 3);
+      paint.strokeRect(left, top, wide, BAR);
     }
-
-    const names = [`${round.scenario}, round ${round.round}`, round.scenario];
-    const name = names.find(words => paint.measureText(words).width + 4 < wide);
-    if (name) text(name, left + 3, top + 10, colours.ink);
   }
+
+  // Rounds of one scenario in a row share its name.
+  let first = null;
+  rounds.forEach((round, index) => {
+    first ??= round;
+    if (rounds[index + 1]?.scenario === round.scenario) return;
+    const left = Math.max(x(first.from_ms), LEFT);
+    const numbers = first === round ? `round ${round.round}` : `rounds ${first.round}–${round.round}`;
+    labelBar([`${round.scenario}, ${numbers}`, round.scenario], left, Math.min(x(round.until_ms), width()) - left, top);
+    first = null;
+  });
 }
 
 // A command that failed has the colour of an unknown outcome.
 function drawCommands() {
-  const free = lanes.map(() => 0);
   for (const command of commands) {
     const [left, right] = [x(command.from_ms), x(command.until_ms)];
     if (right < LEFT || left > width()) continue;
@@ -204,36 +239,27 @@ function drawCommands() {
     const wide = Math.max(right - begin, 2);
     const lane = lanes.indexOf(command.lane);
     paint.fillStyle = command.ok ? colours['fault-line'] : colours.info;
-    paint.fillRect(begin, 2 + lane * LANE, wide, LANE - 3);
-
-    if (begin < free[lane]) continue;
+    paint.fillRect(begin, 2 + lane * LANE, wide, BAR);
     text(command.node, begin + wide + 2, 12 + lane * LANE);
-    free[lane] = begin + wide + paint.measureText(command.node).width + 4;
   }
 }
 
 function drawFaults() {
   const { from, height } = PANELS.at(-1);
-  const free = lanes.map(() => 0);
   for (const fault of gathered.faults) {
     const { kind, label, from_ms: begins, until_ms: ends } = fault;
     const [left, right] = [x(begins), x(ends ?? whole)];
     if (right < LEFT || left > width()) continue;
     const begin = Math.max(left, LEFT);
     const wide = Math.max(right - begin, 1);
-    paint.fillStyle = `hsl(${hue(kind)} 60% 50% / 0.1)`;
+    paint.fillStyle = faultColour(kind, 0.1);
     paint.fillRect(begin, TOP, wide, from + height - TOP);
     for (const name of lanesOf(fault)) {
-      const lane = lanes.indexOf(name);
+      const top = 2 + lanes.indexOf(name) * LANE;
+      paint.fillStyle = faultColour(kind, 0.6);
+      paint.fillRect(begin, top, Math.max(wide, 2), BAR);
       // A bar says what the name of its lane does not.
-      const words = name === kind ? label.slice(kind.length).trim() : kind;
-      const length = paint.measureText(words).width;
-      if (begin >= free[lane]) paint.clearRect(begin, 2 + lane * LANE, Math.max(wide, length + 5), LANE - 3);
-      paint.fillStyle = `hsl(${hue(kind)} 60% 50% / 0.45)`;
-      paint.fillRect(begin, 2 + lane * LANE, wide, LANE - 3);
-      if (begin < free[lane]) continue;
-      text(words, begin + 3, 12 + lane * LANE, colours.ink);
-      free[lane] = begin + length + 8;
+      labelBar([name === kind ? label.slice(kind.length).trim() : kind], begin, wide, top);
     }
   }
   for (const { from_ms: begins, until_ms: ends } of gathered.outages) {
@@ -401,9 +427,11 @@ function draw() {
   canvas.height = canvas.clientHeight * ratio;
   paint.setTransform(ratio, 0, 0, ratio, 0, 0);
   paint.font = FONT;
+  written = [];
   readColours();
   drawLanes();
   drawFaults();
+  drawLeaders();
   const seen = drawLatencies();
   drawSums();
   drawTimes();
