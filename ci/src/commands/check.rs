@@ -22,6 +22,7 @@ use tribunal_catalog::registered;
 use tribunal_machine::bugs::{Bug, MODELS, SEEDS};
 use tribunal_pages::path_page;
 use tribunal_report::shard::select_shard;
+use tribunal_search::bounds::WHOLE;
 use tribunal_search::bounds::{Profile, START};
 use tribunal_search::engine::Engine;
 use tribunal_search::registry::{AboutProperty, System};
@@ -134,10 +135,11 @@ pub struct BoundArgs {
     /// The bounds to start from; the flags below change them
     #[arg(long = "bounds", action = ArgAction::Set, default_value = "usual", value_name = "SET",
         value_parser = one_of([
-        ("usual", false, "Small searches"),
-        ("wide", true, "The same, and a wider one that takes minutes"),
+        ("narrow", BoundSet::Narrow, "The usual searches without the widest, `whole`"),
+        ("usual", BoundSet::Usual, "Small searches"),
+        ("wide", BoundSet::Wide, "The same, and a wider one that takes minutes"),
     ]))]
-    pub wide: bool,
+    pub base: BoundSet,
     /// Members of the cluster
     #[arg(long, short = 'n', value_name = "N", value_parser = in_range(0..=u8::MAX))]
     pub nodes: Option<u8>,
@@ -149,6 +151,13 @@ pub struct BoundArgs {
     /// A setting of the system, as in pre-vote=1 (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, u8)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BoundSet {
+    Narrow,
+    Usual,
+    Wide,
 }
 
 /// The bounds given as flags, by name.
@@ -207,6 +216,15 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
         part = Some(begun);
     }
 
+    if env!("TRIBUNAL_OPT_LEVEL") == "0"
+        && args.is_unrestricted()
+        && args.bug.is_none()
+        && has_bases(system)
+    {
+        eprintln!("note: this build is not optimised, so the check takes minutes. Quicker:");
+        eprintln!("      cargo run --release -- check {}", args.system);
+    }
+
     let plan = CheckPlan {
         args: &args,
         system,
@@ -225,6 +243,11 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     }
 
     print_results(&plan, &results, format, detail)
+}
+
+fn has_whole_and_others(system: &dyn System) -> bool {
+    let profiles = system.profiles();
+    profiles.len() > 1 && profiles.iter().any(|it| it.name == WHOLE)
 }
 
 fn print_results(
@@ -348,11 +371,17 @@ impl CheckArgs {
     /// The searches to run: those of the system, or a single one with the given start or bounds.
     fn profiles(&self, system: &dyn System, bounds: Bounds) -> anyhow::Result<Vec<Profile>> {
         let is_one = self.from.is_some() || self.bounds.are_given() && !system.bounds_are_for_all();
+        let is_narrow = self.bounds.base == BoundSet::Narrow;
+        if is_narrow && (is_one || !has_whole_and_others(system)) {
+            refuse!(
+                "--bounds narrow drops the search `{WHOLE}` from several, which this check does not have; leave it out"
+            );
+        }
         if is_one && self.profile.is_none() {
             return Ok(vec![Profile::new("", bounds)]);
         }
         let wide = || Profile::new("wide", system.wide_bounds());
-        let wide = self.bounds.wide.then(wide);
+        let wide = (self.bounds.base == BoundSet::Wide).then(wide);
         let mut profiles: Vec<Profile> = Vec::new();
         for mut proposed in system.profiles().into_iter().chain(wide) {
             proposed.bounds = self.bounds.apply_to(proposed.bounds, system)?;
@@ -362,6 +391,7 @@ impl CheckArgs {
                 profiles.push(proposed);
             }
         }
+        profiles.retain(|profile| !is_narrow || profile.name != WHOLE);
         if let Some(name) = &self.profile {
             let what = NameKind::Profile(system.name());
             let only = *lookup::find(what, name, &profiles, |profile| profile.name)?;
@@ -580,7 +610,7 @@ impl BoundArgs {
         let names = settings.iter().map(|it| it.name);
         let set = names.filter(|name| value(name) != usual.setting(settings, name));
         BoundArgs {
-            wide: false,
+            base: BoundSet::Usual,
             nodes: Some(bounds.nodes).filter(|nodes| *nodes != usual.nodes),
             limits: LimitArgs(limits.map(|limit| (limit, bounds.get(limit))).collect()),
             drift: bounds.drift,
@@ -600,9 +630,9 @@ impl BoundArgs {
     }
 
     fn bounds(&self, system: &dyn System) -> anyhow::Result<Bounds> {
-        let proposed = match self.wide {
-            true => system.wide_bounds(),
-            false => system.default_bounds(),
+        let proposed = match self.base {
+            BoundSet::Wide => system.wide_bounds(),
+            BoundSet::Narrow | BoundSet::Usual => system.default_bounds(),
         };
         self.apply_to(proposed, system)
     }
@@ -627,8 +657,10 @@ impl BoundArgs {
     fn to_flags(&self) -> Vec<String> {
         let flag = |name: &str, value: String| format!("--{} {value}", name.replace('_', "-"));
         let mut words = Vec::new();
-        if self.wide {
-            words.push(flag("bounds", "wide".to_owned()));
+        match self.base {
+            BoundSet::Narrow => words.push(flag("bounds", "narrow".to_owned())),
+            BoundSet::Usual => {}
+            BoundSet::Wide => words.push(flag("bounds", "wide".to_owned())),
         }
         words.extend(self.nodes.map(|nodes| flag("nodes", nodes.to_string())));
         let limits = self.limits.0.iter();
