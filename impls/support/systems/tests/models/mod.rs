@@ -7,6 +7,7 @@
 //! | `explore` | what is reachable, found without the driver |
 //! | `long_sweeps` | what takes too long for every day: `.ci/run long-sweeps` |
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
+//! | `readme` | a model in stateright's own hands |
 //! | `elections` | those of Raft and of Zab |
 //! | `dead_messages` | Raft and Paxos with and without the messages that they declare dead |
 //! | `after_faults`, `driver`, `examples`, `generator`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
@@ -31,6 +32,7 @@ mod paxos;
 mod raft;
 #[path = "../../../../raft/tests/reductions.rs"]
 mod raft_reductions;
+mod readme;
 mod recovery;
 mod reductions;
 mod simulate;
