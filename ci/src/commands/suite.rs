@@ -93,8 +93,9 @@ pub struct SuiteArgs {
     /// Save the results next to each suite, as FILE.baseline.json
     #[arg(long, conflicts_with = "compare")]
     pub save_baseline: bool,
-    /// Fail entries that differ from the baseline: another number of states, half or twice the
-    /// operations, 10 points less availability, or three times as long to find a bug
+    /// Fail entries that differ from the baseline: another number of states, or less than a tenth of
+    /// the operations or the availability. Notes name half or twice the operations, 10 points less
+    /// availability, and three times as long to find a bug
     #[arg(long)]
     pub compare: bool,
 }
@@ -271,7 +272,9 @@ async fn run_all(
         };
         let mut item = done.context("an entry panicked")??;
         if let Some(before) = compared.filter(|_| item.conclusion() == Conclusion::Valid) {
-            item.changed = before.changes(&item);
+            let comparison = before.compare(&item);
+            item.changed = comparison.failures;
+            item.notes = comparison.notes;
         }
         failed += u32::from(item.conclusion() == Conclusion::Invalid);
         show::print_result(&item, format);

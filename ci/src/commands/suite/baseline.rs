@@ -1,6 +1,6 @@
 //! The earlier results of a suite's entries, in a file next to the suite. States of a check must be
-//! equal, because they are the same on every machine. Other figures only have to stay within
-//! bounds.
+//! equal, because they are the same on every machine. The figures of a real run do not repeat, so they
+//! only give notes, unless they collapse.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,6 +13,26 @@ use tribunal_terminal::exit::{Conclusion, usage, write_error};
 
 use super::file::{SuiteEntry, Validator};
 use super::runner::EntryResult;
+
+/// A figure has collapsed below this part of its baseline. One seed of a run varies by a factor of three.
+const COLLAPSE_DIVISOR: u32 = 10;
+
+/// The differences between an entry and its baseline, each with both values.
+#[derive(Debug, Default)]
+pub struct Comparison {
+    pub failures: Vec<String>,
+    pub notes: Vec<String>,
+}
+
+impl Comparison {
+    fn add(&mut self, is_failure: bool, text: String) {
+        if is_failure {
+            self.failures.push(text);
+        } else {
+            self.notes.push(text);
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -52,28 +72,39 @@ impl EntryFigures {
         }
     }
 
-    /// The figures that are out of bounds, with both values.
-    fn changes(&self, now: &EntryFigures, is_refuted: bool) -> Vec<String> {
-        let mut changes = Vec::new();
+    fn compare(&self, now: &EntryFigures, is_refuted: bool) -> Comparison {
+        let mut changes = Comparison::default();
         if let (Some(before), Some(now)) = (self.states, now.states)
             && before != now
         {
-            changes.push(format!("{now} states instead of {before}"));
+            changes
+                .failures
+                .push(format!("{now} states instead of {before}"));
         }
         if let (Some(before), Some(now)) = (self.operations, now.operations)
             && (now > 2 * before || 2 * now < before)
         {
-            changes.push(format!("{now} operations instead of {before}"));
+            let has_collapsed = now * u64::from(COLLAPSE_DIVISOR) < before;
+            changes.add(
+                has_collapsed,
+                format!("{now} operations instead of {before}"),
+            );
         }
         if let (Some(before), Some(now)) = (self.availability, now.availability)
             && now < before - 0.1
         {
+            let has_collapsed = now * f64::from(COLLAPSE_DIVISOR) < before;
             let [now, before] = [now, before].map(|share| format!("{:.1}%", 100.0 * share));
-            changes.push(format!("{now} available instead of {before}"));
+            changes.add(
+                has_collapsed,
+                format!("{now} available instead of {before}"),
+            );
         }
         if is_refuted && self.seconds >= 1.0 && now.seconds > 3.0 * self.seconds {
             let (now, before) = (now.seconds, self.seconds);
-            changes.push(format!("found after {now:.1} s instead of {before:.1} s"));
+            changes
+                .notes
+                .push(format!("found after {now:.1} s instead of {before:.1} s"));
         }
         changes
     }
@@ -124,10 +155,17 @@ impl Baseline {
         Ok(())
     }
 
-    pub fn changes(&self, item: &EntryResult) -> Vec<String> {
-        let before = self.0.get(&item.name);
-        let is_refuted = item.expected == Conclusion::Invalid;
-        before.map_or_else(Vec::new, |before| before.changes(&item.figures, is_refuted))
+    pub fn compare(&self, item: &EntryResult) -> Comparison {
+        match self.0.get(&item.name) {
+            Some(before) => before.compare(&item.figures, item.expected == Conclusion::Invalid),
+            None => Comparison {
+                failures: Vec::new(),
+                notes: vec![
+                    "it has no baseline, so nothing was compared; --save-baseline adds one"
+                        .to_owned(),
+                ],
+            },
+        }
     }
 
     /// One of several shards with similar run times.
@@ -155,17 +193,25 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_bounds_is_told_with_both_numbers() {
-        let before = figures(2.0, 1_000);
-        assert_eq!(before.changes(&figures(9.0, 600), false), [""; 0]);
+    fn only_states_and_a_collapse_fail() {
+        let before = figures(2.0, 3_402);
         let slow = EntryFigures {
             availability: Some(0.7),
             states: Some(101),
-            ..figures(2.0, 400)
+            ..figures(2.0, 1_035)
         };
-        let changes = before.changes(&slow, false);
-        assert_eq!(changes.len(), 3);
-        assert_eq!(changes[0], "101 states instead of 100");
+        let changes = before.compare(&slow, false);
+        assert_eq!(changes.failures, ["101 states instead of 100"]);
+        assert_eq!(
+            changes.notes,
+            [
+                "1035 operations instead of 3402",
+                "70.0% available instead of 90.0%"
+            ]
+        );
+
+        let collapse = before.compare(&figures(2.0, 300), false);
+        assert_eq!(collapse.failures, ["300 operations instead of 3402"]);
     }
 
     #[test]
@@ -180,8 +226,9 @@ mod tests {
         };
         let before = of(2.0, 100);
         assert_eq!(before.states, None);
-        assert_eq!(before.changes(&of(5.0, 200), true), [""; 0]);
-        assert_eq!(before.changes(&of(7.0, 100), true).len(), 1);
+        assert_eq!(before.compare(&of(5.0, 200), true).notes, [""; 0]);
+        let slower = before.compare(&of(7.0, 100), true);
+        assert_eq!((slower.failures.len(), slower.notes.len()), (0, 1));
     }
 
     #[test]

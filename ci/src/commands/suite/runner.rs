@@ -88,6 +88,9 @@ pub struct EntryResult {
     pub shrunk: Option<ShrinkOutcome>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<String>,
+    /// The differences from its baseline that do not fail it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// The scenarios of the deciding run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<ScenarioReport>,

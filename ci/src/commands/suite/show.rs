@@ -27,6 +27,9 @@ fn entry_count(count: usize) -> String {
 
 pub fn print_result(item: &EntryResult, format: OutputFormat) {
     eprintln!("{}", result_line(item));
+    for note in &item.notes {
+        eprintln!("             note: {note}");
+    }
     if item.conclusion() == Conclusion::Valid {
         return;
     }
