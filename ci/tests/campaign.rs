@@ -394,11 +394,7 @@ fn ctrl_c_heals_stops_and_judges_what_was_recorded() {
     kill(Pid::from_raw(harness.id() as i32), Signal::SIGINT).expect("the harness lives");
     let output = harness.wait_with_output().expect("the harness ends");
     let report = object(&String::from_utf8_lossy(&output.stdout));
-    assert!(
-        matches!(output.status.code(), Some(0 | 2)),
-        "{:?}: {report}",
-        output.status
-    );
+    assert_eq!(output.status.code(), Some(2), "{report}");
     assert!(report["operations"]["ok"].as_u64() > Some(0));
     assert!(history.with_file_name("verdict.json").exists());
     assert!(node_processes(out.path()).is_empty());

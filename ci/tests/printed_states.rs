@@ -5,6 +5,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use crate::support::slots::take_whole_host;
 use crate::support::{object, tribunal};
 
 const MANIFEST: &str = r#"
@@ -55,13 +56,10 @@ fn a_replica_has_time_to_catch_up_and_complaints_do_not_count() {
 
 #[test]
 fn a_replica_that_stays_different_is_named_with_its_first_wrong_line() {
+    take_whole_host();
     let (code, check) = run_with("echo a=1; [ $1 = n1 ] || echo b=2", "100ms");
 
-    // A busy machine excuses the replica, and keeps the evidence.
-    let is_excused = check["reason"]
-        .to_string()
-        .contains("when the host is less busy");
-    assert_eq!(code, if is_excused { 2 } else { 1 }, "{check}");
+    assert_eq!(code, 1, "{check}");
     let witness = &check["witness"];
     assert_eq!(witness["nodes"], json!(["n1", "n2"]));
     assert_eq!(witness["line"], 2);

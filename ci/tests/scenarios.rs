@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::support::slots::take_whole_host;
 use crate::support::{run_in, short_deadline};
 
 fn result_of<'a>(report: &'a Value, name: &str) -> &'a Value {
@@ -12,16 +13,12 @@ fn result_of<'a>(report: &'a Value, name: &str) -> &'a Value {
     &scenarios.find(|it| it["name"] == name).unwrap()["result"]
 }
 
-/// A busy machine turns such a violation into an unknown verdict, and keeps these words.
 #[track_caller]
 fn assert_outage((code, report): &(i32, Value), words: &str) {
     let mut checks = report["checks"].as_array().unwrap().iter();
     let liveness = checks.find(|it| it["checker"] == "liveness").unwrap();
     assert!(liveness.to_string().contains(words), "{liveness}");
-    assert!(
-        *code == 1 || liveness.to_string().contains("when the host is less busy"),
-        "{liveness}"
-    );
+    assert_eq!(*code, 1, "{liveness}");
 }
 
 mod sweeps {
@@ -56,6 +53,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn no_restart_follows_a_promised_failover_that_did_not_come() {
+        take_whole_host();
         let folder = tempfile::tempdir().unwrap();
         let deadline = short_deadline(&folder, "5s");
         let end = run_in(
@@ -103,6 +101,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_node_that_refuses_after_a_restart_is_found_and_found_again() {
+        take_whole_host();
         let (folder, end) = run_with("refuses", 2);
         assert_outage(&end, "n2 served no read");
         assert_outage(
@@ -114,6 +113,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn writes_must_work_again_before_the_next_fault() {
+        take_whole_host();
         let (_folder, end) = run_with("only-reads", 1);
         assert_outage(&end, "no write was acknowledged");
         assert_eq!(end.1["faults"].as_array().unwrap().len(), 1);
@@ -122,6 +122,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_node_that_hangs_in_its_recovery_is_a_violation() {
+        take_whole_host();
         assert_outage(&run_with("hangs", 1).1, "did not get ready");
     }
 

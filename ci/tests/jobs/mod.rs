@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::support::run_in;
+use crate::support::slots::take_whole_host;
 
 #[test]
 fn a_repeat_in_a_file_of_jepsens_is_a_violation_only_on_request() {
@@ -68,10 +69,10 @@ mod sweeps {
             ("loses", "A lost job: job 2 "),
             ("stalls", "Stalled workers: job 2 "),
         ] {
-            // On a busy host, the run's own verdict on a deadline is unknown.
+            take_whole_host();
             let (code, report) = run_in(&folder, &format!("{run} --set BUG={bug}"));
             assert!(
-                code != 0 && report.to_string().contains("n1 was killed at"),
+                code == 1 && report.to_string().contains("n1 was killed at"),
                 "{report}"
             );
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tribunal_adapter::skeleton::MODEL_MISTAKE;
 
+use crate::support::slots::take_whole_host;
 use crate::support::{json, tribunal};
 
 /// The system that `adapter new --model` writes.
@@ -216,11 +217,11 @@ mod sweeps {
             "[client]",
             "[limits]\nsettle = '2s'\n[client]",
         );
+        take_whole_host();
         let (code, report, stderr) = rooms.cache_bookings("1000").run_without_faults();
 
         let check = report["checks"][0].to_string();
-        let is_excused = check.contains("when the host is less busy");
-        assert!(code == 1 || is_excused, "{report} {stderr}");
+        assert_eq!(code, 1, "{report} {stderr}");
         assert!(check.contains("It was a final read"), "{check}");
         assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);
     }
@@ -243,8 +244,9 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn an_eventual_read_that_stays_wrong_is_a_violation_only_after_its_time() {
         let rooms = rooms_with_mail("1000", "2s");
-        let (_, report, stderr) = rooms.run_without_faults();
-        // A busy machine makes the verdict unknown, and moves the sentence to the reason.
+        take_whole_host();
+        let (code, report, stderr) = rooms.run_without_faults();
+        assert_eq!(code, 1, "{report} {stderr}");
         let check = report["checks"][0].to_string();
         assert!(check.contains("was still 1 after "), "{report} {stderr}");
         assert!(check.contains("expected 0. If the system only"), "{check}");

@@ -1,5 +1,6 @@
 //! Runs the binary as a user would.
 
+pub mod slots;
 pub mod tab;
 
 use std::env;
@@ -63,7 +64,7 @@ pub fn json(arguments: &[&str]) -> (i32, Value, String) {
 }
 
 /// Like [`json`], with a time for `flag`: first `seconds`, then longer ones until enough has
-/// happened. A busy machine does little in a few seconds.
+/// happened. A slow machine does little in a few seconds. A violation or an error is never repeated.
 pub fn json_until(
     arguments: &[&str],
     (flag, seconds): (&str, u32),
@@ -73,9 +74,22 @@ pub fn json_until(
         let time = format!("{}s", seconds * factor);
         json(&[arguments, &[flag, &time]].concat())
     };
-    let mut shorter = [1, 4].into_iter().map(within);
-    let enough = shorter.find(|(_, answer, _)| is_enough(answer));
-    enough.unwrap_or_else(|| within(16))
+
+    for factor in [1, 4] {
+        let (code, answer, stderr) = within(factor);
+        if is_enough(&answer) || !matches!(code, 0 | 2) {
+            return (code, answer, stderr);
+        }
+
+        // Unlike `eprintln!`, this also shows if the test passes.
+        let test = std::thread::current();
+        let (name, time) = (test.name().unwrap_or_default(), seconds * factor);
+        let line = format!("repeated: {name}: too little happened with {flag} {time}s\n");
+        std::io::stderr()
+            .write_all(line.as_bytes())
+            .expect("stderr is open");
+    }
+    within(16)
 }
 
 /// Returns the flag for a campaign file in this folder, for a run that is meant to miss a deadline.
@@ -118,6 +132,7 @@ pub fn spawn(arguments: &[&str]) -> Child {
 /// Starts it with `--format json` from a shell that has done this before, and
 /// does not wait.
 pub fn start_behind(script: &str, arguments: &[&str]) -> Child {
+    slots::take_slot();
     let mut shell = Command::new("sh");
     let script = format!(r#"{script}; exec "$0" "$@""#);
     shell.args(["-c", &script, env!("CARGO_BIN_EXE_tribunal")]);
@@ -235,6 +250,7 @@ pub fn history_with_lines(out: &Path, lines: usize) -> Option<PathBuf> {
 
 /// What runs it, to be started.
 pub fn command(arguments: &[&str]) -> Command {
+    slots::take_slot();
     let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
     // As if it was installed.
     command.arg0("tribunal");
