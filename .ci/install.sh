@@ -8,6 +8,12 @@ has_docker() { docker version >/dev/null 2>&1; }
 has_static_busybox() { [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1; }
 has_languages() { [ -f target/languages/packages ]; }
 
+# A workflow has the means to install everything, so a skip there would only hide tests.
+not_installed() { # not_installed WHAT
+    echo "not installed: $1" >&2
+    [ -z "${GITHUB_ACTIONS:-}" ] || exit 1
+}
+
 missing_servers() {
     local program library
     for program in etcd redis-server redis-sentinel patroni; do
@@ -29,7 +35,7 @@ missing_for() { # missing_for STEP: prints names of Debian's packages
 
     case $1 in
     lints) has shellcheck || echo shellcheck ;;
-    campaigns) missing_servers ;;
+    campaigns | findings) missing_servers ;;
     integrations)
         missing_servers
         has_browser || echo chromium
@@ -53,7 +59,7 @@ install_compose() {
     local compose=$PWD/target/compose
     if has_docker && ! docker compose version >/dev/null 2>&1 && has micromamba; then
         [ -x "$compose/bin/docker-compose" ] || micromamba create --yes --quiet --prefix "$compose" \
-            --channel conda-forge docker-compose || echo "not installed: docker-compose" >&2
+            --channel conda-forge docker-compose || not_installed docker-compose
         # Behind version 1, it would be found only after that has started, which takes seconds.
         PATH=$compose/bin:$PATH
     fi
@@ -70,6 +76,8 @@ install_plain_python() {
 install_languages() {
     if .ci/languages install; then
         PATH=$PWD/target/languages/for-tests:$PATH
+    else
+        not_installed "Node.js and Go"
     fi
 }
 
@@ -78,7 +86,7 @@ install_for() { # install_for STEP…
     mapfile -t missing < <(for name in "$@"; do missing_for "$name"; done | sort --unique)
     if [ ${#missing[@]} -gt 0 ]; then
         if ! { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}"; }; then
-            echo "not installed: ${missing[*]}" >&2
+            not_installed "${missing[*]}"
         fi
     fi
 
@@ -89,7 +97,7 @@ install_for() { # install_for STEP…
             cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
             install_languages
             ;;
-        campaigns) install_plain_python ;;
+        campaigns | findings) install_plain_python ;;
         integrations)
             install_plain_python
             install_compose

@@ -1,14 +1,30 @@
 # shellcheck shell=bash disable=SC2154  # .ci/run sets $runs, a temporary folder
-# The steps of .ci/run. Each also works alone. Only `long-sweeps` and `textbook` build with another profile.
+# The steps of .ci/run. Each also works alone. Only `long-sweeps` and the steps after it build with another profile.
 
 tribunal=target/debug/tribunal
 
 suite() { # suite FILE ARGUMENTS…
-    "$tribunal" suite "ci/suites/$1.toml" --out "$runs" "${@:2}"
+    "$tribunal" suite "ci/suites/$1.toml" --out "$runs/runs" "${@:2}"
 }
 
 lacks() { # lacks NAME: whether `doctor` says that this machine lacks it
     grep -q "^no *$1 " <<<"$("$tribunal" doctor)"
+}
+
+use_release() {
+    cargo build --release --package tribunal
+    tribunal=${CARGO_TARGET_DIR:-$PWD/target}/release/tribunal
+}
+
+findings() { # findings TAG
+    # What needs networks for its nodes says nothing where there can be none.
+    local code=0
+    suite third-party --tag "$1" --jobs 2 || code=$?
+    if [ $code = 2 ] && lacks switch; then
+        echo "skipped: the findings that need a switch"
+        return
+    fi
+    return $code
 }
 
 step_lints() {
@@ -48,18 +64,26 @@ step_sweeps() {
     return $code
 }
 
-# A short real campaign of every system, and the published findings about those of others.
+# All searches of the four protocols but their widest.
+step_checks() {
+    cargo build
+    # Later steps link the program again while this one runs beside them.
+    cp "$tribunal" "$runs/tribunal"
+    tribunal=$runs/tribunal suite protocols --tag models
+}
+
+# A default run of the four protocols, short runs under other faults, and two findings about others' systems.
 step_campaigns() {
     cargo build
+    suite protocols --tag campaigns
     suite smoke --tag campaigns --jobs 2
-    # What needs networks for its nodes says nothing where there can be none.
-    local code=0
-    suite third-party --tag findings --jobs 2 || code=$?
-    if [ $code = 2 ] && lacks switch; then
-        echo "skipped: the findings that need a switch"
-        return
-    fi
-    return $code
+    findings commit
+}
+
+# All published findings and bug reports about the systems of others.
+step_findings() {
+    cargo build
+    findings findings
 }
 
 # The tests that need more than the README names, as far as this machine has it.
@@ -126,7 +150,8 @@ step_packages() {
     if rustup target add "${targets[@]}"; then
         RUSTFLAGS="-D warnings" "${check[@]}" "${targets[@]/#/--target=}"
     else
-        echo "skipped: the targets ${targets[*]} are not installed; checking for this machine" >&2
+        not_installed "the targets ${targets[*]}"
+        echo "skipped: the other targets; checking for this machine"
         # Clippy has denied the warnings here. With the same flags, its libraries are used again.
         "${check[@]}"
     fi
@@ -153,6 +178,23 @@ step_long_sweeps() {
 
 # What a default run finds of 23 textbook mistakes.
 step_textbook() {
-    cargo build --release --package tribunal
-    tribunal=${CARGO_TARGET_DIR:-$PWD/target}/release/tribunal suite textbook --jobs 2 --format json | .ci/detection_rate.py
+    use_release
+    suite textbook --jobs 2 --format json | .ci/detection_rate.py
+}
+
+step_regression() {
+    use_release
+    suite regression --compare
+}
+
+# What no earlier night has tried. Each failure prints the command that repeats it.
+step_new_seeds() {
+    use_release
+    local first=$((EPOCHSECONDS * 1000)) code=0 protocol
+    for protocol in raft paxos zab two-phase; do
+        "$tribunal" check "$protocol" --for 8m --salt "$first" || code=$?
+        "$tribunal" simulate "$protocol" --seeds "$first..$((first + 20000))" || code=$?
+        "$tribunal" run "$protocol" --seed "$first" --seed-count 8 --out "$runs/runs" || code=$?
+    done
+    return $code
 }

@@ -6,11 +6,11 @@ on:
 permissions:
   contents: read
 jobs:
-  all:
+  run:
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [all, textbook, regression, new-seeds]
     uses: ./.github/workflows/step.yml
     with:
-      step: all
-  textbook:
-    uses: ./.github/workflows/step.yml
-    with:
-      step: textbook
+      step: ${{ matrix.step }}
