@@ -81,10 +81,14 @@ fn repeat(is_meant: impl Fn(&str, &str) -> bool) -> usize {
     of_systems.values().map(Vec::len).sum()
 }
 
-#[test]
-#[ignore = "takes minutes; the manual says it of all"]
-fn real_processes_repeat_the_paths_of_all_wrong_versions() {
-    assert!(repeat(|system, _| !system.starts_with("tla-")) > 150);
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn real_processes_repeat_the_paths_of_all_wrong_versions() {
+        assert!(repeat(|system, _| !system.starts_with("tla-")) > 150);
+    }
 }
 
 fn repeats(bug: &Value) {

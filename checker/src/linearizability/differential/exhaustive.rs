@@ -245,10 +245,14 @@ swept! {
     one_history_in_eight_of_four_calls_on_two_values_is_judged_right: 1 in 50 as sweeps;
 }
 
-#[test]
-#[ignore = "takes minutes"]
-fn every_history_of_four_calls_is_judged_right() {
-    every_history_of_four_calls_on_two_values_is_judged_right(1);
-    let tally = judge_all(4, 3, &Alphabet::of_values(2), 1);
-    assert_count(tally, 1, 25_364_237, 6_948_837);
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn every_history_of_four_calls_is_judged_right() {
+        every_history_of_four_calls_on_two_values_is_judged_right(1);
+        let tally = judge_all(4, 3, &Alphabet::of_values(2), 1);
+        assert_count(tally, 1, 25_364_237, 6_948_837);
+    }
 }

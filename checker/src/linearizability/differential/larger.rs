@@ -85,11 +85,15 @@ fn the_engines_agree_on_larger_lists(part: usize) {
     judge_all(4, HISTORIES / part, judge_growing);
 }
 
-#[test]
-#[ignore = "takes minutes"]
-fn the_engines_agree_on_many_larger_histories() {
-    judge_all(5, 20 * HISTORIES, judge_register);
-    judge_all(6, 20 * HISTORIES, judge_growing);
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn the_engines_agree_on_many_larger_histories() {
+        judge_all(5, 20 * HISTORIES, judge_register);
+        judge_all(6, 20 * HISTORIES, judge_growing);
+    }
 }
 
 swept! {

@@ -182,13 +182,17 @@ fn random_histories_are_judged_as_by_brute_force(part: usize) {
     judge_all(1, HISTORIES.div_ceil(part * KINDS.len()));
 }
 
-/// `ORACLE_HISTORIES` says how many, of all kinds together.
-#[test]
-#[ignore = "takes minutes"]
-fn as_many_random_histories_as_asked_are_judged_as_by_brute_force() {
-    let asked = std::env::var("ORACLE_HISTORIES").ok();
-    let histories = asked.map_or(1_000_000, |text| text.parse().expect("a number"));
-    judge_all(2, usize::div_ceil(histories, KINDS.len()));
+mod long_sweeps {
+    use super::*;
+
+    /// `ORACLE_HISTORIES` says how many, of all kinds together.
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn as_many_random_histories_as_asked_are_judged_as_by_brute_force() {
+        let asked = std::env::var("ORACLE_HISTORIES").ok();
+        let histories = asked.map_or(1_000_000, |text| text.parse().expect("a number"));
+        judge_all(2, usize::div_ceil(histories, KINDS.len()));
+    }
 }
 
 swept! {
