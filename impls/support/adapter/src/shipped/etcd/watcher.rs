@@ -26,6 +26,8 @@ pub struct Watcher {
 
 struct Stream {
     key: Value,
+    /// The revision from which it was opened.
+    first: i64,
     /// The revision after the last event.
     next: i64,
     messages: BufReader<TcpStream>,
@@ -49,7 +51,7 @@ impl Watcher {
                 break;
             };
             if let Some(oldest) = revision_in(&message["compact_revision"]) {
-                return end_at_compaction(events, from, oldest);
+                return end_at_compaction(events, stream.first, from, oldest);
             }
             for event in message["events"].as_array().into_iter().flatten() {
                 let (revision, value) = read_event(event)?;
@@ -70,6 +72,7 @@ impl Stream {
         waits.map_err(|error| OpError::Failed(error.to_string()))?;
         Ok(Stream {
             key: key.clone(),
+            first: from,
             next: from,
             messages,
             partial: Vec::new(),
@@ -98,7 +101,12 @@ impl Stream {
 }
 
 /// The response of a watch whose stream etcd has cancelled because of a compaction.
-fn end_at_compaction(events: Vec<Value>, from: i64, oldest: i64) -> Result<Value, OpError> {
+fn end_at_compaction(
+    events: Vec<Value>,
+    first: i64,
+    from: i64,
+    oldest: i64,
+) -> Result<Value, OpError> {
     // The next watch finds the compaction again.
     if !events.is_empty() {
         return Ok(Value::List(events));
@@ -106,7 +114,7 @@ fn end_at_compaction(events: Vec<Value>, from: i64, oldest: i64) -> Result<Value
 
     // After a snapshot, some versions compare the compaction with the revision at which the stream
     // began (etcd-io/etcd#15271). No event is lost, so a new stream can go on.
-    if oldest <= from {
+    if first < oldest && oldest <= from {
         return Err(OpError::Failed(format!(
             "etcd ended the stream at an earlier compaction, to revision {oldest}"
         )));
@@ -130,9 +138,17 @@ mod tests {
 
     #[test]
     fn only_a_compaction_beyond_the_watch_is_its_response() {
-        assert_eq!(end_at_compaction(Vec::new(), 7, 8).unwrap(), Value::Int(8));
+        assert_eq!(
+            end_at_compaction(Vec::new(), 1, 7, 8).unwrap(),
+            Value::Int(8)
+        );
 
-        let ended = end_at_compaction(Vec::new(), 7, 7);
+        assert_eq!(
+            end_at_compaction(Vec::new(), 7, 7, 7).unwrap(),
+            Value::Int(7)
+        );
+
+        let ended = end_at_compaction(Vec::new(), 1, 7, 7);
         assert!(matches!(ended, Err(OpError::Failed(_))), "{ended:?}");
     }
 }
