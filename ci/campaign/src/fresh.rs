@@ -69,15 +69,22 @@ impl<'a> FreshRuns<'a> {
     }
 
     /// Returns whether this run decides the verdict of all.
-    pub fn add(&mut self, report: &RunReport) -> bool {
+    pub fn add(&mut self, report: &RunReport, elapsed: Duration) -> bool {
         let met = count_met(&report.rounds);
         self.runs += 1;
         self.rounds.met += met as u32;
         self.rounds.missed += (report.rounds.len() - met) as u32;
         report.scenarios.iter().for_each(|it| self.add_scenario(it));
 
+        // Every scenario has had its rounds, so the time may cut a further pass short.
+        if self.finished_passes > 0 && elapsed >= self.plan.time.limit() && lacks_only_steps(report)
+        {
+            return false;
+        }
+
         let script = &self.groups[0][0];
-        if report.verdict != Conclusion::Valid && !(script.is_fresh && has_only_missed(report)) {
+        let is_missed = script.is_fresh && report.rounds.iter().any(|it| it.missed_step.is_some());
+        if report.verdict != Conclusion::Valid && !(is_missed && lacks_only_steps(report)) {
             return true;
         }
         self.count.add(script, met > 0);
@@ -146,18 +153,16 @@ fn groups_of(playlist: &Playlist) -> VecDeque<&[Script]> {
         .collect()
 }
 
-/// Whether its round did not count, and no checker has seen anything that another round could hide.
-fn has_only_missed(report: &RunReport) -> bool {
+/// Whether no checker has seen anything that another round could hide.
+fn lacks_only_steps(report: &RunReport) -> bool {
     let mut doubts = report
         .checks
         .iter()
         .filter(|it| it.verdict != Conclusion::Valid);
-    let is_missed = report.rounds.iter().any(|it| it.missed_step.is_some());
-    is_missed
-        && doubts.all(|it| {
-            matches!(
-                it.kind,
-                Some(FailureKind::UnreachedStep | FailureKind::NothingToCheck)
-            )
-        })
+    doubts.all(|it| {
+        matches!(
+            it.kind,
+            Some(FailureKind::UnreachedStep | FailureKind::NothingToCheck)
+        )
+    })
 }

@@ -88,7 +88,7 @@ pub async fn run(
         let finished = Box::pin(running).await?;
 
         // A round that did not count says less than one that has passed.
-        let is_decided = runs.add(&finished.report);
+        let is_decided = runs.add(&finished.report, began.elapsed());
         let has_pass = kept
             .as_ref()
             .is_some_and(|it| it.report.verdict == Conclusion::Valid);

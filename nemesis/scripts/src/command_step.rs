@@ -10,8 +10,7 @@ use tribunal_nemesis::schedule::Seconds;
 use crate::fault_order::parse_time;
 use crate::step::{parse_flags, quote, split_at_dashes, write_after_dashes, write_option};
 
-/// The operators of a POSIX shell that hardly any program takes as an argument. `find` takes `;`, and
-/// Redis `>`, so those cannot be refused.
+/// The operators of a POSIX shell that hardly any program takes as an argument. `find` takes `;`.
 const SHELL_OPERATORS: [&str; 5] = ["|", "||", "&&", "&", "2>&1"];
 
 #[derive(Clone, Debug, PartialEq)]
@@ -62,18 +61,11 @@ impl CommandStep {
         if command.is_empty() != (verb == "maintenance") {
             return Err(describe_form(verb));
         }
-        if let Some(word) = command
-            .iter()
-            .find(|it| SHELL_OPERATORS.contains(&it.as_str()))
-        {
-            return Err(format!(
-                "no shell reads `{word}` here; write `-- sh -c '…'`"
-            ));
-        }
+        check_words(&command)?;
 
         let given: CommandWords = parse_flags(words)?;
         if verb == "expect" && (given.optional || given.background) {
-            return Err("`expect` takes only --within and --not".to_owned());
+            return Err("`expect` takes only --within and --not; let `run --background` write to a file in {run}, and expect that".to_owned());
         }
         if verb != "expect" && given.not {
             return Err("only `expect` takes --not".to_owned());
@@ -121,6 +113,33 @@ impl CommandStep {
     }
 }
 
+/// Refuses what would only reach the program as a further argument.
+fn check_words(command: &[String]) -> Result<(), String> {
+    let mut operator = command
+        .iter()
+        .find(|it| SHELL_OPERATORS.contains(&it.as_str()));
+    // Redis takes `>` as its last arguments.
+    if let [.., word, file] = command
+        && [">", ">>", "<"].contains(&word.as_str())
+        && word != file
+    {
+        operator = Some(word);
+    }
+    if let Some(word) = operator {
+        return Err(format!(
+            "no shell reads `{word}` here; write `-- sh -c '…'`"
+        ));
+    }
+
+    if command.iter().any(|it| it == "--within") {
+        return Err(
+            "put --within before `--`; if it is a flag of the program, write `-- sh -c '…'`"
+                .to_owned(),
+        );
+    }
+    Ok(())
+}
+
 fn describe_form(verb: &str) -> String {
     let form = match verb {
         "run" => "NODES -- COMMAND",
@@ -137,7 +156,14 @@ impl Expectation {
                 "an empty pattern matches everything; for no output, write '^$'".to_owned(),
             );
         }
-        Pattern::new(pattern)?;
+        if let Err(why) = Pattern::new(pattern) {
+            let hint = if pattern.contains('{') {
+                r"; a pattern has no placeholders, and a brace is `\{`"
+            } else {
+                ""
+            };
+            return Err(why + hint);
+        }
         Ok(Expectation {
             pattern: pattern.to_owned(),
             is_negated,

@@ -8,7 +8,7 @@ use tribunal_nemesis::{FaultKind, Node, node_name};
 use crate::Step;
 use crate::fault_order::parse_kind;
 use crate::fault_step::FaultStep;
-use crate::names::RoundNames;
+use crate::names::{Naming, RoundNames};
 use crate::start_step::{ENDING_KINDS, StartStep};
 use crate::step::write_option;
 
@@ -165,6 +165,12 @@ impl StartStep {
             nodes.extend(unstarted);
         }
         if nodes.is_empty() {
+            if Naming::of_role(&self.nodes).is_some() && names.nodes(&self.nodes).is_err() {
+                return Err(format!(
+                    "a node that is down has no role; name it before its fault: `old = {}`",
+                    self.nodes
+                ));
+            }
             nodes = names.nodes(&self.nodes)?;
         }
 

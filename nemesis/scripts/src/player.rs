@@ -56,6 +56,9 @@ struct Round<'a, S: Stage> {
     former_leader: Option<Node>,
     leader: Option<Node>,
     load_pause: Option<S::LoadPause>,
+    has_strict_failovers: bool,
+    /// It is a violation only if all earlier steps turn out to have done what they say.
+    unmet: Option<UnmetExpectation>,
 }
 
 /// The round counts if every wait was met, its commands succeeded, and its faults took effect.
@@ -75,18 +78,34 @@ pub async fn play(
         former_leader: None,
         leader: None,
         load_pause: None,
+        has_strict_failovers: script.has_strict_failovers,
+        unmet: None,
     };
     let taken = round.take_steps().await;
-    round.stage.note_end_of_steps(taken.is_ok()).await;
+    let mut background = Ok(());
+    if round.unmet.is_some() {
+        background = round.end_background().await;
+    }
+    round
+        .stage
+        .note_end_of_steps(taken.is_ok() && round.unmet.is_none())
+        .await;
     round.load_pause = None;
 
     let healed = round.heal_all().await;
-    let result = taken.and(healed).and(round.end_background().await);
+    let result = taken.and(background).and(round.end_background().await);
+    if let Some(unmet) = round.unmet.take()
+        && result.is_ok()
+        && round.require_effects().is_ok()
+    {
+        round.stage.operator().note_unmet(unmet);
+        return Ok(());
+    }
 
     // A fault without effect explains a later wait in vain.
-    match result {
+    match result.and(healed) {
         Err(missed) if missed.miss == Miss::NoTime => Err(missed),
-        _ => round.require_effects().and(result),
+        result => round.require_effects().and(result),
     }
 }
 
@@ -138,7 +157,7 @@ impl<'a, S: Stage> Round<'a, S> {
             taken
                 .flatten()
                 .map_err(|miss| MissedStep { position, miss })?;
-            if self.stage.is_broken() {
+            if self.is_decided() {
                 break;
             }
             position += group.len();
@@ -159,7 +178,7 @@ impl<'a, S: Stage> Round<'a, S> {
             }
         }
         if matches!(group[0], Step::Fault(_) | Step::Command(_)) {
-            self.former_leader = self.leader;
+            self.note_former_leader(position).await;
         }
 
         self.take(position, group).await?;
@@ -246,6 +265,10 @@ impl<'a, S: Stage> Round<'a, S> {
         let mut peers = self.names.peers_of(node);
         peers.retain(|it| !away.contains(it));
         peers
+    }
+
+    fn is_decided(&self) -> bool {
+        self.unmet.is_some() || self.stage.is_broken()
     }
 
     fn node_count(&self) -> Node {

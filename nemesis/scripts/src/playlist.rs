@@ -25,6 +25,9 @@ pub struct Script {
     pub has_drawn_nodes: bool,
     /// Whether each round is a run of its own, on new nodes.
     pub is_fresh: bool,
+    /// Whether `await failover` needs another leader. The generators also use that step to wait for the
+    /// others after the loss of a follower.
+    pub has_strict_failovers: bool,
     /// The nodes that first run at a `start`. Only new nodes can.
     pub down: Vec<Node>,
     pub steps: Vec<Step>,
@@ -63,6 +66,7 @@ impl Script {
             is_quiet: false,
             has_drawn_nodes: false,
             is_fresh: false,
+            has_strict_failovers: false,
             down: Vec::new(),
             steps,
         }
@@ -84,6 +88,24 @@ impl Script {
     /// Whether a round may leave changes to the later ones that only its author knows.
     pub fn leaves_changes(&self) -> bool {
         !self.is_fresh && self.steps.iter().any(Step::is_opaque)
+    }
+
+    /// Whether a second round could fail an `expect` only because of the commands in the first, which
+    /// has missed this step.
+    pub fn is_spoilt_by_miss(&self, position: usize) -> bool {
+        // A fault may show that it has had no effect only when all steps were taken.
+        let taken = match self.steps[position] {
+            Step::Fault(_) => &self.steps[..],
+            _ => &self.steps[..=position],
+        };
+        let has_changed = taken
+            .iter()
+            .any(|it| it.is_opaque() && !it.is_expectation());
+        !self.is_fresh
+            && !self.is_optional
+            && self.rounds == 1
+            && has_changed
+            && self.steps.iter().any(Step::is_expectation)
     }
 
     /// Whether it does damage that a node may keep without noticing.

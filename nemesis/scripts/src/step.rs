@@ -327,6 +327,8 @@ mod tests {
             ("old = the boss", "`leader`"),
             ("run n1 etcdctl --version", "`run NODES -- COMMAND`"),
             ("run n1 -- get k | grep v", "sh -c"),
+            ("run n1 -- watch k > out", "sh -c"),
+            ("expect n1 v -- get k --within 3s", "before `--`"),
             ("expect n1 -- get k", "'PATTERN'"),
             ("expect n1 ( -- get k", "regular expression"),
             ("expect n1 v --optional -- get k", "only --within"),

@@ -11,26 +11,35 @@ use tribunal_terminal::units::{HumanTime, plural};
 /// These fit on a screen next to the verdict. The file has all.
 const LINES_SHOWN: usize = 12;
 
-/// `None` if no round has come to such a step.
+/// `None` if no such step was decided.
 pub fn check(course: &Course) -> Option<Check> {
     let commands = course.rounds.iter().flat_map(|it| &it.commands);
     let commands = Vec::from_iter(commands.filter(|it| it.verb == EXPECT));
     let last = commands.last()?;
     let Some((at, unmet)) = &course.unmet else {
         let met = commands.iter().filter(|it| it.span.ok).count();
+        if met == 0 {
+            return None;
+        }
         return Some(Check::valid(
             EXPECT,
             format!("{} as expected", plural(met as u64, "output")),
         ));
     };
 
-    let began = at.saturating_sub(unmet.took);
+    let began = at.saturating_sub(unmet.time.end - unmet.time.start);
     let mut lines = vec![format!("$ {}", last.line)];
     lines.extend(telling_lines(unmet));
     lines.push(format!(
         "it {}; its output is in {}",
         unmet.outcome.end, last.output
     ));
+    if !unmet.is_node_running {
+        lines.push(format!(
+            "{} was down or paused; does the script lack a `heal`?",
+            node_name(unmet.node)
+        ));
+    }
     let witness = json!({
         "began_ms": began.as_millis() as u64,
         "at_ms": at.as_millis() as u64,

@@ -21,6 +21,7 @@ use tribunal_record::meter::LoadMeter;
 use tribunal_report::counts::ByOperation;
 use tribunal_report::note::NoteText;
 use tribunal_report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
+use tribunal_scripts::Step;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::WorkloadInfo;
@@ -42,6 +43,7 @@ pub fn collect(
 ) -> Vec<RunNote> {
     let mut notes = plan.system.unknown_operations();
     notes.extend(notes_on_the_end(plan, &record.course));
+    notes.extend(note_on_changed_start(plan, &record.course));
     let promises = plan.system.wider_contract.lines();
     if !promises.is_empty() {
         notes.push(format!(
@@ -92,6 +94,26 @@ fn untested_disks(faults: &[FaultReport]) -> BTreeSet<String> {
     let effective = faults.iter().filter(|fault| fault.effective);
     let partial = effective.filter(|fault| fault.evidence.facts.contains_key(UNTESTED_DISKS));
     partial.filter_map(|fault| fault.reason.clone()).collect()
+}
+
+/// A node that refuses a mistyped flag looks like one that crashes.
+fn note_on_changed_start(plan: &Plan, course: &Course) -> Option<String> {
+    let node = tribunal_nemesis::node_name(course.exits.first()?.node);
+    let round = course.rounds.last()?;
+    let script = plan
+        .faults
+        .playlist
+        .as_ref()?
+        .scripts
+        .get(round.script - 1)?;
+
+    let taken = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
+    let start = script.steps[..taken]
+        .iter()
+        .rfind(|it| matches!(it, Step::Start(_)) && it.is_opaque())?;
+    Some(format!(
+        "{node} ended after `{start}`; if its log refuses those words, correct that step"
+    ))
 }
 
 /// Names the phases after the load that did not take place.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use tribunal_adapter::{Manifest, toml_fields};
+use tribunal_report::files::SCHEDULE;
 
 use crate::UserOptions;
 use crate::scenarios::tables::ScenarioTable;
@@ -101,7 +102,14 @@ impl CampaignPaths {
         let at_hand = [git_root(current), Some(current), git_root(&folder)];
         let roots = at_hand.into_iter().flatten().chain([&*written]);
         let mut roots = roots.chain(folder.ancestors());
-        roots.find(|it| self.is_checkout(it))?.canonicalize().ok()
+        let mut found = roots.find(|it| self.is_checkout(it));
+
+        // From a copy, the written way would lead the commands of its steps to any folder above it.
+        let is_copy = !folder.join(SCHEDULE).exists();
+        if is_copy && self.test.is_empty() && self.system_file().is_none() {
+            found = found.or(Some(current));
+        }
+        found?.canonicalize().ok()
     }
 
     /// Whether a folder has the system, or else the test.

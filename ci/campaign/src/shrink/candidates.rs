@@ -33,7 +33,8 @@ const CALM_ROUND: Duration = Duration::from_secs(1);
 const FEW_NODES: Node = 3;
 
 /// Ways to leave out what a failure may not need.
-pub const SIMPLIFICATIONS: [fn(&mut Plan); 4] = [
+pub const SIMPLIFICATIONS: [fn(&mut Plan); 5] = [
+    remove_commands,
     |plan| plan.load.pressure = Time::default(),
     |plan| plan.load.sizes = Sizes::Small,
     |plan| plan.load.maintenance = false,
@@ -67,6 +68,26 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
         plans.push(next);
     }
     plans
+}
+
+/// Commands go only all together.
+fn remove_commands(plan: &mut Plan) {
+    let mut places = Vec::new();
+    for (index, script) in scripts_of(plan).iter().enumerate() {
+        for (position, step) in script.steps.iter().enumerate() {
+            match step {
+                // It may need a command, as a new member does.
+                Step::Start(_) if step.is_opaque() || !script.down.is_empty() => return,
+                _ if step.is_opaque() => places.push((index, position)),
+                _ => {}
+            }
+        }
+    }
+
+    if !places.is_empty() {
+        plan.time.length.0 = plan.time.length.0.max(FIRST_TRY_MIN);
+        *plan = without_steps(plan, &places);
+    }
 }
 
 /// An `expect` may also be about what the load or the maintenance does.
@@ -125,7 +146,8 @@ pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
             if step.is_expectation() || script.is_fresh && step.is_opaque() {
                 places.clear();
             }
-            let is_bound = script.is_fresh && step.is_opaque() && !step.is_expectation();
+            // A command may undo another, which only shows on a system that gets that far.
+            let is_bound = step.is_opaque() && !step.is_expectation();
             if !matches!(step, Step::Name(_) | Step::Heal(_) | Step::Start(_))
                 && !awaits_failover(step)
                 && !is_bound
@@ -259,12 +281,14 @@ mod tests {
             {"name": "test", "steps": ["kill n1", "start n1", "expect n1 v -- get k", "run n2 -- true"]},
         ]}))
         .unwrap();
-        assert_eq!(droppable_steps(&plan), [(1, 2), (1, 3)]);
+        assert_eq!(droppable_steps(&plan), [(1, 2)]);
         assert_eq!(without_scripts(&plan, 0..1), plan);
         assert_eq!(with_few_nodes(&plan), None);
 
         // If the failure needs no `expect`, the rest is free.
-        let without_it = without_steps(&plan, &[(1, 2)]);
-        assert_eq!(droppable_steps(&without_it), [(0, 0), (1, 0), (1, 2)]);
+        let mut without_it = without_steps(&plan, &[(1, 2)]);
+        assert_eq!(droppable_steps(&without_it), [(1, 0)]);
+        remove_commands(&mut without_it);
+        assert_eq!(scripts_of(&without_it)[0].steps.len(), 2);
     }
 }

@@ -193,6 +193,11 @@ pub fn from_events(
     let served = ok_times(&operations);
     let faults = faults(report, &outage_log(&operations));
     let outages = outages(&operations, served, &faults);
+    // While the load is off, a command leaves no event in the history.
+    for command in report.rounds.iter().flat_map(|it| &it.commands) {
+        last = last.max(command.span.until_ms.saturating_mul(1_000_000));
+    }
+
     let parts = time_buckets(&operations, last);
     operations.sort_by_key(|operation| operation.begin);
     let final_reads = final_reads_begin(&operations, report);

@@ -217,7 +217,7 @@ impl PlanRunner for ShrinkRunner {
 
         // A load that was cut short proves nothing against its plan.
         let is_cut_short = time < plan.time.length.0;
-        self.is_time_up |= is_cut_short;
+        self.is_time_up |= is_cut_short && !self.interrupt.is_set();
         match verdict {
             _ if self.interrupt.is_set() || is_cut_short => PlanOutcome::TimeUp,
             Conclusion::Unknown => PlanOutcome::NoTest,

@@ -32,7 +32,7 @@ impl<S: Stage> Round<'_, S> {
             if step.within.is_none() {
                 self.await_return(node).await;
             }
-            if self.stage.is_broken() {
+            if self.is_decided() {
                 break;
             }
 
@@ -74,10 +74,11 @@ impl<S: Stage> Round<'_, S> {
             && expected.is_in(&outcome.output) == expected.is_negated
             && !self.stage.is_broken()
         {
-            self.stage.operator().note_unmet(UnmetExpectation {
+            self.unmet = Some(UnmetExpectation {
                 node,
                 expected,
-                took: began.elapsed(),
+                time: began..Instant::now(),
+                is_node_running: self.stage.is_running(node),
                 within: step.within,
                 outcome,
             });

@@ -166,10 +166,11 @@ pub enum CommandEnd {
 #[derive(Clone, Debug)]
 pub struct UnmetExpectation {
     pub node: Node,
+    pub is_node_running: bool,
     pub expected: Expectation,
     pub within: Option<Duration>,
     /// The time of all tries, and the last of them.
-    pub took: Duration,
+    pub time: Range<Instant>,
     pub outcome: CommandOutcome,
 }
 

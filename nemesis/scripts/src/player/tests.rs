@@ -11,7 +11,10 @@ use crate::outline::Outline;
 
 async fn played_with(script: &str, turn: usize, faults_max: usize) -> String {
     let steps = Vec::from_iter(script.split(';').map(|it| it.parse().unwrap()));
-    let script = Script::generated("test", steps);
+    let script = Script {
+        has_strict_failovers: true,
+        ..Script::generated("test", steps)
+    };
     Outline::of(&script, 3).unwrap();
     let mut stage = FakeStage::new(&script, faults_max);
     let nodes = vec![2, 3, 1];
@@ -193,7 +196,7 @@ async fn nodes_that_went_together_can_return_one_by_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_nobody_away_a_failover_needs_another_leader() {
+async fn a_failover_needs_another_leader() {
     assert_played(&[
         (
             "pause leader --for 1s; await failover",
@@ -201,7 +204,11 @@ async fn with_nobody_away_a_failover_needs_another_leader() {
         ),
         (
             "pause follower --for 1s; await failover",
-            "0s pause n2; step 2: no node is away, and none took the role of n3",
+            "0s pause n2; step 2: the leader n3 is not away, and no node took its role",
+        ),
+        (
+            "kill n1; await failover",
+            "0s kill n1; 6s heal n1; step 2: the leader n3 is not away, and no node took its role",
         ),
     ])
     .await;
@@ -226,6 +233,14 @@ async fn a_failed_command_is_a_miss_and_a_wrong_output_a_violation() {
         (
             "expect n1 2 --within 9s -- get",
             "0s n1: get; 1s n1: get; 2s n1: get",
+        ),
+        (
+            "run n1 --background -- false; expect n2 7 -- get",
+            "0s n1: false; 0s n2: get; step 1: at n1, it failed: 1",
+        ),
+        (
+            "loss n1 --strength 1%; expect n2 7 -- get",
+            "0s loss n1; 0s n2: get; 1s heal n1; step 1: no effect",
         ),
         ("expect n1 0 --not -- get", "0s n1: get; unmet by 0"),
         (

@@ -57,9 +57,13 @@ impl<S: Stage> Round<'_, S> {
 
     async fn await_failover(&mut self, wait: &Wait) -> Result<(), Miss> {
         let away = self.away();
-        if away.is_empty() && !wait.is_optional {
-            self.await_other_leader(wait.within.unwrap_or(self.stage.recovery_limit()))
-                .await?;
+        if !wait.is_optional && (away.is_empty() || self.has_spared_leader(&away)) {
+            self.await_other_leader(wait, &away).await?;
+        }
+        if !wait.is_optional {
+            // One change of the leader meets one wait.
+            self.leader.take_if(|leader| away.contains(leader));
+            self.former_leader = self.leader;
         }
 
         // No promise covers a fault together with nodes that have never run.
@@ -72,20 +76,52 @@ impl<S: Stage> Round<'_, S> {
         self.stage.await_failover(wait, &away, only_fault).await
     }
 
-    /// If nobody is away, only another leader shows a failover.
-    async fn await_other_leader(&self, limit: Duration) -> Result<(), Miss> {
-        let why = "no node is away, and no step has named the leader before the fault";
+    /// Learns who leads before an action. A script need not have named that node.
+    pub(super) async fn note_former_leader(&mut self, position: usize) {
+        let mut later = self.steps[position..].iter();
+        let is_needed = later
+            .any(|it| matches!(it, Step::Await(wait) if wait.condition == Condition::Failover));
+
+        let is_one_service = self.names.peers_of(1).len() == self.order.nodes.len();
+        if self.leader.is_none() && self.has_strict_failovers && is_needed && is_one_service {
+            self.leader = self.stage.leader_among(&self.present_peers_of(1)).await;
+        }
+        self.former_leader = self.leader;
+    }
+
+    /// Whether only followers are away.
+    fn has_spared_leader(&self, away: &[Node]) -> bool {
+        let Some(leader) = self.former_leader else {
+            return false;
+        };
+        let peers = self.names.peers_of(leader);
+        self.has_strict_failovers && away.iter().all(|it| *it != leader && peers.contains(it))
+    }
+
+    /// If the leader is not away, only another leader shows a failover.
+    async fn await_other_leader(&mut self, wait: &Wait, away: &[Node]) -> Result<(), Miss> {
+        let why = "no node is away, and no leader is known from before the fault";
         let former = self.former_leader.ok_or(Miss::Goal(why.to_owned()))?;
 
-        let mut others = self.names.peers_of(former);
+        // A slow or restarted leader may take long to lose its role. One that has lost a follower keeps it.
+        let usual_limit = if away.is_empty() {
+            self.stage.recovery_limit()
+        } else {
+            self.stage.request_limit()
+        };
+        let mut others = self.present_peers_of(former);
         others.retain(|it| *it != former);
-        match await_leader(self.stage, &others, limit).await {
-            Some(_) => Ok(()),
-            None => Err(Miss::Goal(format!(
-                "no node is away, and none took the role of {}",
-                node_name(former)
-            ))),
-        }
+
+        let Some(leader) =
+            await_leader(self.stage, &others, wait.within.unwrap_or(usual_limit)).await
+        else {
+            let name = node_name(former);
+            return Err(Miss::Goal(format!(
+                "the leader {name} is not away, and no node took its role"
+            )));
+        };
+        self.leader = Some(leader);
+        Ok(())
     }
 
     /// The others are asked too, because a leader that has just returned may not know its successor yet.

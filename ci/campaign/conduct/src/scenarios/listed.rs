@@ -132,16 +132,27 @@ impl<S> Supply<S> for ListedScripts<'_> {
         own.is_given_up = self.count.has_given_up();
         match result {
             Ok(()) => own.met += 1,
-            Err(missed) => {
+            Err(mut missed) => {
                 let (step, why) = (describe_step(script, missed.position), missed.miss.reason());
                 self.run
                     .progress
                     .print_line(&format!("the round does not count: {step}: {why}"));
+
+                if script.is_spoilt_by_miss(missed.position) {
+                    let why = format!(
+                        "{why}; its commands may have changed the nodes, so it is repeated only with `fresh = true`"
+                    );
+                    missed.miss = Miss::Goal(why);
+                    own.is_given_up = true;
+                }
+                // Its output was wrong until then.
+                own.is_given_up |=
+                    missed.miss == Miss::NoTime && script.steps[missed.position].is_expectation();
                 own.last_miss = Some(missed);
             }
         }
 
-        if !self.count.needs_more(script) {
+        if own.is_given_up || !self.count.needs_more(script) {
             self.advance();
         }
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tribunal_adapter::NodePlan;
+use tribunal_adapter::settings::Settings;
 use tribunal_cluster::commands::manifest_folder;
 use tribunal_cluster::outputs::rotation::LogFollower;
 use tribunal_histories::escape::shell_word;
@@ -33,6 +34,8 @@ pub struct LiveOperator<'a> {
     reports: Vec<CommandReport>,
     running: BTreeMap<usize, (CommandStep, Result<StepProcess, String>)>,
     logs: LogWatch,
+    /// The settings that each node has got from a `start`.
+    settings: BTreeMap<Node, Settings>,
     /// The late nodes that have started, until they are seen ready or meet a fault.
     newcomers: BTreeSet<Node>,
     /// The time of the history at which this round first changed something.
@@ -56,6 +59,7 @@ impl<'a> LiveOperator<'a> {
             reports: Vec::new(),
             running: BTreeMap::new(),
             logs: LogWatch::new(logs.collect()),
+            settings: BTreeMap::new(),
             newcomers: BTreeSet::new(),
             intervened: None,
             unmet: None,
@@ -104,6 +108,17 @@ impl<'a> LiveOperator<'a> {
         &self.load.run().plans[usize::from(node) - 1]
     }
 
+    /// The plan fills in the settings that the node shares with the run.
+    fn with_own_settings(&self, node: Node, words: &[String]) -> Vec<String> {
+        let mut words = words.to_vec();
+        for (name, value) in self.settings.get(&node).into_iter().flatten() {
+            for word in &mut words {
+                *word = word.replace(&format!("{{set:{name}}}"), value);
+            }
+        }
+        words
+    }
+
     /// Another try of a command keeps its id.
     fn add_report(&mut self, node: Node, command: &CommandStep) -> usize {
         let (step, node) = (self.position + 1, node_name(node));
@@ -139,7 +154,7 @@ impl<'a> LiveOperator<'a> {
         let node = self.plan_of(node).seen_by_clients(&run.plans);
         let (line, directory) = match &step.program {
             StepProgram::Words(words) => (
-                plan.step_command(words, &node)?,
+                plan.step_command(&self.with_own_settings(node.node, words), &node)?,
                 plan.step_directory().to_owned(),
             ),
             StepProgram::Maintenance(name) => {
@@ -162,7 +177,7 @@ impl<'a> LiveOperator<'a> {
             [&program]
                 .into_iter()
                 .chain(&line.arguments)
-                .map(|it| shell_word(it)),
+                .map(shell_word),
             " ",
         );
 
@@ -182,7 +197,7 @@ impl<'a> LiveOperator<'a> {
         limit: Duration,
     ) -> Result<CommandOutcome, String> {
         let (step, process) = self.running.remove(&id).expect("each command ends once");
-        let (outcome, ended) = process?.end(limit).await?;
+        let (outcome, ended) = process?.end(limit, step.expectation.as_ref()).await?;
 
         let span = &mut self.reports[id].span;
         span.until_ms = self
@@ -224,7 +239,12 @@ impl Operator for LiveOperator<'_> {
     }
 
     fn note_unmet(&mut self, unmet: UnmetExpectation) {
-        self.unmet = Some((self.load.run().now(), unmet));
+        let at = self
+            .load
+            .run()
+            .now()
+            .saturating_sub(unmet.time.end.elapsed());
+        self.unmet = Some((at, unmet));
         self.load
             .run()
             .progress
@@ -241,7 +261,12 @@ impl Operator for LiveOperator<'_> {
             if self.load.live.is_unstarted(node) {
                 self.newcomers.insert(node);
             }
-            let arguments = self.load.plan.start_arguments(step, self.plan_of(node))?;
+            self.settings
+                .entry(node)
+                .or_default()
+                .extend(step.settings.clone());
+            let words = self.with_own_settings(node, &step.arguments);
+            let arguments = self.load.plan.start_arguments(&words, self.plan_of(node))?;
             self.load.live.prepare_start(node, step, arguments).await
         })
     }

@@ -1,21 +1,25 @@
 //! The process of one command of a script.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::log_kinds::without_colours;
 use tribunal_nemesis::process::{
     self, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
 };
+use tribunal_scripts::command_step::Expectation;
 use tribunal_scripts::player::{CommandEnd, CommandOutcome};
 
 /// With these, a shell or `env` says that it cannot run a program (POSIX, Shell Command Language, §2.8.2).
 const NOT_EXECUTABLE: i32 = 126;
 const NOT_FOUND: i32 = 127;
+
+/// A command that ends by itself gets this time for that, even if its output has decided its step.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// It is killed when this is dropped.
 pub struct StepProcess {
@@ -52,10 +56,15 @@ impl StepProcess {
     }
 
     /// Returns how and when it has ended. An error says nothing about the system.
-    pub async fn end(mut self, limit: Duration) -> Result<(CommandOutcome, Instant), String> {
-        let joined = match timeout(limit, self.task.join_next()).await {
-            Ok(joined) => joined,
-            Err(_) => {
+    pub async fn end(
+        mut self,
+        limit: Duration,
+        expected: Option<&Expectation>,
+    ) -> Result<(CommandOutcome, Instant), String> {
+        let joined = tokio::select! {
+            biased;
+            joined = self.task.join_next() => joined,
+            _ = timeout(limit, await_pattern(&self.output, expected)) => {
                 drop(self.stop);
                 self.task.join_next().await
             }
@@ -65,9 +74,8 @@ impl StepProcess {
             .map_err(|error| error.to_string())?;
         let (end, at) = ran.map_err(|error| format!("cannot be run: {error}"))?;
 
-        let bytes =
-            fs::read(&self.output).map_err(|error| format!("has lost its output: {error}"))?;
-        let output = without_colours(&String::from_utf8_lossy(&bytes)).to_string();
+        let output =
+            read_output(&self.output).map_err(|error| format!("has lost its output: {error}"))?;
         let end = match end {
             process::CommandEnd::Exited(Exit::Code(0)) => CommandEnd::Succeeded,
             process::CommandEnd::Exited(exit @ Exit::Code(NOT_EXECUTABLE | NOT_FOUND)) => {
@@ -82,4 +90,22 @@ impl StepProcess {
         };
         Ok((CommandOutcome { end, output }, at))
     }
+}
+
+/// A command such as a watch never ends by itself.
+async fn await_pattern(output: &Path, expected: Option<&Expectation>) {
+    let Some(expected) = expected else {
+        return std::future::pending().await;
+    };
+    loop {
+        sleep(READ_INTERVAL).await;
+        if read_output(output).is_ok_and(|text| !text.is_empty() && expected.is_in(&text)) {
+            return;
+        }
+    }
+}
+
+fn read_output(file: &Path) -> io::Result<String> {
+    let bytes = fs::read(file)?;
+    Ok(without_colours(&String::from_utf8_lossy(&bytes)).to_string())
 }

@@ -37,10 +37,10 @@ impl Plan {
 
     pub fn start_arguments(
         &self,
-        step: &StartStep,
+        words: &[String],
         node: &NodePlan,
     ) -> Result<Vec<String>, String> {
-        Ok(self.fill_arguments(&self.parse_words(&step.arguments)?, node))
+        Ok(self.fill_arguments(&self.parse_words(words)?, node))
     }
 
     fn fill_arguments(&self, words: &[Template], node: &NodePlan) -> Vec<String> {

@@ -116,7 +116,7 @@ impl ScenarioTable {
         let nodes = parse_nodes(&self.down.join(","))?;
         if nodes.iter().any(|node| *node > system.nodes) {
             return Err(format!(
-                "expected `down` to name some of {} nodes",
+                "expected `down` to name some of {} nodes; `nodes` counts those that begin down too",
                 system.nodes
             ));
         }
@@ -151,6 +151,7 @@ impl ScenarioTable {
                 .drawn
                 .unwrap_or(is_saved && was_drawn(&self.name, self.optional)),
             is_fresh: self.fresh.unwrap_or(!self.down.is_empty()),
+            has_strict_failovers: !is_saved,
             down: Vec::new(),
             steps,
         })
@@ -296,7 +297,8 @@ mod tests {
             );
 
             let written = String::from_iter(scripts.iter().map(write));
-            assert_eq!(read(&format!("{SAVED}{written}")), scripts);
+            let again = read(&format!("{SAVED}{written}"));
+            assert_eq!(String::from_iter(again.iter().map(write)), written);
         }
     }
 }

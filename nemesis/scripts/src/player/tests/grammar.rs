@@ -49,6 +49,7 @@ fn step_texts() -> impl Strategy<Value = String> {
 fn accepted(texts: &[String], down: Vec<Node>) -> Script {
     let mut script = Script {
         down,
+        has_strict_failovers: true,
         ..Script::generated("test", Vec::new())
     };
     let completed = |script: &Script| {
@@ -213,12 +214,14 @@ impl Audit<'_> {
             .and_then(|it| self.nodes(it))
             .unwrap_or(vec![1, 2, 3]);
         match wait.condition {
+            // Only a partition can take n3 away without naming it.
             Condition::Failover => {
-                let has_timed = self.stage.faults.iter().any(|(it, _)| !it.at.is_zero());
-                has_timed
-                    || self.before.running.len() < 3
-                    || !self.before.held.is_empty()
-                    || self.stage.has_hit(3)
+                self.stage.has_hit(3)
+                    || self
+                        .stage
+                        .faults
+                        .iter()
+                        .any(|(it, _)| it.fault == FaultKind::Partition)
             }
             Condition::Leader => at.contains(&3) || at.contains(&2) && self.stage.has_hit(3),
             Condition::Log(_) => {
