@@ -20,6 +20,8 @@ pub enum Rank {
     /// The plainest form of a scenario.
     Basic,
     Further,
+    /// Another try at a race, once every variant has had its turn.
+    Repeat,
     /// Only if the load has time left.
     Spare,
     /// At the end of the load, so that the final reads follow it.

@@ -3,20 +3,19 @@
 //!
 //! In the variants, nodes restart before it returns, and must remember what they have promised.
 
+mod steered;
+
 use std::time::Duration;
 
 use tribunal_nemesis::FaultKind::{Kill, Partition, Pause, PowerLoss};
 
 use super::writer::MORE_WRITES;
-use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario::new("deposed-leader", attempts);
 
 /// A restart, and then a few requests.
 const RESTART_TIME: Duration = Duration::from_millis(1500);
-
-/// The node that is meant to win an election does so about every second time.
-const FURTHER_ELECTIONS: usize = 2;
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let clusters = layout.replicated_clusters(3)?;
@@ -43,32 +42,23 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             } else {
                 Rank::Further
             };
-            attempts.push(attempt(rank, let_restarted_leader_lead));
+            let is_steered = layout.election_timeout.is_none() && steered::is_possible(service);
+            let rank_of_open_election = if is_steered { Rank::Repeat } else { rank };
+            attempts.push(attempt(rank_of_open_election, let_restarted_leader_lead));
             if service.allows(Pause, 2) {
                 attempts.push(attempt(rank, restart_voters_during_pause));
             }
             attempts.push(attempt(Rank::Further, with_restart));
 
-            if layout.election_timeout.is_none() && can_steer_elections(service) {
-                for script in [make_old_leader_lead, restart_voters_without_writes] {
+            if is_steered {
+                for script in steered::SCRIPTS {
                     attempts.push(attempt(Rank::Basic, script));
-                    attempts.push(Attempt {
-                        turns: FURTHER_ELECTIONS,
-                        ..attempt(Rank::Further, script)
-                    });
+                    attempts.push(attempt(Rank::Repeat, script));
                 }
             }
         }
     }
     layout.require_any(attempts, Partition)
-}
-
-fn can_steer_elections(service: &ServiceLayout) -> bool {
-    service.leader.is_some()
-        && service.promises_failover()
-        && [Kill, Partition, Pause]
-            .iter()
-            .all(|kind| service.allows_on_all(*kind))
 }
 
 fn without_restart(script: &mut ScriptWriter<'_>) {
@@ -103,49 +93,6 @@ fn restart_old_leader(script: &mut ScriptWriter<'_>) {
 fn let_restarted_leader_lead(script: &mut ScriptWriter<'_>) {
     let old = depose_and_restart(script);
     take_successor_away(script, &old);
-}
-
-/// Where any node may win an election, as in Paxos, the one that has tried for longest does. The old leader
-/// must then prefer the others' entries to its own (Lamport, "Paxos Made Simple", §2.2).
-fn make_old_leader_lead(script: &mut ScriptWriter<'_>) {
-    let old = depose(script);
-    steps!(script, "await failover", "await {MORE_WRITES}");
-    let new = script.name_leader("new");
-    let voters = script.name("voters", "all", &[&old, &new]);
-    steps!(
-        script,
-        "kill {new}",
-        "kill {voters}",
-        "kill {old}",
-        "heal {old}"
-    );
-    script.outlast_timeouts(RESTART_TIME);
-    bring_back(script, &voters);
-}
-
-/// Any write would also save the successor's term at its voters, so there is none until they have
-/// restarted. Then each of the two leaders gets them for itself.
-fn restart_voters_without_writes(script: &mut ScriptWriter<'_>) {
-    let old = script.name_leader("old");
-    steps!(
-        script,
-        "load off",
-        "partition {old} --cut reset --optional",
-        "pause {old}"
-    );
-    let new = script.name_leader("new");
-    let voters = script.name("voters", "all", &[&old, &new]);
-    steps!(
-        script,
-        "partition {new} --cut reset --optional",
-        "pause {new}",
-        "kill {voters}",
-        "load on",
-    );
-    bring_back(script, &format!("{voters},{old}"));
-
-    steps!(script, "kill {old}");
-    bring_back(script, &new);
 }
 
 fn depose_and_restart(script: &mut ScriptWriter<'_>) -> String {

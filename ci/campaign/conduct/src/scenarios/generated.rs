@@ -84,7 +84,11 @@ impl GeneratedScripts {
     fn add_pass(&mut self, stage: &LiveStage<'_>, pass: u64) {
         self.add_attempts(stage, pass, &[Rank::Essential, Rank::First]);
         self.agenda.push_back(AgendaItem::Draw(pass));
-        self.add_attempts(stage, pass, &[Rank::Basic, Rank::Further, Rank::Spare]);
+        self.add_attempts(
+            stage,
+            pass,
+            &[Rank::Basic, Rank::Further, Rank::Repeat, Rank::Spare],
+        );
 
         let first_fault = stage.journal.len();
         self.agenda
@@ -272,7 +276,8 @@ impl AttemptTurns {
         };
 
         // Nobody was promised a spare attempt, or one more repetition.
-        if result.is_ok() || self.rank != Rank::Spare && !is_repetition {
+        let is_extra = is_repetition || matches!(self.rank, Rank::Repeat | Rank::Spare);
+        if result.is_ok() || !is_extra {
             let has_timeout = stage.load.run().meter().timeouts > self.timeouts_before;
             stage.count_turn(&self.planned, result, has_timeout);
         }

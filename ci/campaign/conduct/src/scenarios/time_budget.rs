@@ -110,7 +110,9 @@ impl TimeBudget {
         let reserve = self.reserve();
         let until = match rank {
             _ if self.is_guaranteed(rank) => Duration::MAX,
-            Rank::Essential | Rank::First | Rank::Basic | Rank::Further => self.limit - reserve,
+            Rank::Essential | Rank::First | Rank::Basic | Rank::Further | Rank::Repeat => {
+                self.limit - reserve
+            }
             Rank::Spare => self.length.saturating_sub(reserve),
             Rank::Closing => self.limit + CLOSING_GRACE,
             Rank::Last => Duration::MAX,

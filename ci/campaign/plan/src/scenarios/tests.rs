@@ -371,6 +371,34 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
 }
 
 #[test]
+fn steered_elections_keep_their_evidence_and_repeat_after_the_other_variants() {
+    let lines = "node = { command = ['true'], ports = [7000], leader.tcp = 7000 }
+        contract.serves-without = 'minority'";
+    for nodes in [3, 5] {
+        let plan = plan_of(lines, json!({ "nodes": nodes }));
+        let layout = plan.layout();
+        let pass = plan_pass(&layout, 1, 0);
+        let last_variant = pass.iter().rposition(|it| it.attempt.rank == Rank::Further);
+
+        let mut are_late = Vec::new();
+        for (position, planned) in pass.iter().enumerate() {
+            let steps = steps_of(&layout, &planned.attempt, 0);
+            plan.check_steps(&steps).unwrap();
+
+            let text = Vec::from_iter(steps.iter().map(Step::to_string)).join("; ");
+            if text.contains("kill voters") && text.contains("kill new")
+                || steps.contains(&Step::LoadOff)
+            {
+                // A second one would overwrite the keys of the first.
+                assert!(text.matches("await failover").count() <= 1, "{text}");
+                are_late.push(Some(position) > last_variant);
+            }
+        }
+        assert_eq!(are_late, [[false; 4], [true; 4]].concat());
+    }
+}
+
+#[test]
 fn improvised_scripts_differ_by_seed_and_stay_within_the_contract() {
     let limited = format!("{NODE}contract.stands = {{ kill = 'one', pause = 'minority' }}");
     for plan in [
