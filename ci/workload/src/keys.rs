@@ -42,6 +42,7 @@ pub struct KeyPool {
     early: u64,
     idle: VecDeque<i64>,
     sample: Vec<i64>,
+    previous_sample: Vec<i64>,
     sample_uses: u64,
 }
 
@@ -67,6 +68,7 @@ impl KeyPool {
             early: 0,
             idle: VecDeque::new(),
             sample: Vec::new(),
+            previous_sample: Vec::new(),
             sample_uses: 0,
         }
     }
@@ -124,8 +126,10 @@ impl KeyPool {
     }
 
     /// Keys that are never drawn, and enough of them to be on every one of these nodes.
+    /// Two samples take turns, or a second failover would overwrite all that the first may have lost.
     pub fn sample(&mut self, nodes: usize) -> Vec<i64> {
-        if self.sample_uses.is_multiple_of(SAMPLE_USES) {
+        std::mem::swap(&mut self.sample, &mut self.previous_sample);
+        if (self.sample_uses / 2).is_multiple_of(SAMPLE_USES) {
             self.sample = (0..SAMPLE_KEYS_PER_NODE * nodes)
                 .map(|_| self.allocate())
                 .collect();
@@ -184,6 +188,15 @@ mod tests {
 
     use super::*;
     use crate::tests::test_params;
+
+    #[test]
+    fn no_sample_has_a_key_of_the_one_before() {
+        let mut keys = KeyPool::new(&test_params(3));
+        let samples = Vec::from_iter((0..50).map(|_| keys.sample(3)));
+        for pair in samples.windows(2) {
+            assert!(!pair[1].is_empty() && pair[1].iter().all(|key| !pair[0].contains(key)));
+        }
+    }
 
     #[test]
     fn some_keys_are_left_early_and_half_of_them_not_read_before_the_end() {
