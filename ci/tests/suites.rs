@@ -167,6 +167,6 @@ mod sweeps {
                 count += 1;
             }
         }
-        assert_eq!(count, 8);
+        assert_eq!(count, 9);
     }
 }

@@ -522,7 +522,8 @@ impl CheckArgs {
 
     /// Whether this is the default check of the correct system.
     fn is_default(&self) -> bool {
-        self.bug.is_none() && self.shard.is_none() && self.is_unrestricted()
+        let has_all_searches = self.shard.is_none() && self.bounds.base != BoundSet::Narrow;
+        self.bug.is_none() && has_all_searches && self.is_unrestricted()
     }
 
     fn is_unrestricted(&self) -> bool {
