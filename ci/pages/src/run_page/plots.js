@@ -135,15 +135,15 @@ function seconds(ms) {
 
 // The labels of this drawing. One that would overlap an earlier one is left out.
 const LINE_HEIGHT = 11;
-let written = [];
+let placedLabels = [];
 
 function text(words, at, y, colour = colours.muted, align = 'left') {
   const length = paint.measureText(words).width;
   const left = at - length * { left: 0, center: 0.5, right: 1 }[align];
   const right = left + length;
-  if (written.some(other => Math.abs(other.y - y) < LINE_HEIGHT && other.left < right && left < other.right)) return;
+  if (placedLabels.some(other => Math.abs(other.y - y) < LINE_HEIGHT && other.left < right && left < other.right)) return;
 
-  written.push({ left, right, y });
+  placedLabels.push({ left, right, y });
   paint.fillStyle = colour;
   paint.textAlign = align;
   paint.fillText(words, at, y);
@@ -427,7 +427,7 @@ function draw() {
   canvas.height = canvas.clientHeight * ratio;
   paint.setTransform(ratio, 0, 0, ratio, 0, 0);
   paint.font = FONT;
-  written = [];
+  placedLabels = [];
   readColours();
   drawLanes();
   drawFaults();
