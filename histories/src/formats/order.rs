@@ -39,7 +39,7 @@ pub enum Ties {
     /// is certain.
     Guessed,
     /// The guess with this number, below [`OpenOrder::guesses`]. A violation is certain if each has one.
-    Guess(usize),
+    Candidate(usize),
 }
 
 /// Which order of a log of events is real, as its user says.
@@ -60,7 +60,7 @@ pub struct OpenOrder {
     pub is_guessed: bool,
     /// The number of readings with [`Ties::OfClient`] that have more order than [`Ties::Proved`].
     pub tied_clients: usize,
-    /// The number of readings with [`Ties::Guess`], among which is the real order.
+    /// The number of readings with [`Ties::Candidate`], among which is the real order.
     pub guesses: usize,
     /// Set if a violation in these readings is no verdict. It is one with the first answer.
     pub doubt: Option<OpenQuestion>,
@@ -146,7 +146,7 @@ pub(super) fn order_calls(
         Ties::Proved => turns.apply(calls, |_| false),
         Ties::OfClient(number) => turns.apply(calls, |client| tied.get(number) == Some(&client)),
         Ties::Guessed => turns.apply(calls, |_| true),
-        Ties::Guess(number) => {
+        Ties::Candidate(number) => {
             turns.apply(calls, |_| true);
             turns.interleave(calls, number);
         }

@@ -61,7 +61,7 @@ pub fn judge_again(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileRe
         (Sessions::Fail(_), Some(doubt)) => return Ok(ask(doubt, args, report)),
         (Sessions::Fail(ties), None) => {
             let (mut report, _) = judge_with(ties, case, args)?;
-            if let Ties::Guess(_) = ties {
+            if let Ties::Candidate(_) = ties {
                 report.warn("no order of the calls with equal times fits; the counterexample assumes one of them");
             }
             return Ok(report);
@@ -98,7 +98,7 @@ impl FurtherReadings<'_> {
     fn check_sessions(&mut self, open: &OpenOrder) -> anyhow::Result<Sessions> {
         // A checker that ignores times has failed in every guess.
         if !needs_times(self.case.judge) {
-            return Ok(Sessions::Fail(Ties::Guess(0)));
+            return Ok(Sessions::Fail(Ties::Candidate(0)));
         }
 
         for client in 0..open.tied_clients {
@@ -116,13 +116,13 @@ impl FurtherReadings<'_> {
         }
 
         for guess in 0..open.guesses {
-            match self.is_valid(Ties::Guess(guess))? {
+            match self.is_valid(Ties::Candidate(guess))? {
                 Some(true) => return Ok(Sessions::Hold),
                 Some(false) => {}
                 None => return Ok(Sessions::HoldAlone(open.tied_clients)),
             }
         }
-        Ok(Sessions::Fail(Ties::Guess(0)))
+        Ok(Sessions::Fail(Ties::Candidate(0)))
     }
 
     /// `None` at a limit. A reading that raises a question is not valid.
