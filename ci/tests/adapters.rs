@@ -8,11 +8,13 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::{
-    Killed, command, done, has_switch, is_invalid, json, json_until, spawn, tribunal, until,
+    Killed, TestFolder, command, done, has_switch, is_invalid, json, json_until, spawn, tribunal,
+    until,
 };
 
 /// The small system that comes with the program, in a folder.
 fn sample(folder: &Path) -> PathBuf {
+    crate::support::slots::take_slot();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tribunal"));
     let done = command
         .args(["adapter", "new", "mine"])
@@ -42,7 +44,7 @@ fn run(system: &Path, flags: &[&str]) -> (i32, Value, String) {
 }
 
 fn refutes_separate_nodes(net: &str) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let system = sample(folder.path());
     edited(&system, "\"{node}\"", "\"n1\"");
     let flags = [
@@ -76,7 +78,7 @@ fn is_refuted_under(folder: &Path, system: &Path, fault: &str) {
 
 #[test]
 fn a_workload_that_a_system_lacks_is_refused_with_what_it_lacks() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let system = sample(folder.path());
     let done = tribunal(&["run", system.to_str().unwrap(), "--workload", "set"]);
     assert_eq!(done.code, 254, "{}", done.stderr);
@@ -181,7 +183,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn nodes_that_run_elsewhere_are_struck_by_commands() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 100);
         let (code, said, stderr) = run(system, &["--time", "5s", "--fault-interval", "1500ms"]);
         assert_eq!(code, 0, "{}: {stderr}", said["checks"]);
@@ -206,7 +208,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_command_that_does_nothing_is_no_fault() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 150);
         edited(system, "\"{here}/host.sh\", \"kill\"", "\"-c\", \"exit 3\"");
         let (code, said, _) = run(system, &["--time", "2s", "--faults", "kill"]);
@@ -230,7 +232,7 @@ mod sweeps {
             ("right", 0, "That is right if it had not sent the write"),
             ("wrong", 254, "but a later read returned its value"),
         ] {
-            let folder = tempfile::tempdir().unwrap();
+            let folder = TestFolder::new();
             let system = sample(folder.path());
             fs::rename(system.join("driver.py"), system.join("sample.py")).unwrap();
             fs::write(system.join("driver.py"), IMPATIENT_DRIVER).unwrap();
@@ -246,7 +248,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_new_system_works_at_once() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = sample(folder.path());
         let (code, said, stderr) = json(&["adapter", "check", system.to_str().unwrap()]);
         assert_eq!(code, 0, "{stderr}");
@@ -287,7 +289,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_run_says_why_it_has_no_partitions_and_no_leader() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 50);
         let file = system.join("system.toml");
         let text = fs::read_to_string(&file).unwrap();
@@ -305,7 +307,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_server_that_loses_its_last_write_when_it_is_killed_is_refuted() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = sample(folder.path());
         let server = system.join("server.py");
         let text = fs::read_to_string(&server).unwrap();
@@ -323,7 +325,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_switch_either_works_or_is_refused_with_a_remedy() {
-        let out = tempfile::tempdir().unwrap();
+        let out = TestFolder::new();
         let flags = ["--net", "switch", "--time", "1s", "--faults", "none"];
         let out = ["--out", out.path().to_str().unwrap()];
 
@@ -341,7 +343,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn what_does_not_sync_is_refuted_by_a_power_loss() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = sample(folder.path());
         let server = system.join("server.py");
         let text = fs::read_to_string(&server).unwrap();
@@ -354,7 +356,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn what_is_wrong_with_a_system_is_said_with_its_place() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         for (name, from, to, expected) in [
             (
                 "field",
@@ -420,7 +422,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn what_trusts_the_time_of_day_is_refuted_once_a_clock_is_moved() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = sample(folder.path());
         edited(&system, ", \"cas\"", "");
         let server =
@@ -433,7 +435,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_check_that_fails_stops_the_nodes_that_it_started() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 200);
         let text = fs::read_to_string(system.join("system.toml")).unwrap();
         let address = text
@@ -460,7 +462,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn our_own_nodes_live_on_a_switch_as_well() {
-        let out = tempfile::tempdir().unwrap();
+        let out = TestFolder::new();
         let out = out.path().to_str().unwrap();
         let flags = [
             "--net",
@@ -489,7 +491,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_killed_harness_leaves_nothing_on_a_switch() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = sample(folder.path());
         let place = folder.path().to_str().unwrap();
         let flags = [
@@ -520,7 +522,7 @@ mod needs_postgres {
     #[test]
     #[ignore = "needs PostgreSQL, and a user other than root: run by .ci/run"]
     fn postgres_is_judged_by_what_its_level_promises() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = "postgres-repeatable-read";
         let more = [
             "--workload",
@@ -547,7 +549,7 @@ mod long_sweeps {
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn counters_locks_ids_and_logs_are_refuted_where_nodes_know_nothing_of_each_other() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = sample(folder.path());
         let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/objects.py");
         fs::copy(server, system.join("server.py")).unwrap();

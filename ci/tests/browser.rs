@@ -9,7 +9,7 @@ mod needs_browser {
 
     use crate::explorer::{Explorer, TWO_LEADERS};
     use crate::support::tab::{Tab, browser};
-    use crate::support::{address, json, run_in};
+    use crate::support::{TestFolder, address, json, run_in};
 
     const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
 
@@ -36,7 +36,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn runs_are_listed_and_compared() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let mut served = crate::serve::runs(folder.path());
         let mut stderr = BufReader::new(served.0.stderr.take().expect("a pipe"));
         let address = address(&mut stderr);
@@ -185,7 +185,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn each_node_has_a_lane_and_no_label_overlaps_another() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let steps = [
             "old = leader",
             "partition old --optional",
@@ -212,7 +212,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn the_final_reads_do_not_set_the_scale_of_the_rate() {
-        let run = tempfile::tempdir().unwrap();
+        let run = TestFolder::new();
         // One read in each of 10 seconds, and then 50 at once.
         let paced = (0..10).map(|second| second * 1_000_000_000_u64);
         let times = paced.chain((0..50).map(|read| 10_000_000_000 + read * 10));
@@ -246,7 +246,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn services_have_a_map_and_their_logs_stay_text() {
-        let run = tempfile::tempdir().unwrap();
+        let run = TestFolder::new();
         let write = |file: &str, text: &str| fs::write(run.path().join(file), text).unwrap();
         fs::create_dir_all(run.path().join("nodes/db")).unwrap();
         write("history.jsonl", HEADER);
@@ -318,7 +318,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn a_witness_shows_the_restart_between_its_operations() {
-        let [of_set, of_lists] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [of_set, of_lists] = [(); 2].map(|()| TestFolder::new());
         let mut tab = Tab::start();
 
         let read = [r#""f":"read","value":null"#, r#""f":"read","value":[]"#];
@@ -359,7 +359,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn a_run_is_a_page_that_can_be_zoomed() {
-        let out = tempfile::tempdir().unwrap();
+        let out = TestFolder::new();
         let out = out.path().to_str().unwrap();
         let flags = [
             "--time", "3s", "--faults", "kill", "--seed", "1", "--out", out,
@@ -413,7 +413,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn what_is_wrong_stands_above_the_witness() {
-        let run = tempfile::tempdir().unwrap();
+        let run = TestFolder::new();
         let file = |name: &str| run.path().join(name).to_str().unwrap().to_owned();
         let events = [
             r#"{"time":1,"process":1,"type":"invoke","f":"write","key":4,"value":2}"#,
@@ -459,7 +459,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn texts_of_others_turn_nothing_else_and_are_cut() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
         let long = "W".repeat(500);
         let events = [
@@ -488,7 +488,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn transactions_in_a_cycle_are_joined_by_arrows() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
         // Each misses what the next one wrote.
         let event = |(place, kind): (usize, &str)| {
@@ -514,7 +514,7 @@ mod needs_browser {
     #[test]
     #[ignore = "needs a browser: run by .ci/run"]
     fn the_way_to_a_violation_is_a_page() {
-        let out = tempfile::tempdir().unwrap();
+        let out = TestFolder::new();
         let page = out.path().join("way.html");
         // With one thread, the search always meets the same violation first.
         let flags = ["--bug", "vote-not-persisted", "--threads", "1", "--html"];

@@ -9,19 +9,18 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use tempfile::TempDir;
 
 use crate::support::{
-    Killed, history_with_lines, is_invalid, json, json_until, node_processes, object, said, spawn,
-    start, tribunal, until,
+    Killed, TestFolder, history_with_lines, is_invalid, json, json_until, node_processes, object,
+    said, spawn, start, tribunal, until,
 };
 
 /// Nodes and harness share a machine with other tests, and elections must not
 /// depend on its speed.
 const CALM: [&str; 4] = ["--nodes", "3", "--rate", "200"];
 
-fn folder() -> (TempDir, String) {
-    let folder = tempfile::tempdir().expect("a folder");
+fn folder() -> (TestFolder, String) {
+    let folder = TestFolder::new();
     let path = folder.path().to_string_lossy().into_owned();
     (folder, path)
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{command, is_invalid, json, json_until};
+use crate::support::{TestFolder, command, is_invalid, json, json_until};
 
 const SNAPSHOT_STORE: &str = include_str!("crashes.py");
 const LOG_STORE: &str = include_str!("crashes_log.py");
@@ -65,12 +65,12 @@ fn crashes(folder: &Path, way: Option<&str>, flags: &[&str]) -> (i32, Value) {
 }
 
 fn verdict(way: &str, flags: &[&str]) -> (i32, Value) {
-    crashes(tempfile::tempdir().unwrap().path(), Some(way), flags)
+    crashes(TestFolder::new().path(), Some(way), flags)
 }
 
 /// Runs `crashes` on `crashes_log.py`.
 fn log_verdict(way: &str, flags: &[&str]) -> (i32, Value) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     run(&set_up(folder.path(), Some((LOG_STORE, way))), flags)
 }
 
@@ -93,7 +93,7 @@ fn are_valid(ways: &[&str]) {
 
 #[test]
 fn a_write_after_its_answer_is_lost_in_a_kill() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let mut words = set_up(folder.path(), Some((SNAPSHOT_STORE, "late")));
     let flags = ["--kill", "--workload-only"];
     let (mut code, mut report) = run(&words, &flags);
@@ -122,7 +122,7 @@ fn a_call_that_cannot_be_recorded_is_named() {
         "{report}"
     );
 
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let words = set_up(folder.path(), Some((LOG_STORE, "io-uring")));
     let (code, report, _) = json(&Vec::from_iter(words.iter().map(String::as_str)));
     assert!(
@@ -145,7 +145,7 @@ fn a_recovery_that_fails_with_nothing_lost_is_blamed_and_no_write() {
 
 /// Crashes queues that do not sync the operation with this name.
 fn queue_verdict(unsynced: &str, flags: &[&str]) -> (i32, Value) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let mut words = set_up(folder.path(), Some((QUEUE_STORE, unsynced)));
     // Enough for a dequeue that finds an element.
     set_writes(&mut words, 8);
@@ -164,7 +164,7 @@ fn hanging_verdict(way: &str, hang: [&str; 2], is_enough: fn(&Value) -> bool) ->
         "import time\n{}",
         LOG_STORE.replace(before, &format!("{line}\n{before}"))
     );
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let words = set_up(folder.path(), Some((&server, way)));
 
     let manifest = folder.path().join("mine/system.toml");
@@ -259,7 +259,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_recovery_that_leaves_a_torn_record_in_its_log_is_found() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         assert_eq!(crashes(folder.path(), None, &["--kill"]).0, 0);
         let server = folder.path().join("mine/server.py");
         let text = fs::read_to_string(&server).unwrap();
@@ -276,7 +276,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_refusal_after_a_crash_of_the_first_start_is_reported_and_not_counted() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let (code, report) = run(&set_up(folder.path(), Some((SNAPSHOT_STORE, "dsync"))), &[]);
 
         let case = &report["cases"][0];
@@ -289,7 +289,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_kept_disk_on_which_the_node_does_not_start_gives_the_same_result_again() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let (code, report) = crashes(folder.path(), Some("rename-before-data"), &["--keep"]);
         let case = &report["cases"][0];
         let says = case["says"].as_str().unwrap();
@@ -362,7 +362,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn further_clusters_find_the_paths_and_addresses_of_the_first() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let (code, report) = run(
             &set_up(folder.path(), Some((LOG_STORE, "own-path"))),
             &["--jobs", "3"],
@@ -380,7 +380,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_built_in_cluster_with_several_clients_is_valid() {
-        let out = tempfile::tempdir().unwrap();
+        let out = TestFolder::new();
         let words =
             "crashes two-phase --nodes 2 --concurrency 3 --writes 2 --one-round --seed 1 --out";
         let words: Vec<_> = words.split(' ').chain(out.path().to_str()).collect();
@@ -429,7 +429,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let mut words = set_up(folder.path(), Some((LOG_STORE, "syncfs-elsewhere")));
         words.extend(ONE_ROUND.iter().map(|word| word.to_string()));
 
@@ -496,7 +496,7 @@ mod long_sweeps {
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn a_new_file_without_a_sync_of_its_folder_is_lost_only_under_posix() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         set_up(folder.path(), None);
         let server = folder.path().join("mine/server.py");
         let correct = fs::read_to_string(&server).unwrap();
@@ -518,7 +518,7 @@ mod long_sweeps {
     #[ignore = "a long sweep: run by .ci/run all"]
     fn a_log_is_read_to_its_end_although_polls_are_bounded() {
         for (way, expected) in [("plain", 0), ("hides-second", 1), ("ends-early", 1)] {
-            let folder = tempfile::tempdir().unwrap();
+            let folder = TestFolder::new();
             let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
             // Enough messages for a log to have a middle.
             set_writes(&mut words, 14);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::support::{json, tribunal};
+use crate::support::{TestFolder, json, tribunal};
 
 const SMALL: [&str; 6] = ["check", "raft", "--elections", "1", "--crashes", "1"];
 
@@ -109,7 +109,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn stateright_is_the_default_unless_a_flag_needs_files() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let path = folder.path().to_str().unwrap();
 
         for (flags, engine) in [

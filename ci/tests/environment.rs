@@ -6,7 +6,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::support::{done, history_with_lines, node_processes, object, start_behind};
+use crate::support::{TestFolder, done, history_with_lines, node_processes, object, start_behind};
 
 /// Runs a campaign behind a shell's script; its exit code, its report and what
 /// it said.
@@ -20,7 +20,7 @@ fn run(script: &str, clients: &str, out: &Path) -> (i32, Value, String) {
 }
 
 fn survives_the_end_of_its_terminal(net: &str) {
-    let out = tempfile::tempdir().expect("a folder");
+    let out = TestFolder::new();
     let path = out.path().to_str().expect("a path");
     let calm = ["run", "raft", "--nodes", "3", "--rate", "200"];
     let more = ["--time", "4s", "--faults", "none", "--net", net];
@@ -37,7 +37,7 @@ fn survives_the_end_of_its_terminal(net: &str) {
 
 #[test]
 fn what_cannot_fit_is_refused_before_anything_starts() {
-    let out = tempfile::tempdir().expect("a folder");
+    let out = TestFolder::new();
     let (code, report, stderr) = run("ulimit -n 100", "150", out.path());
     assert_eq!(code, 254, "{stderr}");
     assert!(report["error"].is_string(), "{report}");
@@ -50,7 +50,7 @@ fn what_cannot_fit_is_refused_before_anything_starts() {
 /// The clients fit, and the connections that they come to need do not.
 #[test]
 fn a_lack_of_files_is_no_failure_of_the_system() {
-    let out = tempfile::tempdir().expect("a folder");
+    let out = TestFolder::new();
     let (code, report, stderr) = run("ulimit -n 160", "150", out.path());
     assert_eq!(code, 255, "{stderr}");
     assert!(report["error"].is_string(), "{report}");
@@ -75,7 +75,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn clients_have_as_many_files_as_the_harness_may_have() {
-        let out = tempfile::tempdir().expect("a folder");
+        let out = TestFolder::new();
         let (code, report, stderr) = run("ulimit -Sn 100", "150", out.path());
         assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
         let history = std::fs::read_to_string(out.path().join("latest/history.jsonl"));

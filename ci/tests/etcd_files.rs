@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::support::tribunal;
+use crate::support::{TestFolder, tribunal};
 
 /// A request with its response.
 type Call = (Value, Value);
@@ -30,7 +30,7 @@ fn assert_code(expected: i32, calls: &[Call]) -> String {
         text.push('\n');
     }
 
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let file = folder.path().join("operations.json");
     fs::write(&file, &text).unwrap();
     let done = tribunal(&["verify", file.to_str().unwrap()]);

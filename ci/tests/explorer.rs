@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{Killed, address, fetch, json, spawn, tribunal, until};
+use crate::support::{Killed, TestFolder, address, fetch, json, spawn, tribunal, until};
 
 pub struct Explorer {
     process: Killed,
@@ -106,7 +106,7 @@ fn clicks_lead_to_two_leaders_and_the_commands_repeat_them() {
     let check = words(text(&view["commands"]["check"]));
     let flags = "check raft --bug vote-not-persisted --duplicates 1 --prefix start";
     assert_eq!(check.join(" "), flags);
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let (write, replay) = text(&view["commands"]["replay"])
         .split_once(" && ")
         .unwrap();
@@ -196,7 +196,7 @@ fn the_page_names_the_mistake_and_the_flags_that_find_it() {
 
 #[test]
 fn a_path_without_a_violation_is_valid_on_real_processes() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let page = folder.path().join("way.html");
     let (page, out) = (page.to_str().unwrap(), folder.path().to_str().unwrap());
     let written = tribunal(&["explore", "raft", "--prefix", "elected", "--html", page]);
@@ -323,7 +323,7 @@ mod long_sweeps {
         let step = &later["steps"][items(&view["steps"]).len() - 1];
         assert_eq!(step["broken"][0]["property"], "AC5");
 
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let page = folder.path().join("way.html");
         let (page, bug) = (page.to_str().unwrap(), "in-doubt-nobody-is-asked");
         tribunal(&["simulate", "two-phase", "--bug", bug, "--html", page]);
@@ -338,7 +338,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_saved_path_is_continued_at_its_violation() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let page = folder.path().join("way.html");
         let page = page.to_str().unwrap();
         for command in [

@@ -4,11 +4,11 @@ use std::fs;
 use std::io::BufReader;
 use std::net::TcpListener;
 
-use crate::support::{Killed, said, spawn, tribunal};
+use crate::support::{Killed, TestFolder, said, spawn, tribunal};
 
 #[test]
 fn a_file_that_one_node_took_comes_back_from_another() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let out = folder.path().to_str().unwrap();
     let flags = "run files --nodes 3 --time 200ms --faults none --leave-running --out";
     let mut run = Killed(spawn(&Vec::from_iter(flags.split(' ').chain([out]))));

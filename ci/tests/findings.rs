@@ -10,13 +10,12 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use tempfile::TempDir;
 use tribunal_machine::NodeId;
 use tribunal_machine::object::{Call, Operation};
 use tribunal_raft::{Command, Raft, Record};
 use tribunal_runtime::runtime::{CHECKPOINT_BYTES, Identity, Journal};
 
-use crate::support::{history_with_lines, node_processes, object, start, until};
+use crate::support::{TestFolder, history_with_lines, node_processes, object, start, until};
 use crate::up::UpSystem;
 
 /// Starts a cluster whose journals a test can open.
@@ -119,7 +118,7 @@ fn a_node_that_somebody_else_ends_is_unknown() {
 /// A run without faults, one node of which gets a signal that its harness did
 /// not send: the exit code, and the report.
 fn with_a_node_signalled(signal: Signal) -> (Option<i32>, Value) {
-    let out: TempDir = tempfile::tempdir().expect("a folder");
+    let out: TestFolder = TestFolder::new();
     let path = out.path().to_string_lossy();
     let harness = start(&[
         "run", "raft", "--nodes", "3", "--rate", "200", "--time", "120s", "--faults", "none",

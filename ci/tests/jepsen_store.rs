@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::json;
+use crate::support::{TestFolder, json};
 
 /// A transaction misses a write that had completed, which only real time forbids.
 const STALE_READ: &str = "\
@@ -47,7 +47,7 @@ fn verify(path: &Path) -> (i32, Vec<String>) {
 
 #[test]
 fn every_run_of_a_store_is_checked_once() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let store = &folder.path().join("store");
     write_run(store, "current", STALE_READ);
     let counter = write_run(store, "g-counter/20260105T100000.000Z", LATE_COUNTER);
@@ -75,7 +75,7 @@ fn every_run_of_a_store_is_checked_once() {
 
 #[test]
 fn the_log_of_a_run_names_its_workload_and_its_level() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let counter = write_run(folder.path(), "copies/a", LATE_COUNTER);
     write_log(&counter, "{:args []\n :name \"pn-counter\"}");
     let lists = write_run(folder.path(), "copies/b", STALE_READ);

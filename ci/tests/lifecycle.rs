@@ -7,9 +7,8 @@ mod needs_switch {
     use std::time::Duration;
 
     use serde_json::Value;
-    use tempfile::TempDir;
 
-    use crate::support::{object, run_in, short_deadline, until};
+    use crate::support::{TestFolder, object, run_in, short_deadline, until};
     use crate::up::UpSystem;
 
     const SPELLINGS: [&str; 2] = ["node", "service.store"];
@@ -18,8 +17,8 @@ mod needs_switch {
     const CRASHES: &str =
         "crashes system.toml --writes 2 --seed 1 --one-round --workload-only --jobs 1";
 
-    fn folder_with(manifest: &str) -> TempDir {
-        let folder = tempfile::tempdir().unwrap();
+    fn folder_with(manifest: &str) -> TestFolder {
+        let folder = TestFolder::new();
         let fault = r#"{"at":"1s","for":"0s","fault":"power-loss","sync":0,"targets":"all"}"#;
         for (name, text) in [
             (
@@ -35,7 +34,7 @@ mod needs_switch {
         folder
     }
 
-    fn store(table: &str, flaw: &str) -> TempDir {
+    fn store(table: &str, flaw: &str) -> TestFolder {
         folder_with(&format!(
             "operations = ['read', 'write']
             [client]
@@ -47,7 +46,7 @@ mod needs_switch {
         ))
     }
 
-    fn edit_manifest(folder: &TempDir, from: &str, to: &str) {
+    fn edit_manifest(folder: &TestFolder, from: &str, to: &str) {
         let manifest = folder.path().join("system.toml");
         let text = fs::read_to_string(&manifest).unwrap();
         assert!(text.contains(from), "{text}");
@@ -55,7 +54,7 @@ mod needs_switch {
     }
 
     /// Cuts the power of all nodes under load, and returns the end of `up`.
-    fn up_and_down(folder: TempDir, nodes: u8) -> (i32, Value) {
+    fn up_and_down(folder: TestFolder, nodes: u8) -> (i32, Value) {
         let system = UpSystem::start_in(
             folder,
             &format!("system.toml --workload register --nodes {nodes}"),

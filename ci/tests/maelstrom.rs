@@ -5,16 +5,15 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::json;
+use crate::support::{TestFolder, json};
 
 fn run(name: &str, arguments: &[&str]) -> (i32, Value, String) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     run_in(&folder, name, &[&["--nemesis", "none"], arguments].concat())
 }
 
-fn run_in(folder: &TempDir, name: &str, arguments: &[&str]) -> (i32, Value, String) {
+fn run_in(folder: &TestFolder, name: &str, arguments: &[&str]) -> (i32, Value, String) {
     let (program, out) = (folder.path().join(name), folder.path().join("out"));
     fs::write(&program, include_str!("maelstrom.py")).unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
@@ -25,7 +24,7 @@ fn run_in(folder: &TempDir, name: &str, arguments: &[&str]) -> (i32, Value, Stri
 
 #[test]
 fn single_messages_are_lost_and_drawn() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let schedule = folder.path().join("loss.json");
     let loss = r#"{"at": "100ms", "for": "600ms", "fault": "loss", "strength": "100%", "targets": ["n1"]}"#;
     fs::write(&schedule, format!(r#"{{"faults": [{loss}]}}"#)).unwrap();

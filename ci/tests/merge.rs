@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{command, done, json, object};
+use crate::support::{TestFolder, command, done, json, object};
 
 fn merged(folders: &[&Path], out: &Path) -> (i32, Value) {
     let folders = folders.iter().map(|folder| folder.to_str().unwrap());
@@ -16,7 +16,7 @@ fn merged(folders: &[&Path], out: &Path) -> (i32, Value) {
 
 #[test]
 fn failures_come_first_with_their_command_and_whatever_a_name_holds_is_text() {
-    let root = tempfile::tempdir().unwrap();
+    let root = TestFolder::new();
     let bug =
         "[\"simulate\", \"two-phase\", \"--bug\", \"presumed-commit\", \"--seeds\", \"1..9\"]";
     let entry =
@@ -67,8 +67,8 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn parts_of_a_check_add_up_and_a_missing_or_doubled_one_is_named() {
-        let root = tempfile::tempdir().unwrap();
-        let again = tempfile::tempdir().unwrap();
+        let root = TestFolder::new();
+        let again = TestFolder::new();
         let check = |root: &Path, shard: &str| {
             let folder = root.join(shard.replace('/', "-of-"));
             let out = folder.to_str().unwrap();

@@ -5,9 +5,8 @@
 use std::fs;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::{is_invalid, json, json_until};
+use crate::support::{TestFolder, is_invalid, json, json_until};
 use crate::variety::new_system;
 
 const MANIFEST: &str = r#"
@@ -24,14 +23,14 @@ ports = [7000]
 "#;
 
 struct Store {
-    _folder: TempDir,
+    _folder: TestFolder,
     system: String,
     out: String,
 }
 
 impl Store {
     fn new() -> Store {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = new_system(folder.path(), &[]);
         fs::write(format!("{system}/server.py"), include_str!("moments.py")).unwrap();
         fs::write(format!("{system}/system.toml"), MANIFEST).unwrap();

@@ -6,7 +6,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use crate::support::slots::take_whole_host;
-use crate::support::{object, tribunal};
+use crate::support::{TestFolder, object, tribunal};
 
 const MANIFEST: &str = r#"
 version = 1
@@ -24,7 +24,7 @@ settle = "SETTLE"
 
 /// Returns the exit code of a run, and its check `digest`. The script gets the name of the node.
 fn run_with(script: &str, settle: &str) -> (i32, Value) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let manifest = MANIFEST.replace("SETTLE", settle);
     fs::write(folder.path().join("system.toml"), manifest).unwrap();
     fs::write(folder.path().join("digest.sh"), script).unwrap();

@@ -3,9 +3,7 @@
 mod needs_switch {
     use std::fs;
 
-    use tempfile::TempDir;
-
-    use crate::support::{run_in, tribunal};
+    use crate::support::{TestFolder, run_in, tribunal};
 
     const MANIFEST: &str = r#"
         version = 1
@@ -27,8 +25,8 @@ mod needs_switch {
 
     const FIXED_PORTS: &str = "localhost-ports = [7001, 7002, 7003]";
 
-    fn store(manifest: &str, ports: &str) -> TempDir {
-        let folder = tempfile::tempdir().unwrap();
+    fn store(manifest: &str, ports: &str) -> TestFolder {
+        let folder = TestFolder::new();
         fs::write(
             folder.path().join("system.toml"),
             [manifest, ports].concat(),

@@ -7,6 +7,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use crate::support;
+use crate::support::TestFolder;
 
 /// Four protocols, with crashes, sessions that break, clocks and lost writes among the steps.
 const WRONG: [(&str, [&str; 5]); 4] = [
@@ -92,7 +93,7 @@ mod long_sweeps {
 }
 
 fn repeats(bug: &Value) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let [path, out] = ["path.json", "runs"].map(|name| folder.path().join(name));
     fs::write(&path, refuted(bug).to_string()).unwrap();
     let [path, out] = [path, out].map(|path| path.to_string_lossy().into_owned());
@@ -106,7 +107,7 @@ fn repeats(bug: &Value) {
 
 #[test]
 fn what_is_no_path_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let file = folder.path().join("a.json");
     let (_, valid, _) = support::json(&["check", "raft", "--elections", "1"]);
     for (text, expected) in [
@@ -126,7 +127,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_correct_version_does_not_follow_the_path_of_a_wrong_one() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let page = folder.path().join("way.html");
         let page = page.to_string_lossy();
         let wrong = [

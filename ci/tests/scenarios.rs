@@ -3,10 +3,9 @@
 use std::fs;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
 use crate::support::slots::take_whole_host;
-use crate::support::{run_in, short_deadline};
+use crate::support::{TestFolder, run_in, short_deadline};
 
 fn result_of<'a>(report: &'a Value, name: &str) -> &'a Value {
     let mut scenarios = report["scenarios"].as_array().unwrap().iter();
@@ -27,7 +26,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_suite_lists_the_scenarios_of_a_default_run() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let suite =
             "[[entry]]\nname = 'plain'\ncommand = ['run', 'raft', '--nodes', '3', '--seed', '1']";
         fs::write(folder.path().join("suite.toml"), suite).unwrap();
@@ -54,7 +53,7 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn no_restart_follows_a_promised_failover_that_did_not_come() {
         take_whole_host();
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let deadline = short_deadline(&folder, "5s");
         let end = run_in(
             &folder,
@@ -69,7 +68,7 @@ mod sweeps {
 mod needs_switch {
     use super::*;
 
-    fn run_with(flaw: &str, nodes: u8) -> (TempDir, (i32, Value)) {
+    fn run_with(flaw: &str, nodes: u8) -> (TestFolder, (i32, Value)) {
         let manifest = format!(
             "version = 1
             name = 'store'
@@ -81,7 +80,7 @@ mod needs_switch {
             command = ['python3', '{{here}}/server.py', '{{address}}', '{{data}}', '{flaw}']
             ports = [7000]"
         );
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         for (name, text) in [
             ("system.toml", &*manifest),
             ("server.py", include_str!("scenarios/server.py")),

@@ -6,21 +6,20 @@ mod sweeps {
     use std::fs;
 
     use serde_json::{Value, json};
-    use tempfile::TempDir;
 
-    use crate::support::run_in;
+    use crate::support::{TestFolder, run_in};
 
     const BUG: &str = "bug = \"local-read-at-leader\"";
 
-    fn with_campaign(keys: &str, steps: &[&str]) -> TempDir {
-        let folder = tempfile::tempdir().unwrap();
+    fn with_campaign(keys: &str, steps: &[&str]) -> TestFolder {
+        let folder = TestFolder::new();
         let scenario = format!("[[scenario]]\nname = 'mine'\nrounds = 50\nsteps = {steps:?}");
         let text = format!("nodes = 3\nseed = 1\n{keys}\n{scenario}");
         fs::write(folder.path().join("mine.toml"), text).unwrap();
         folder
     }
 
-    fn edit(folder: &TempDir, file: &str, from: &str, to: &str) {
+    fn edit(folder: &TestFolder, file: &str, from: &str, to: &str) {
         let path = folder.path().join(file);
         let text = fs::read_to_string(&path).unwrap();
         assert!(text.contains(from), "{text}");
@@ -87,7 +86,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_run_folder_with_paced_and_last_has_all_its_faults_again() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let schedule = include_str!("scripts/77e7c17a/schedule.json");
         let campaign = include_str!("scripts/77e7c17a/campaign.toml");
         fs::write(folder.path().join("schedule.json"), schedule).unwrap();

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Killed, address, fetch, spawn, tribunal};
+use crate::support::{Killed, TestFolder, address, fetch, spawn, tribunal};
 
 /// A folder with a run that has a verdict and one that has none.
 pub fn runs(folder: &Path) -> Killed {
@@ -33,7 +33,7 @@ pub fn runs(folder: &Path) -> Killed {
 
 #[test]
 fn runs_are_served_and_nothing_outside_of_their_folder() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let mut served = runs(folder.path());
     let mut stderr = BufReader::new(served.0.stderr.take().expect("a pipe"));
     let address = address(&mut stderr);
@@ -73,7 +73,7 @@ fn runs_are_served_and_nothing_outside_of_their_folder() {
 
 #[test]
 fn the_runs_of_crashes_are_listed_too() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let [ended, running, abandoned] = ["0001", "0002", "0003"].map(|number| {
         let run = folder.path().join(format!("my-store-{number}-crashes"));
         fs::create_dir(&run).unwrap();
@@ -115,7 +115,7 @@ fn what_is_no_folder_of_runs_is_refused_with_what_to_type() {
         "{}",
         done.stderr
     );
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let run = folder.path().join("raft-0001-seed1");
     fs::create_dir(&run).unwrap();
     fs::write(run.join("verdict.json"), "{}").unwrap();

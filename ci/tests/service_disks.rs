@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{command, json};
+use crate::support::{TestFolder, command, json};
 
 /// The store of `adapter new`: `db` keeps the data, and `front` forwards requests to it. `migrate`
 /// fails if it runs again, and `front` if it starts before `db` is ready.
@@ -57,7 +57,7 @@ fn crashes(system: &str, flags: &[&str]) -> (i32, Value) {
 
 #[test]
 fn targets_of_crashes_must_be_lasting_services() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let system = create_system(folder.path());
 
     for (system, target, expected) in [
@@ -77,7 +77,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn services_restart_in_order_on_the_disks_of_those_that_write_files() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = create_system(folder.path());
 
         let (code, report) = crashes(&system, &["--one-round", "--jobs=2", "--nodes=front=2"]);
@@ -102,7 +102,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_loss_is_reported_and_kept_under_the_name_of_its_service() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = create_system(folder.path());
 
         let flags = ["--one-round", "--keep-disks", "--set", "server=hasty.py"];
@@ -127,7 +127,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn adapter_check_shows_pauses_and_kills_each_service() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = create_system(folder.path());
 
         let (code, report, stderr) = json(&["adapter", "check", &system]);

@@ -3,9 +3,8 @@
 use std::fs;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::support::{self, Done};
+use crate::support::{self, Done, TestFolder};
 
 pub const MANIFEST: &str = r#"
 version = 1
@@ -41,11 +40,11 @@ command = ["python3", "{here}/services.py", "driver"]
 "#;
 
 /// A folder with a manifest and its programs.
-struct Stack(TempDir);
+struct Stack(TestFolder);
 
 impl Stack {
     fn new(manifest: &str) -> Stack {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         fs::write(folder.path().join("system.toml"), manifest).unwrap();
         fs::write(
             folder.path().join("services.py"),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{interrupted, json as answered, json_until, tribunal};
+use crate::support::{TestFolder, interrupted, json as answered, json_until, tribunal};
 
 fn run_seeds(arguments: &[&str]) -> (i32, Value) {
     let (code, object, _) = answered(&[&["simulate", "raft"], arguments].concat());
@@ -123,7 +123,7 @@ fn what_cannot_be_simulated_is_refused() {
 
 #[test]
 fn a_setting_that_chooses_operations_is_not_replaced_by_a_workload() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let file = folder.path().join("events");
     let words = ["simulate", "paxos", "--set", "cas=0"];
     for seed in ["1", "2", "3"] {
@@ -192,7 +192,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_chosen_workload_drives_every_seed() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let file = folder.path().join("events");
         let events = |workload| {
             let words = [

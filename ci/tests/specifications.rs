@@ -2,13 +2,11 @@
 
 use std::fs;
 
-use tempfile::TempDir;
-
-use crate::support::{json, tribunal};
+use crate::support::{TestFolder, json, tribunal};
 
 /// A folder with this file in it, and its path.
-fn file(name: &str, text: &str) -> (TempDir, String) {
-    let folder = tempfile::tempdir().expect("a folder");
+fn file(name: &str, text: &str) -> (TestFolder, String) {
+    let folder = TestFolder::new();
     let path = folder.path().join(name);
     fs::write(&path, text).expect("the folder is mine");
     let path = path.to_string_lossy().into_owned();

@@ -8,7 +8,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::support::{
-    command, done, history_with_lines, json, node_processes, object, start, tribunal, until,
+    TestFolder, command, done, history_with_lines, json, node_processes, object, start, tribunal,
+    until,
 };
 
 /// A suite whose entries judge two histories: one valid, one not.
@@ -38,7 +39,7 @@ fn suite(folder: &Path, more: &str) -> String {
 
 #[test]
 fn a_suite_ends_well_where_every_expectation_is_met() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let out = folder.path().join("runs").to_string_lossy().into_owned();
     let path = suite(folder.path(), "");
     let (code, said, stderr) = json(&["suite", &path, "--out", &out, "--save-baseline"]);
@@ -58,7 +59,7 @@ fn a_suite_ends_well_where_every_expectation_is_met() {
 
 #[test]
 fn what_did_not_come_to_what_is_expected_is_shown_with_its_command() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let out = folder.path().join("runs").to_string_lossy().into_owned();
     let bad = folder.path().join("bad.json");
     let more = format!(
@@ -102,7 +103,7 @@ fn what_did_not_come_to_what_is_expected_is_shown_with_its_command() {
 
 #[test]
 fn an_entry_that_counts_its_seeds_has_a_row_in_the_table_whatever_they_come_to() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let (path, out) = (folder.path().join("found.toml"), folder.path().join("runs"));
     let command = "command = [\"run\", \"raft\", \"--nodes\", \"1\", \"--faults\", \"none\", \"--time\", \"300ms\"]";
     let rest = "expected = \"invalid\"\nseeds = \"1..9\"\nevery_seed = true\nat_least = 0\n";
@@ -121,7 +122,7 @@ fn an_entry_that_counts_its_seeds_has_a_row_in_the_table_whatever_they_come_to()
 
 #[test]
 fn a_page_that_cannot_be_written_takes_no_summary() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let (path, out) = (folder.path().join("found.toml"), folder.path().join("runs"));
     // A run whose folder cannot be made ends at once, in an error.
     let command = "command = [\"run\", \"raft\", \"--out\", \"/dev/null\"]";
@@ -140,7 +141,7 @@ fn a_page_that_cannot_be_written_takes_no_summary() {
 
 #[test]
 fn a_file_that_cannot_be_written_is_refused_at_once_and_takes_no_summary() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let out = folder.path().join("runs").to_string_lossy().into_owned();
     let path = suite(folder.path(), "");
     let nowhere = folder.path().join("none/junit.xml");
@@ -170,7 +171,7 @@ fn a_file_that_cannot_be_written_is_refused_at_once_and_takes_no_summary() {
 
 #[test]
 fn whoever_reads_stderr_the_verdict_comes() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let out = folder.path().join("runs");
     let path = suite(folder.path(), "");
     let (reader, closed) = std::io::pipe().unwrap();
@@ -185,7 +186,7 @@ fn whoever_reads_stderr_the_verdict_comes() {
 #[test]
 fn what_runs_ends_with_its_suite_in_good_order() {
     for signal in [Signal::SIGTERM, Signal::SIGKILL] {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let out = folder.path().join("runs");
         let path = folder.path().join("long.toml");
         let entry = "[[entry]]\nname = \"a\"\nseeds = \"1..5\"\n";
@@ -209,7 +210,7 @@ fn what_runs_ends_with_its_suite_in_good_order() {
 
 #[test]
 fn a_campaign_that_cannot_be_meant_is_refused_before_anything_runs() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let more = "[[entry]]\nname = \"bank\"\n\
                 command = [\"run\", \"two-phase\", \"--stop-on-invalid\"]\n";
     let path = suite(folder.path(), more);
@@ -228,7 +229,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_run_that_failed_stays_if_there_was_no_time_to_make_it_smaller() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let file = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
         let (path, out, junit) = (file("s.toml"), file("runs"), file("junit.xml"));
         let command = "command = [\"run\", \"raft\", \"--time\", \"300s\", \"--stop-on-invalid\"]";

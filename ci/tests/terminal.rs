@@ -3,9 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use tempfile::TempDir;
-
-use crate::support::{Done, command, done};
+use crate::support::{Done, TestFolder, command, done};
 
 /// Runs its arguments with a terminal as standard output, and prints what that terminal gets.
 const ON_TERMINAL: &str = r#"
@@ -22,11 +20,11 @@ sys.exit(child.wait())
 "#;
 
 /// An empty folder to type commands in.
-struct Workplace(TempDir);
+struct Workplace(TestFolder);
 
 impl Workplace {
     fn new() -> Workplace {
-        Workplace(tempfile::tempdir().unwrap())
+        Workplace(TestFolder::new())
     }
 
     /// Has the example of `adapter new` in the folder `mine`.
@@ -42,6 +40,7 @@ impl Workplace {
     }
 
     fn run_on_terminal(&self, line: &str) -> Done {
+        crate::support::slots::take_slot();
         let mut python = Command::new("python3");
         python.args(["-c", ON_TERMINAL, env!("CARGO_BIN_EXE_tribunal")]);
         python.args(line.split(' ')).env("NO_COLOR", "1");

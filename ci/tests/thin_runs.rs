@@ -5,9 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::{is_invalid, json, json_until};
+use crate::support::{TestFolder, is_invalid, json, json_until};
 
 /// The nodes do nothing: the driver has the data.
 const MANIFEST: &str = r#"
@@ -49,11 +48,11 @@ until [ -e seen ] || [ $((tries += 1)) -gt 300 ]; do sleep 0.01; done
 
 const ONE_CLIENT: &str = "--concurrency 1 --patience 4s";
 
-struct ThinSystem(TempDir);
+struct ThinSystem(TestFolder);
 
 impl ThinSystem {
     fn new() -> ThinSystem {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         for (name, text) in [
             ("system.toml", MANIFEST),
             ("nap.sh", NAP),

@@ -3,20 +3,19 @@
 use std::fs;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::{json, json_until, tribunal};
+use crate::support::{TestFolder, json, json_until, tribunal};
 
 /// The store of `adapter new`, with all the time that it wants.
 struct Store {
-    _folder: TempDir,
+    _folder: TestFolder,
     system: String,
     out: String,
 }
 
 impl Store {
     fn new() -> Store {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = format!("{}/mine", folder.path().display());
         assert_eq!(tribunal(&["adapter", "new", &system]).code, 0);
 

@@ -11,9 +11,8 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::support::{self, Killed, node_processes, object};
+use crate::support::{self, Killed, TestFolder, node_processes, object};
 
 /// A system that is up.
 pub struct UpSystem {
@@ -21,12 +20,12 @@ pub struct UpSystem {
     output: BufReader<ChildStdout>,
     /// The first line of its output.
     outline: Value,
-    folder: TempDir,
+    folder: TestFolder,
 }
 
 impl UpSystem {
     /// `words` are separated by spaces, and run in `folder`.
-    pub fn start_in(folder: TempDir, words: &str) -> UpSystem {
+    pub fn start_in(folder: TestFolder, words: &str) -> UpSystem {
         let mut command = support::command(&["up", "--until-eof", "--format", "json"]);
         command.args(words.split(' ')).current_dir(&folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -45,7 +44,7 @@ impl UpSystem {
 
     pub fn raft(flags: &str) -> UpSystem {
         let words = format!("raft --nodes 3 {flags}");
-        UpSystem::start_in(tempfile::tempdir().unwrap(), words.trim_end())
+        UpSystem::start_in(TestFolder::new(), words.trim_end())
     }
 
     /// Runs a command in the same folder, so that it needs no `--run`.
@@ -171,7 +170,7 @@ mod needs_languages {
     #[test]
     #[ignore = "needs Node.js: run by .ci/run"]
     fn node_js_loses_power_although_it_asks_for_io_uring() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         fs::write(folder.path().join("system.toml"), MANIFEST).unwrap();
         fs::write(folder.path().join("server.cjs"), SERVER).unwrap();
         let journal = UpSystem::start_in(folder, "system.toml");
@@ -189,7 +188,7 @@ mod needs_switch {
     use super::*;
 
     fn start_stack(flags: &str) -> UpSystem {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         fs::write(folder.path().join("system.toml"), crate::services::MANIFEST).unwrap();
         fs::write(
             folder.path().join("services.py"),

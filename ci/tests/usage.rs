@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use serde_json::Value;
 use tribunal_nemesis::FaultKind;
 
-use crate::support::{interrupted, json, object, tribunal};
+use crate::support::{TestFolder, interrupted, json, object, tribunal};
 
 /// Codes 254 go with an error of a few lines, and an object that has it.
 #[track_caller]
@@ -78,7 +78,7 @@ fn a_value_that_cannot_be_meant_is_refused() {
 
 #[test]
 fn what_no_campaign_could_mean_is_refused_before_it_has_a_folder() {
-    let out = tempfile::tempdir().unwrap();
+    let out = TestFolder::new();
     let runs = out.path().join("runs");
     let refused = |words: &str, says: &str| {
         let mut arguments = vec!["run", "raft", "--out", runs.to_str().unwrap()];
@@ -163,7 +163,7 @@ fn a_file_that_cannot_be_read_is_named() {
 
 #[test]
 fn a_mistake_in_a_file_is_shown_where_it_stands() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let path = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
     let campaign = path("campaign.toml");
     std::fs::write(
@@ -183,7 +183,7 @@ fn a_mistake_in_a_file_is_shown_where_it_stands() {
 
 #[test]
 fn a_campaign_file_takes_what_flags_take() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let campaign = folder.path().join("campaign.toml");
     let campaign = campaign.to_str().unwrap();
     // Each as far as the system, which there is not.
@@ -221,7 +221,7 @@ fn a_shell_learns_the_names_that_there_are() {
             assert!(completions.contains(name), "{shell}: {name}");
         }
     }
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     assert_eq!(tribunal(&["man", folder.path().to_str().unwrap()]).code, 0);
     let page = std::fs::read_to_string(folder.path().join("tribunal-run.1")).unwrap();
     assert!(page.contains("fault\\-interval"));
@@ -392,7 +392,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_check_goes_on_by_the_command_that_it_ends_with() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let kept = folder.path().join("kept").to_string_lossy().into_owned();
         let asked = "check raft --elections 1 --crashes 1 --checkpoint";
         let asked: Vec<&str> = asked.split(' ').chain([&*kept]).collect();

@@ -10,7 +10,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Deserialize;
 
-use crate::support::tribunal;
+use crate::support::{TestFolder, tribunal};
 
 #[derive(Deserialize)]
 struct Case {
@@ -62,7 +62,7 @@ fn assert_verdicts(cases: &str) {
     let cases: Vec<Case> = serde_json::from_str(cases).unwrap();
     let mut wrong = Vec::new();
     for case in &cases {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let path = folder.path().join(&case.file);
         let inner = path.parent().unwrap();
         fs::create_dir_all(inner).unwrap();

@@ -5,9 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::{command, done, is_invalid, json, json_until};
+use crate::support::{TestFolder, command, done, is_invalid, json, json_until};
 
 const MANIFEST: &str = r#"
 version = 1
@@ -33,14 +32,14 @@ workloads = ["register", "watch"]
 "#;
 
 struct Store {
-    folder: TempDir,
+    folder: TestFolder,
     system: String,
     out: String,
 }
 
 impl Store {
     fn new() -> Store {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let system = new_system(folder.path(), &[]);
         fs::write(format!("{system}/server.py"), include_str!("variety.py")).unwrap();
         fs::write(format!("{system}/system.toml"), MANIFEST).unwrap();
@@ -95,7 +94,7 @@ fn maintenance_that_never_works_is_an_error() {
 
 #[test]
 fn a_copy_of_a_shipped_system_has_its_driver_and_the_new_name() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let system = new_system(folder.path(), &["--from", "galera"]);
     let read = |name| fs::read_to_string(format!("{system}/{name}")).unwrap();
 

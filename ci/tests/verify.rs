@@ -4,9 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use tempfile::TempDir;
-
-use crate::support::{done, json, object, tribunal};
+use crate::support::{TestFolder, done, json, object, tribunal};
 
 const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
 const WRITE: &str = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"write","value":1}
@@ -14,8 +12,8 @@ const WRITE: &str = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"writ
 "#;
 
 /// A folder of runs: one whose history is valid, though the run was not.
-fn runs() -> (TempDir, String) {
-    let out = tempfile::tempdir().expect("a folder");
+fn runs() -> (TestFolder, String) {
+    let out = TestFolder::new();
     let run = out.path().join("raft-0001-seed5");
     fs::create_dir(&run).expect("the folder is mine");
     let write = |name: &str, text: &str| fs::write(run.join(name), text).expect("it is mine");
@@ -205,7 +203,7 @@ fn equal_times_in_a_pipe_get_their_verdict() {
 
 #[test]
 fn a_pipe_is_read_once_and_not_waited_for_too_long() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = TestFolder::new();
     let path = folder.path().join("pipe");
     nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).expect("a pipe");
     let pipe = path.to_str().expect("a path");
@@ -278,8 +276,8 @@ fn the_traces_of_a_run_without_any_are_asked_for_in_vain() {
 }
 
 /// A folder with this file in it, and its path.
-fn file(name: &str, text: &str) -> (TempDir, String) {
-    let folder = tempfile::tempdir().expect("a folder");
+fn file(name: &str, text: &str) -> (TestFolder, String) {
+    let folder = TestFolder::new();
     let path = folder.path().join(name);
     fs::write(&path, text).expect("the folder is mine");
     let path = path.to_string_lossy().into_owned();
@@ -1024,7 +1022,7 @@ fn transactions_may_not_see_their_own_writes() {
 
 #[test]
 fn a_history_of_others_is_drawn_with_its_faults_if_it_has_times() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let drawn = |time: &dyn Fn(usize) -> usize| {
         let events = [
             ":invoke, :f :write, :value 1, :process 0",

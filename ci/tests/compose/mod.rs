@@ -16,11 +16,11 @@ mod needs_docker {
 
 use std::fs;
 
-use crate::support::{command, done, tribunal};
+use crate::support::{TestFolder, command, done, tribunal};
 
 #[test]
 fn an_old_compose_is_refused_with_the_remedy() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let program = folder.path().join("docker-compose");
     std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
     // The shell takes the first argument for its script.

@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::{Done, command, done, object};
+use crate::support::{Done, TestFolder, command, done, object};
 
 const BUSYBOX: &str = "/bin/busybox";
 
@@ -16,7 +15,7 @@ const PASSWD: &str = "root:x:0:0::/root:/bin/sh\ndb:x:70:71::/home/db:/bin/sh\n"
 const GROUP: &str = "root:x:0:\ndb:x:71:\ncerts:x:90:db\n";
 
 pub struct Project {
-    folder: TempDir,
+    folder: TestFolder,
     /// The name of the project. Its images have it too, so that no two tests share one.
     pub name: String,
 }
@@ -24,10 +23,7 @@ pub struct Project {
 impl Project {
     /// `${IMAGE}` in the file is an image with BusyBox and the user `db`.
     pub fn new(compose: &str) -> Project {
-        let folder = tempfile::Builder::new()
-            .prefix("tribunal-test-")
-            .tempdir()
-            .unwrap();
+        let folder = TestFolder::with_prefix("tribunal-test-");
         let name = folder
             .path()
             .file_name()
@@ -47,7 +43,7 @@ impl Project {
     }
 
     fn import_image(&self) {
-        let root = tempfile::tempdir().unwrap();
+        let root = TestFolder::new();
         for folder in ["bin", "etc", "tmp", "root"] {
             fs::create_dir(root.path().join(folder)).unwrap();
         }

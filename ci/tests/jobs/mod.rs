@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use crate::support::run_in;
 use crate::support::slots::take_whole_host;
+use crate::support::{TestFolder, run_in};
 
 #[test]
 fn a_repeat_in_a_file_of_jepsens_is_a_violation_only_on_request() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let history = "{:type :invoke, :process 0, :f :enqueue, :value 1}
         {:type :ok, :process 0, :f :enqueue, :value 1}
         {:type :invoke, :process 0, :f :drain, :value nil}
@@ -44,7 +44,7 @@ mod sweeps {
     #[test]
     #[ignore = "waits for deadlines: run by .ci/run"]
     fn the_folder_of_a_run_shows_what_became_of_its_jobs() {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         for (name, text) in [
             ("system.toml", MANIFEST),
             ("kill.json", KILL),

@@ -15,7 +15,6 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tribunal_adapter::driver::{Driver, DriverClient};
 use tribunal_adapter::skeleton::Language;
@@ -23,6 +22,7 @@ use tribunal_adapter::{Client, CommandLine, Completion, Invocation};
 use tribunal_histories::{Value, numbers};
 
 use super::program;
+use crate::support::TestFolder;
 
 /// Only a test that fails waits for so long.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -33,7 +33,7 @@ pub(super) struct RunningDriver {
     client: DriverClient,
     pub(super) driver: Arc<Driver>,
     runtime: Runtime,
-    folder: TempDir,
+    folder: TestFolder,
 }
 
 impl RunningDriver {
@@ -42,7 +42,7 @@ impl RunningDriver {
     }
 
     pub(super) fn start_command(command: CommandLine, address: &str) -> RunningDriver {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let places = (folder.path().to_owned(), folder.path().join("log"));
         let nodes = [(1, address.to_owned())].into();
         let driver = Driver::new(command, places, nodes, 1);

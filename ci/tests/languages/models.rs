@@ -18,7 +18,7 @@ use tribunal_adapter::skeleton::Language;
 
 use super::{FOLDER, program};
 use crate::own_models::histories::assert_ends;
-use crate::support::{Done, tribunal};
+use crate::support::{Done, TestFolder, tribunal};
 
 /// The name, the argument and the answer of an operation, the last two in JSON. Without an answer,
 /// the outcome is unknown.
@@ -49,7 +49,7 @@ pub(super) fn verify_with(model: &str, calls: &[Call]) -> Done {
         text.push('\n');
     }
 
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let history = folder.path().join("history.jsonl");
     fs::write(&history, text).unwrap();
     tribunal(&["verify", history.to_str().unwrap(), "--model", model])

@@ -3,13 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 
-use tempfile::TempDir;
 use tribunal_adapter::skeleton::Language;
 
 use crate::own_models::histories::assert_ends;
-use crate::support::{Done, is_invalid, json_until, tribunal};
+use crate::support::{Done, TestFolder, is_invalid, json_until, tribunal};
 
-struct NewSystem(TempDir);
+struct NewSystem(TestFolder);
 
 impl NewSystem {
     fn create(language: Language, flags: &[&str]) -> NewSystem {
@@ -19,7 +18,7 @@ impl NewSystem {
             Language::JavaScript => "js",
             Language::Go => "go",
         };
-        let system = NewSystem(tempfile::tempdir().unwrap());
+        let system = NewSystem(TestFolder::new());
         let new = ["adapter", "new", &system.path("mine"), "--driver", name];
         assert_ends(&tribunal(&[&new, flags].concat()), 0, &[]);
         system

@@ -10,7 +10,7 @@
 
 use super::blocks::{blocks, expected_code, write_shown_files};
 use super::{pages, without_tables};
-use crate::support::{command, done};
+use crate::support::{TestFolder, command, done};
 
 fn is_quick(words: &[&str], about: &str, files: &[&str]) -> bool {
     let is_shown = words.get(1).is_some_and(|file| files.contains(file));
@@ -33,7 +33,7 @@ mod sweeps {
         let mut count = 0;
         for (page, text) in pages() {
             let text = without_tables(&text);
-            let folder = tempfile::tempdir().expect("a folder");
+            let folder = TestFolder::new();
             let blocks = blocks(&text);
             let files = write_shown_files(&blocks, folder.path());
             let commands = blocks.iter().filter(|block| block.kind == "sh");

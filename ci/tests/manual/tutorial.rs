@@ -7,7 +7,7 @@ mod sweeps {
 
     use crate::manual::blocks::{blocks, expected_code, write_shown_files};
     use crate::manual::root;
-    use crate::support::{command, done};
+    use crate::support::{TestFolder, command, done};
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
@@ -47,7 +47,7 @@ mod sweeps {
     fn follow_page(page: &str, after_command: impl Fn(&Path)) -> String {
         let text = fs::read_to_string(root().join(page)).expect("the page");
         let blocks = blocks(&text);
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = TestFolder::new();
         write_shown_files(&blocks, folder.path());
 
         let mut printed = String::new();

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
-use tempfile::TempDir;
 use tribunal_machine::NodeId;
 use tribunal_nemesis::ports::{self, PortLease};
 use tribunal_runtime::adapter::{
@@ -20,6 +19,8 @@ use tribunal_runtime::client::Connection;
 use tribunal_runtime::service::Body;
 use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
 use tribunal_runtime::trace::{TraceError, TraceVerdict, Violation};
+
+use crate::support::{TestFolder, slots};
 
 /// How long anything may take before a test gives up.
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -34,7 +35,7 @@ pub struct Cluster {
     /// More arguments for every node.
     pub arguments: Vec<&'static str>,
     processes: BTreeMap<u8, Child>,
-    folder: TempDir,
+    folder: TestFolder,
     /// Nobody else takes the ports, also while a node is down.
     _ports: Vec<PortLease>,
 }
@@ -42,10 +43,12 @@ pub struct Cluster {
 impl Cluster {
     /// Plans a cluster and starts nothing.
     pub fn new(system: &str, nodes: u8) -> Cluster {
+        slots::take_slot();
+
         let mut systems = tribunal_systems::all().iter();
         let known = systems.find(|known| known.name == system).unwrap();
         let built_in = known.server.unwrap();
-        let folder = tempfile::tempdir().unwrap();
+        let folder = TestFolder::new();
         let ports = ports::lease(2 * usize::from(nodes)).unwrap();
         let addresses: Vec<SocketAddr> = ports.iter().map(PortLease::address).collect();
         let (peers, clients) = addresses.split_at(usize::from(nodes));

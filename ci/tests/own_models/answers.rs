@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::histories::assert_ends;
-use crate::support::{Done, tribunal};
+use crate::support::{Done, TestFolder, tribunal};
 
 const MANIFEST: &str = r#"version = 1
 name = "odd"
@@ -50,7 +50,7 @@ serve(Tally, client)";
 
 /// Returns the result of the run, and of `verify` on its folder.
 fn run_with_answer(workload: &str, answer: &str) -> (Done, Done) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let driver = DRIVER.replace("ANSWER", answer);
     for (name, text) in [
         ("system.toml", MANIFEST),

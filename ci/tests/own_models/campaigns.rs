@@ -5,18 +5,17 @@ use std::fs;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use tribunal_adapter::skeleton::MODEL_MISTAKE;
 
 use crate::support::slots::take_whole_host;
-use crate::support::{json, tribunal};
+use crate::support::{TestFolder, json, tribunal};
 
 /// The system that `adapter new --model` writes.
-struct Rooms(TempDir);
+struct Rooms(TestFolder);
 
 impl Rooms {
     fn new() -> Rooms {
-        let rooms = Rooms(tempfile::tempdir().unwrap());
+        let rooms = Rooms(TestFolder::new());
         let created = tribunal(&["adapter", "new", &rooms.path(""), "--model"]);
         assert_eq!(created.code, 0, "{}", created.stderr);
 
@@ -104,7 +103,7 @@ if any(op.final and op.f == 'bookings' and op.outcome == 'ok' for op in operatio
 
 #[test]
 fn a_checker_stands_next_to_a_built_in_workload() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     let rooms = Rooms(folder);
     assert_eq!(tribunal(&["adapter", "new", &rooms.path("")]).code, 0);
     let table = "[workload.register]\ncheck = [\"sh\", \"-c\", \"echo too few; exit 2\", \"{history}\"]\n[client]";
@@ -482,7 +481,7 @@ mod sweeps {
         assert_ne!(code, 254, "{report} {stderr}");
 
         // Nothing but the folder of the run is left.
-        let elsewhere = tempfile::tempdir().unwrap();
+        let elsewhere = TestFolder::new();
         let run = elsewhere.path().join("run");
         fs::rename(fs::canonicalize(rooms.path("runs/latest")).unwrap(), &run).unwrap();
         drop(rooms);

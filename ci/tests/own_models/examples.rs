@@ -3,12 +3,12 @@
 mod needs_servers {
     use serde_json::Value;
 
-    use crate::support::json;
+    use crate::support::{TestFolder, json};
 
     /// Runs an example while its nodes are killed.
     fn run(example: &str, flags: &[&str]) -> (i32, Value, String) {
         let system = format!("{}/../docs/examples/{example}", env!("CARGO_MANIFEST_DIR"));
-        let out = tempfile::tempdir().unwrap();
+        let out = TestFolder::new();
         let out = out.path().to_str().unwrap();
 
         let usual = ["run", &system, "--seed", "1", "--out", out];

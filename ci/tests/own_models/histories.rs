@@ -4,13 +4,13 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::support::{Done, command, done};
+use crate::support::{Done, TestFolder, command, done};
 
 const IMPORTS: &str = "from tribunal_model import *\n";
 
 /// Runs `verify` on a file with this name and text, next to `model.py` with this source.
 pub(super) fn verify_file(source: &str, (name, text): (&str, &str), flags: &[&str]) -> Done {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = TestFolder::new();
     fs::write(folder.path().join("model.py"), format!("{IMPORTS}{source}")).unwrap();
     fs::write(folder.path().join(name), text).unwrap();
 

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{KILL, Scripted, assert_says, check};
-use crate::support::json;
+use crate::support::{TestFolder, json};
 
 const TEST: &str = "[test]\nfinally = ['true']";
 
@@ -129,7 +129,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn crashes_start_after_prepare_and_setup() {
-        let system = Scripted(tempfile::tempdir().unwrap());
+        let system = Scripted(TestFolder::new());
         let (folder, out) = (system.path("rooms"), system.path("runs"));
         assert_eq!(json(&["adapter", "new", &folder, "--model"]).0, 0);
         let needs_prepare = "import sys\nopen('prepared')\n";
@@ -181,7 +181,7 @@ mod needs_switch {
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn clients_lose_answers_and_partitions_cut_rings_and_single_links() {
-        let system = Scripted(tempfile::tempdir().unwrap());
+        let system = Scripted(TestFolder::new());
         let faults = r#"{"faults": [
             {"at": "0s", "for": "1s", "fault": "lost-answers", "strength": "100%", "targets": "all"},
             {"at": "1500ms", "for": "1s", "fault": "late-answers", "targets": "all"},
@@ -214,7 +214,7 @@ mod needs_servers {
     use super::*;
 
     fn run(system: &str, flags: &[&str]) -> Value {
-        let out = tempfile::tempdir().unwrap();
+        let out = TestFolder::new();
         let usual = [
             "run",
             system,

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{KILL, Scripted, assert_says, check};
-use crate::support::{json, short_deadline};
+use crate::support::{TestFolder, json, short_deadline};
 
 /// Waits for the restart of n1 if it begins during the load, so that it meets a fault on any machine.
 const AWAITS_RESTART: &str = "grep -qs invoke {run}/history.jsonl || exit 0; \
@@ -253,7 +253,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_test_runs_next_to_a_workload() {
-        let system = Scripted(tempfile::tempdir().unwrap());
+        let system = Scripted(TestFolder::new());
         let (folder, out) = (system.path("mykv"), system.path("runs"));
         assert_eq!(json(&["adapter", "new", &folder]).0, 0);
         let table = "\n[test]\nfinally = ['sh', '-c', 'echo lost; exit 1']";

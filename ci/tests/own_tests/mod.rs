@@ -12,21 +12,20 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::json;
+use crate::support::{TestFolder, json};
 
 /// A kill of n1, for a load of one second.
 const KILL: &str = r#"{"at": "400ms", "for": "200ms", "fault": "kill", "targets": ["n1"]}"#;
 
 /// A system whose nodes run a script, and then wait.
-struct Scripted(TempDir);
+struct Scripted(TestFolder);
 
 impl Scripted {
     /// `rest` continues the table `[node]`. The script runs in the node's folder, and can ask whether
     /// `$starts` is 1.
     fn new(script: &str, rest: &str) -> Scripted {
-        let system = Scripted(tempfile::tempdir().unwrap());
+        let system = Scripted(TestFolder::new());
         let count = "echo >>data/starts; starts=$(wc -l <data/starts)";
         system.write(
             "node.sh",

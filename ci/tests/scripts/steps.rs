@@ -3,9 +3,8 @@
 use std::fs;
 
 use serde_json::Value;
-use tempfile::TempDir;
 
-use crate::support::run_in;
+use crate::support::{TestFolder, run_in};
 
 const SYSTEM: &str = r#"
 version = 1
@@ -39,8 +38,8 @@ def invoke(connection, f, key, value):
 tribunal_driver.serve(lambda address: address, invoke, lambda address: None)
 ";
 
-fn play(keys: &str, steps: &[&str]) -> (TempDir, i32, Value) {
-    let folder = tempfile::tempdir().unwrap();
+fn play(keys: &str, steps: &[&str]) -> (TestFolder, i32, Value) {
+    let folder = TestFolder::new();
     let head = "system = './system.toml'\nnodes = 2\nnet = 'proxy'\ncontract.loses-disks = true";
     let campaign = format!("{head}\n[[scenario]]\nname = 'mine'\n{keys}\nsteps = {steps:?}");
     for (name, text) in [

@@ -1,5 +1,6 @@
 //! Runs the binary as a user would.
 
+mod folder;
 pub mod slots;
 pub mod tab;
 
@@ -17,6 +18,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
+
+pub use self::folder::TestFolder;
 
 /// What came of a command.
 pub struct Done {
@@ -100,7 +103,7 @@ pub fn short_deadline(folder: impl AsRef<Path>, time: &str) -> String {
 }
 
 /// Runs a command with `--format json` in this folder, which also gets its temporary files.
-pub fn run_in(folder: &tempfile::TempDir, words: &str) -> (i32, Value) {
+pub fn run_in(folder: &TestFolder, words: &str) -> (i32, Value) {
     let mut command = command(&["--format", "json"]);
     command
         .args(words.split(' '))

@@ -1,0 +1,61 @@
+//! The temporary folder of a test.
+
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs, thread};
+
+use tempfile::TempDir;
+
+/// `.ci/run` names a folder here, which gets a copy of the folders of each failed test.
+const KEEP_VARIABLE: &str = "KEEP_FAILED_TESTS_IN";
+
+pub struct TestFolder(TempDir);
+
+impl TestFolder {
+    pub fn new() -> TestFolder {
+        TestFolder(TempDir::new().expect("a temporary folder"))
+    }
+
+    pub fn with_prefix(prefix: &str) -> TestFolder {
+        TestFolder(TempDir::with_prefix(prefix).expect("a temporary folder"))
+    }
+
+    pub fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    fn copy_into(&self, kept: &Path) -> std::io::Result<()> {
+        // An upload refuses names with a colon, and skips those that begin with a dot.
+        let test = thread::current()
+            .name()
+            .unwrap_or("unnamed")
+            .replace("::", ".");
+        let own_name = self.path().file_name().unwrap_or_default();
+        let copy = kept.join(format!("{test}-{}", own_name.display()));
+
+        fs::create_dir_all(kept)?;
+        Command::new("cp")
+            .arg("-a")
+            .arg(self.path())
+            .arg(copy)
+            .status()
+            .map(drop)
+    }
+}
+
+impl AsRef<Path> for TestFolder {
+    fn as_ref(&self) -> &Path {
+        self.path()
+    }
+}
+
+impl Drop for TestFolder {
+    fn drop(&mut self) {
+        if thread::panicking()
+            && let Some(kept) = env::var_os(KEEP_VARIABLE)
+            && let Err(error) = self.copy_into(Path::new(&kept))
+        {
+            eprintln!("cannot keep {}: {error}", self.path().display());
+        }
+    }
+}
