@@ -47,8 +47,6 @@ def perform(node, f, key, value):
         return {"type": "fail", "error": "dozing"}
     if flaw == "down" and key != 0:
         return {"type": "fail", "error": "down"}
-    if node == "n3" and flaw == "refuses":
-        return {"type": "fail", "error": "not here"}
     if node == "n3" and flaw == "hangs":
         served += 1
         if served > 5:

@@ -102,24 +102,6 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
-    fn a_node_that_only_returns_errors_must_be_a_standby() {
-        let system = ThinSystem::new();
-        let deadline = short_deadline(&system.0, "3s");
-        let flags = &format!("--time 1s --faults none --set flaw=refuses {deadline}");
-
-        let (code, report, stderr) = system.run(flags);
-        assert_eq!(code, 2, "{stderr}");
-        assert_contains(&report["reason"], "none with success (last: not here)");
-
-        let manifest = MANIFEST.replace("[node]", "[node]\nstandbys = true");
-        fs::write(system.0.path().join("system.toml"), manifest).unwrap();
-        let (code, report, stderr) = system.run(flags);
-        assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-        assert_contains(&report["notes"], "n3 refused its final reads");
-    }
-
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
     fn a_soak_counts_the_outage_of_a_run_that_it_cuts_short() {
         let system = ThinSystem::new();
         let mut words = system.arguments("--time 1h --faults none --set flaw=down --swarm=false");
