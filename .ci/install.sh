@@ -35,6 +35,7 @@ missing_for() { # missing_for STEP: prints names of Debian's packages
 
     case $1 in
     lints) has shellcheck || echo shellcheck ;;
+    core) has_browser || echo chromium ;;
     campaigns | findings) missing_servers ;;
     integrations)
         missing_servers
@@ -97,7 +98,7 @@ install_for() { # install_for STEP…
             cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
             install_languages
             ;;
-        campaigns | findings) install_plain_python ;;
+        core | campaigns | findings) install_plain_python ;;
         integrations)
             install_plain_python
             install_compose

@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2154  # .ci/run sets $runs, a temporary folder
-# The steps of .ci/run. Each also works alone. Only `long-sweeps` and the steps after it build with another profile.
+# The steps of .ci/run. Each also works alone. Most share one build.
 
 tribunal=target/debug/tribunal
+profile=(--config .ci/quick-models.toml)
 
 suite() { # suite FILE ARGUMENTS…
     "$tribunal" suite "ci/suites/$1.toml" --out "$runs/runs" "${@:2}"
@@ -52,21 +53,37 @@ step_lints() {
 
 # The README's command, on a machine that has nothing else.
 step_tests() {
-    .ci/bare cargo test --no-fail-fast
+    .ci/bare cargo test "${profile[@]}" --no-fail-fast
 }
 
-# The tests that are too slow for it.
+# The part of `sweeps` and `integrations` that tests the four protocols, the checkers, the faults, the
+# scripts and the report of a run.
+step_core() {
+    local modules=(
+        models::{raft,paxos,zab,two_phase,elections,reductions,recovery}::
+        {linearizability,transactions}::
+        runtime:: schedule:: {nemesis,campaign,nodes,scripts}::sweeps::
+    )
+    if has_browser; then
+        modules+=(needs_browser::each_node_has_a_lane)
+    else
+        echo "skipped: the test that needs a browser"
+    fi
+    cargo test "${profile[@]}" --no-fail-fast -- --ignored "${modules[@]}" --skip long_sweeps::
+}
+
+# The tests that are too slow for the README's command.
 step_sweeps() {
     local code=0
-    .ci/bare cargo test --no-fail-fast -- --ignored sweeps:: --skip long_sweeps:: || code=$?
-    cargo test --test protocols -- --include-ignored --skip long_sweeps:: || code=$?
-    cargo test --doc || code=$?
+    .ci/bare cargo test "${profile[@]}" --no-fail-fast -- --ignored sweeps:: --skip long_sweeps:: || code=$?
+    cargo test "${profile[@]}" --test protocols -- --include-ignored --skip long_sweeps:: || code=$?
+    cargo test "${profile[@]}" --doc || code=$?
     return $code
 }
 
 # All searches of the four protocols but their widest.
 step_checks() {
-    cargo build
+    cargo build "${profile[@]}"
     # Later steps link the program again while this one runs beside them.
     cp "$tribunal" "$runs/tribunal"
     tribunal=$runs/tribunal suite protocols --tag models
@@ -74,7 +91,7 @@ step_checks() {
 
 # A default run of the four protocols, short runs under other faults, and two findings about others' systems.
 step_campaigns() {
-    cargo build
+    cargo build "${profile[@]}"
     suite protocols --tag campaigns
     suite smoke --tag campaigns --jobs 2
     findings commit
@@ -82,13 +99,13 @@ step_campaigns() {
 
 # All published findings and bug reports about the systems of others.
 step_findings() {
-    cargo build
+    cargo build "${profile[@]}"
     findings findings
 }
 
 # The tests that need more than the README names, as far as this machine has it.
 step_integrations() {
-    cargo build --bins --examples
+    cargo build "${profile[@]}" --bins --examples
     local modules=(needs_examples::)
     if lacks switch; then
         echo "skipped: the tests that need a switch"
@@ -120,7 +137,7 @@ step_integrations() {
     else
         echo "skipped: the tests that need a browser"
     fi
-    cargo test --no-fail-fast --package tribunal --test main -- --ignored "${modules[@]}"
+    cargo test "${profile[@]}" --no-fail-fast --package tribunal --test main -- --ignored "${modules[@]}"
 }
 
 # The README's command for an ordinary user who may create no user namespace, as on Ubuntu 24.04.
@@ -159,14 +176,14 @@ step_packages() {
 
 # The wheel, the archive, the action and the image, with the program that the tests use.
 step_release() {
-    cargo build
+    cargo build "${profile[@]}"
     ci/release --program "$tribunal" "$runs/dist"
     .ci/try-release "$runs/dist"
 }
 
 # Millions of states and histories, with an optimised checker and optimised protocols.
 step_long_sweeps() {
-    local optimised=(cargo test --config .ci/optimised.toml --no-fail-fast)
+    local optimised=(cargo test "${profile[@]}" --config .ci/optimised.toml --no-fail-fast)
     "${optimised[@]}" --workspace --test '*' -- --ignored long_sweeps::
     "${optimised[@]}" --package tribunal-checker --lib -- --ignored long_sweeps::
 

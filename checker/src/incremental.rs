@@ -512,7 +512,7 @@ mod tests {
         use super::*;
 
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn recorded_objects_are_judged_as_their_whole_histories_are() {
             let recorded = [
                 recorded_agrees::<Counter> as fn(&str, &[Sample<'_>]),

@@ -25,7 +25,7 @@ macro_rules! swept {
     (@part $check:ident, $part:literal, sweeps) => {
         mod sweeps {
             #[test]
-            #[ignore = "a sweep: run by .ci/run"]
+            #[ignore = "a sweep: run by .ci/run all"]
             fn in_part() {
                 super::super::$check($part);
             }

@@ -453,7 +453,7 @@ mod sweeps {
 
     /// One test, since what others hold would count.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn no_check_holds_more_than_it_may() {
         searches_within_limit(Spec::Stack, &["push", "pop"], does);
         sorts_within_limits(Spec::Register, "write", "read");

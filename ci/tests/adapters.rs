@@ -181,7 +181,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn nodes_that_run_elsewhere_are_struck_by_commands() {
         let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 100);
@@ -206,7 +206,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_command_that_does_nothing_is_no_fault() {
         let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 150);
@@ -226,7 +226,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_driver_is_called_wrong_only_if_its_failed_write_takes_effect() {
         for (mode, code, expected) in [
             ("right", 0, "That is right if it had not sent the write"),
@@ -246,7 +246,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_new_system_works_at_once() {
         let folder = TestFolder::new();
         let system = sample(folder.path());
@@ -287,7 +287,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_says_why_it_has_no_partitions_and_no_leader() {
         let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 50);
@@ -305,7 +305,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_server_that_loses_its_last_write_when_it_is_killed_is_refuted() {
         let folder = TestFolder::new();
         let system = sample(folder.path());
@@ -323,7 +323,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_switch_either_works_or_is_refused_with_a_remedy() {
         let out = TestFolder::new();
         let flags = ["--net", "switch", "--time", "1s", "--faults", "none"];
@@ -335,13 +335,13 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn nodes_that_know_nothing_of_each_other_are_refuted() {
         refutes_separate_nodes("proxy");
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_does_not_sync_is_refuted_by_a_power_loss() {
         let folder = TestFolder::new();
         let system = sample(folder.path());
@@ -354,7 +354,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_is_wrong_with_a_system_is_said_with_its_place() {
         let folder = TestFolder::new();
         for (name, from, to, expected) in [
@@ -420,7 +420,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_trusts_the_time_of_day_is_refuted_once_a_clock_is_moved() {
         let folder = TestFolder::new();
         let system = sample(folder.path());
@@ -433,7 +433,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_check_that_fails_stops_the_nodes_that_it_started() {
         let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 200);
@@ -460,7 +460,7 @@ mod needs_switch {
     use super::*;
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn our_own_nodes_live_on_a_switch_as_well() {
         let out = TestFolder::new();
         let out = out.path().to_str().unwrap();
@@ -489,7 +489,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_killed_harness_leaves_nothing_on_a_switch() {
         let folder = TestFolder::new();
         let system = sample(folder.path());
@@ -509,7 +509,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn nodes_that_know_nothing_of_each_other_are_refuted() {
         refutes_separate_nodes("switch");
     }
@@ -520,7 +520,7 @@ mod needs_postgres {
     use super::*;
 
     #[test]
-    #[ignore = "needs PostgreSQL, and a user other than root: run by .ci/run"]
+    #[ignore = "needs PostgreSQL, and a user other than root: run by .ci/run all"]
     fn postgres_is_judged_by_what_its_level_promises() {
         let folder = TestFolder::new();
         let system = "postgres-repeatable-read";

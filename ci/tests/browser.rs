@@ -34,7 +34,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn runs_are_listed_and_compared() {
         let folder = TestFolder::new();
         let mut served = crate::serve::runs(folder.path());
@@ -52,7 +52,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn the_address_of_the_explorer_opens_its_path() {
         let explorer = Explorer::start("explore raft --bug vote-not-persisted --address");
         let open = |hash: &str| opened(&format!("http://{}/#{hash}", explorer.address), 1280);
@@ -88,7 +88,7 @@ mod needs_browser {
         };";
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn two_leaders_are_seen_and_no_button_moves_on_the_way() {
         let explorer = Explorer::start("explore raft --bug vote-not-persisted --address");
         let mut tab = Tab::start();
@@ -145,7 +145,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn the_state_of_a_node_stays_text() {
         let explorer = Explorer::start("explore raft --address");
         let mut tab = Tab::start();
@@ -183,7 +183,7 @@ mod needs_browser {
         return [boxes, boxes.filter(a => boxes.some(b => meet(a, b)))].map(list => list.map(it => it.words));";
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn each_node_has_a_lane_and_no_label_overlaps_another() {
         let folder = TestFolder::new();
         let steps = [
@@ -210,7 +210,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn the_final_reads_do_not_set_the_scale_of_the_rate() {
         let run = TestFolder::new();
         // One read in each of 10 seconds, and then 50 at once.
@@ -244,7 +244,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn services_have_a_map_and_their_logs_stay_text() {
         let run = TestFolder::new();
         let write = |file: &str, text: &str| fs::write(run.path().join(file), text).unwrap();
@@ -316,7 +316,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn a_witness_shows_the_restart_between_its_operations() {
         let [of_set, of_lists] = [(); 2].map(|()| TestFolder::new());
         let mut tab = Tab::start();
@@ -357,7 +357,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn a_run_is_a_page_that_can_be_zoomed() {
         let out = TestFolder::new();
         let out = out.path().to_str().unwrap();
@@ -411,7 +411,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn what_is_wrong_stands_above_the_witness() {
         let run = TestFolder::new();
         let file = |name: &str| run.path().join(name).to_str().unwrap().to_owned();
@@ -457,7 +457,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn texts_of_others_turn_nothing_else_and_are_cut() {
         let folder = TestFolder::new();
         let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
@@ -486,7 +486,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn transactions_in_a_cycle_are_joined_by_arrows() {
         let folder = TestFolder::new();
         let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
@@ -512,7 +512,7 @@ mod needs_browser {
     }
 
     #[test]
-    #[ignore = "needs a browser: run by .ci/run"]
+    #[ignore = "needs a browser: run by .ci/run all"]
     fn the_way_to_a_violation_is_a_page() {
         let out = TestFolder::new();
         let page = out.path().join("way.html");

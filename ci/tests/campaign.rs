@@ -128,7 +128,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn transactions_are_blocked_while_their_coordinator_is_gone_and_decided_afterwards() {
         let (_out, path) = folder();
         let place = ["--faults", "crash-at", "--crash-after", "persist:commit#1"];
@@ -159,13 +159,13 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn transactions_tell_a_right_version_from_a_wrong_one() {
         tells_apart("list-append", "locks-let-go-at-vote", "isolation");
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn members_leaders_and_logs_change_under_load_and_faults() {
         let (_out, path) = folder();
         let asked = ["membership", "transfer", "compact"];
@@ -189,7 +189,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_that_is_to_stop_ends_at_the_first_violation_and_keeps_everything() {
         let (out, path) = folder();
         let bug = ["run", "raft", "--bug", "local-read-at-follower"];
@@ -223,7 +223,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_cluster_left_running_stays_until_ctrl_c_and_leaves_nothing() {
         let (out, path) = folder();
         let more = [
@@ -258,7 +258,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_night_that_finds_something_says_what_and_how_to_repeat_it() {
         let (_out, path) = folder();
         let bug = ["soak", "raft", "--bug", "local-read-at-follower"];
@@ -283,7 +283,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_replay_has_the_same_schedule_and_campaign() {
         let (_out, path) = folder();
         let (_, first, stderr) = run(&["--time", "3s", "--seed", "77", "--out", &path]);
@@ -298,7 +298,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_wrong_version_that_runs_are_not_known_to_show_is_noted() {
         let (_out, path) = folder();
         let more = ["--time", "1s", "--faults", "none", "--out", &path, "--bug"];
@@ -311,7 +311,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn several_runs_of_one_campaign_have_seeds_of_their_own_and_the_worst_verdict() {
         let (_out, path) = folder();
         let more = [

@@ -54,7 +54,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn atomic_persists_do_not_claim_a_mistake_that_needs_staged_ones() {
         let words = "check single-decree --seed-count 0 --host";
         assert!(valid_text(&format!("{words} staged")).contains("find 1 of 1"));

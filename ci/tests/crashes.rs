@@ -208,7 +208,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_time_limit_keeps_a_violation_that_it_leaves_no_time_to_confirm() {
         // The first restart has forgotten the log at its second start, and later starts hang.
         let counts = "open('../starts', 'a').write('x')\n\
@@ -224,13 +224,13 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_store_that_syncs_in_any_correct_way_is_valid() {
         are_valid(&["map", "dsync", "unlinked"]);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_sync_that_linux_refuses_or_ignores_makes_nothing_safe() {
         for way in [
             "msync-unaligned",
@@ -248,7 +248,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn rare_ways_to_store_data_are_recorded() {
         for way in ["splice-dsync", "msync-renamed", "tmpfile", "attribute"] {
             let (code, report) = log_verdict(way, ONE_ROUND);
@@ -257,7 +257,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_recovery_that_leaves_a_torn_record_in_its_log_is_found() {
         let folder = TestFolder::new();
         assert_eq!(crashes(folder.path(), None, &["--kill"]).0, 0);
@@ -274,7 +274,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_refusal_after_a_crash_of_the_first_start_is_reported_and_not_counted() {
         let folder = TestFolder::new();
         let (code, report) = run(&set_up(folder.path(), Some((SNAPSHOT_STORE, "dsync"))), &[]);
@@ -287,7 +287,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_kept_disk_on_which_the_node_does_not_start_gives_the_same_result_again() {
         let folder = TestFolder::new();
         let (code, report) = crashes(folder.path(), Some("rename-before-data"), &["--keep"]);
@@ -318,7 +318,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_recovery_that_rewrites_its_log_in_place_loses_it_in_a_second_crash() {
         let (code, report) = log_verdict("rewrites-in-place", &[]);
 
@@ -333,7 +333,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_rename_without_a_sync_of_its_folder_loses_a_commit_at_any_level() {
         let (code, report) = verdict("rename-without-folder", &["--workload", "list-append"]);
         let case = &report["cases"][0];
@@ -351,7 +351,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_node_keeps_its_umask_and_sees_no_eintr() {
         for way in ["umask", "signals"] {
             let (code, report) = log_verdict(way, ONE_ROUND);
@@ -360,7 +360,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn further_clusters_find_the_paths_and_addresses_of_the_first() {
         let folder = TestFolder::new();
         let (code, report) = run(
@@ -378,7 +378,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_built_in_cluster_with_several_clients_is_valid() {
         let out = TestFolder::new();
         let words =
@@ -394,7 +394,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_power_failure_changes_the_boot_id_and_a_kill_does_not() {
         let (code, report) = log_verdict("boot-id", ONE_ROUND);
         assert_eq!(code, i32::from(lacks_namespaces(&report)), "{report}");
@@ -409,7 +409,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_queue_may_lose_only_the_element_of_a_dequeue_that_the_crash_cut_off() {
         // A kill between the write of a dequeue and its answer takes the element away.
         let (code, report) = queue_verdict("nothing", &["--kill"]);
@@ -421,13 +421,13 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_store_that_syncs_correctly_is_valid() {
         are_valid(&["rename"]);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
         let folder = TestFolder::new();
         let mut words = set_up(folder.path(), Some((LOG_STORE, "syncfs-elsewhere")));
@@ -453,7 +453,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn memory_that_is_never_synced_survives_a_kill_and_no_power_failure() {
         let (code, report) = verdict("map-unsynced", &["--kill"]);
         assert_eq!(code, 0, "{report}");
@@ -462,7 +462,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn without_a_complete_recording_the_verdict_is_unknown() {
         for (way, reason) in [
             ("memory", "no node changed a file"),
@@ -478,7 +478,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_loss_that_comes_only_after_the_second_kill_is_told_as_such() {
         let (code, report) = log_verdict("forgets-at-start", ONE_ROUND);
 

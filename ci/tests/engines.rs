@@ -107,7 +107,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn stateright_is_the_default_unless_a_flag_needs_files() {
         let folder = TestFolder::new();
         let path = folder.path().to_str().unwrap();

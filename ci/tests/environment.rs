@@ -63,7 +63,7 @@ mod needs_switch {
     use super::*;
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_run_that_ignores_the_end_of_its_terminal_goes_on_to_a_verdict() {
         survives_the_end_of_its_terminal("switch");
     }
@@ -73,7 +73,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn clients_have_as_many_files_as_the_harness_may_have() {
         let out = TestFolder::new();
         let (code, report, stderr) = run("ulimit -Sn 100", "150", out.path());
@@ -84,7 +84,7 @@ mod sweeps {
 
     /// As `nohup` starts it.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_that_ignores_the_end_of_its_terminal_goes_on_to_a_verdict() {
         survives_the_end_of_its_terminal("proxy");
     }

@@ -336,7 +336,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_saved_path_is_continued_at_its_violation() {
         let folder = TestFolder::new();
         let page = folder.path().join("way.html");
@@ -369,7 +369,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_model_can_be_explored_to_its_first_goal() {
         let (_, systems, _) = json(&["list", "systems"]);
         let is_checked = |it: &&Value| it["check"] == true;

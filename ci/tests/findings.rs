@@ -139,7 +139,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "needs the overflow checks of a debug build: run by .ci/run"]
+    #[ignore = "needs the overflow checks of a debug build: run by .ci/run all"]
     fn a_node_that_panics_is_invalid() {
         let mut raft = raft_with_writes();
         raft.fault("fault kill n2");

@@ -89,19 +89,19 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn nodes_that_exit_once_after_a_crash_are_valid_everywhere() {
         assert_codes("none", 4, [0; 4]);
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_sync_of_the_wrong_file_is_found_wherever_the_power_fails() {
         assert_codes("syncs-wrong-file", 1, [1, 1, 1, 0]);
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_node_that_never_comes_back_has_one_reason_everywhere() {
         for ends in assert_codes("stays-locked", 1, [1, 1, 1, 254]) {
             for (_, report) in &ends[..3] {
@@ -111,7 +111,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn more_time_for_a_restart_is_advised_only_if_the_node_makes_progress() {
         for (flaw, advice) in [
             (
@@ -138,7 +138,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_node_that_needs_io_uring_gets_it_and_its_disk_counts_as_untested() {
         let folder = store("node", "needs-io-uring");
         let (code, report) = run_in(&folder, &format!("{RUN} --nodes 1"));
@@ -150,7 +150,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_node_that_needs_io_uring_only_to_recover_is_not_accused() {
         let folder = store("node", "recovers-with-io-uring");
         edit_manifest(&folder, "restarts = 'on-failure'", "");
@@ -161,7 +161,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_crash_loop_is_blamed_and_not_the_node_that_waits_for_it() {
         let folder = store("node", "waits-for-n2");
         let (code, report) = run_in(&folder, "run system.toml --nodes 2");
@@ -170,7 +170,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_node_at_a_wrong_address_is_told_so() {
         let (code, report) = run_in(&store("node", "on-localhost"), "run system.toml --nodes 1");
         assert_eq!(code, 254, "{report}");
@@ -182,7 +182,7 @@ mod needs_switch {
 
     /// The start has an hour, so it must end because its cause is known.
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_crash_loop_ends_the_start_with_its_last_error() {
         let folder = folder_with(
             "[limits]
@@ -201,7 +201,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn jobs_and_services_that_wait_for_each_other_start_side_by_side() {
         let folder = folder_with(
             "[service.first]
@@ -220,7 +220,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_kill_closes_a_connection_and_a_power_loss_leaves_it_open_until_it_is_used() {
         const REQUEST: &[u8] = b"[\"write\", 1, 7]\n";
         let system = UpSystem::start_in(store("node", "none"), "system.toml --nodes 1");

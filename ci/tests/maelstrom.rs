@@ -64,7 +64,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn nodes_that_flood_each_other_are_stopped() {
         let (code, answer, stderr) =
             run("flood.py", &["--workload", "echo", "--time-limit", "100"]);
@@ -78,7 +78,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_node_gets_its_verdict_with_the_flags_of_maelstrom() {
         let (code, answer, stderr) = run("node.py", &["--workload", "echo", "--node-count", "2"]);
         assert_eq!(
@@ -102,7 +102,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_node_n0_may_answer_the_clients_of_all() {
         let flags = "-w lin-kv --node-count 3 --concurrency 2n --log-stderr --availability 0.1";
         let (code, answer, stderr) = run("hub.py", &flags.split(' ').collect::<Vec<_>>());

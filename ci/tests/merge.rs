@@ -65,7 +65,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn parts_of_a_check_add_up_and_a_missing_or_doubled_one_is_named() {
         let root = TestFolder::new();
         let again = TestFolder::new();

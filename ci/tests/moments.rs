@@ -100,7 +100,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_kill_at_a_rename_finds_the_mistake_and_the_report_names_the_moment() {
         let kill = r#"{"after": {"rename": 2}, "file": "journal", "for": "100ms", "fault": "kill", "targets": ["n1"]}"#;
         let (code, report) = Store::new().run(kill, "--set mistake=deletes-first", is_invalid);
@@ -111,7 +111,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn faults_hit_a_node_that_is_still_starting_and_a_missed_moment_leaves_the_verdict_alone() {
         let faults = r#"
         {"at": "100ms", "for": "500ms", "fault": "kill", "targets": ["n1"]},

@@ -41,7 +41,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn on_localhost_a_cut_peer_is_silent_and_a_dead_one_refuses() {
         let folder = store(MANIFEST, FIXED_PORTS);
         let schedule = r#"{"faults": [
@@ -64,7 +64,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_store_on_localhost_passes_the_check_with_the_line_that_its_error_names() {
         let manifest = MANIFEST.replace("{address}:{port}", "localhost:700{number}");
         let (code, report) = run_in(
@@ -81,7 +81,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn crashes_starts_all_nodes_if_one_does_not_serve() {
         let command = "crashes system.toml --kill --writes 2 --one-round --workload-only --jobs 1";
         let (code, report) = run_in(&store(MANIFEST, "ports = [7001]"), command);

@@ -125,7 +125,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_correct_version_does_not_follow_the_path_of_a_wrong_one() {
         let folder = TestFolder::new();
         let page = folder.path().join("way.html");
@@ -159,7 +159,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn real_processes_repeat_the_paths_of_twenty_wrong_versions() {
         let is_one = |system: &str, name: &str| {
             let mut all = WRONG.iter().filter(|(its, _)| *its == system);

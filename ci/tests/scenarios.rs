@@ -24,7 +24,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_suite_lists_the_scenarios_of_a_default_run() {
         let folder = TestFolder::new();
         let suite =
@@ -50,7 +50,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn no_restart_follows_a_promised_failover_that_did_not_come() {
         take_whole_host();
         let folder = TestFolder::new();
@@ -98,7 +98,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_node_that_refuses_after_a_restart_is_found_and_found_again() {
         take_whole_host();
         let (folder, end) = run_with("refuses", 2);
@@ -110,7 +110,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn writes_must_work_again_before_the_next_fault() {
         take_whole_host();
         let (_folder, end) = run_with("only-reads", 1);
@@ -119,14 +119,14 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_node_that_hangs_in_its_recovery_is_a_violation() {
         take_whole_host();
         assert_outage(&run_with("hangs", 1).1, "did not get ready");
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_recovery_that_still_makes_progress_is_not_blamed() {
         let (_folder, (code, report)) = run_with("recovers-slowly", 1);
         assert_eq!(code, 2, "{report}");

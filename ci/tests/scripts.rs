@@ -31,7 +31,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_replay_says_whether_the_failure_is_back_gone_or_out_of_reach() {
         let steps = ["partition leader", "await 25 writes"];
         let folder = with_campaign(&format!("{BUG}\nfailed = '7 of 36'"), &steps);
@@ -63,7 +63,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn transactions_are_checked_between_rounds_and_a_suite_shrinks_an_unexpected_failure() {
         let keys = "system = 'two-phase'\nworkload = 'list-append'\nbug = 'locks-let-go-at-vote'";
         let folder = with_campaign(keys, &["sleep 1s"]);
@@ -84,7 +84,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_folder_with_paced_and_last_has_all_its_faults_again() {
         let folder = TestFolder::new();
         let schedule = include_str!("scripts/77e7c17a/schedule.json");

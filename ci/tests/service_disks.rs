@@ -75,7 +75,7 @@ mod needs_switch {
     use super::*;
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn services_restart_in_order_on_the_disks_of_those_that_write_files() {
         let folder = TestFolder::new();
         let system = create_system(folder.path());
@@ -100,7 +100,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_loss_is_reported_and_kept_under_the_name_of_its_service() {
         let folder = TestFolder::new();
         let system = create_system(folder.path());
@@ -125,7 +125,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn adapter_check_shows_pauses_and_kills_each_service() {
         let folder = TestFolder::new();
         let system = create_system(folder.path());

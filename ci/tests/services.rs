@@ -132,7 +132,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn services_have_their_names_and_every_edge_gets_faults() {
         let stack = Stack::new(MANIFEST);
         let (done, report) = stack.run("--nodes app=3 --faults kill,lost-answers");
@@ -171,7 +171,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_lost_answer_shows_a_blind_retry_and_the_run_can_be_repeated() {
         let stack = Stack::new(MANIFEST);
         let flags = "--set BUG=blind-retry --faults lost-answers --targets app->store --time 4s \
@@ -187,7 +187,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_pool_that_never_reconnects_is_named_with_its_edge() {
         let stack = Stack::new(MANIFEST);
         let flags = "--set BUG=never-reconnects --faults kill --targets store --time 3s";
@@ -202,7 +202,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_worker_that_exits_under_a_fault_is_told_of_restarts() {
         let stack = Stack::new(&MANIFEST.replace("restarts = \"on-failure\"\n", ""));
         let (done, report) = stack.run("--faults kill --targets store --time 2s");
@@ -220,7 +220,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_fault_on_an_edge_without_traffic_is_repeated_and_the_real_edges_are_named() {
         let stack = Stack::new(MANIFEST);
         let (done, report) = stack.run("--faults client-cut --targets app->worker --time 2s");
@@ -239,7 +239,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_service_may_end_some_seconds_after_a_disk_error() {
         let stack = Stack::new(MANIFEST);
         let schedule = stack.0.path().join("faults.json");
@@ -255,7 +255,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_node_is_restarted_when_what_it_depends_on_is_ready() {
         let stack = Stack::new(MANIFEST);
         let schedule = stack.0.path().join("faults.json");
@@ -269,7 +269,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_service_that_does_not_start_is_shown_with_its_log() {
         let store = r#"["python3", "{here}/services.py", "store"]"#;
         let idle = "[\"sh\", \"-c\", \"echo no licence; exec sleep 600\"]\nlimits.start = \"2s\"";

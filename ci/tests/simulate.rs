@@ -190,7 +190,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_chosen_workload_drives_every_seed() {
         let folder = TestFolder::new();
         let file = folder.path().join("events");
@@ -222,7 +222,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_transaction_that_never_ends_is_left_behind() {
         let (code, answer, _) =
             answered(&["simulate", "two-phase", "--bug", "in-doubt-nobody-is-asked"]);
@@ -235,7 +235,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_whole_check_has_seeds_before_and_after_its_searches() {
         let (code, report, _) = answered(&["check", "single-decree", "--seeds", "50"]);
         assert_eq!((code, &report["seeds_run"]), (0, &60.into()), "{report}");
@@ -244,7 +244,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_same_seeds_give_the_same_answer_on_any_number_of_threads() {
         let (code, first) = run_seeds(&["--seeds", "1..40"]);
         assert_eq!((code, &first["verdict"]), (0, &"valid".into()), "{first}");

@@ -392,7 +392,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_specification_judges_histories_of_either_format() {
         let (_, listed, _) = json(&["list", "specs"]);
         let items = listed["items"].as_array().expect("a list");

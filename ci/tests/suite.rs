@@ -227,7 +227,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_that_failed_stays_if_there_was_no_time_to_make_it_smaller() {
         let folder = TestFolder::new();
         let file = |name: &str| folder.path().join(name).to_string_lossy().into_owned();

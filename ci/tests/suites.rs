@@ -150,7 +150,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_suite_can_be_read() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites");
         let mut count = 0;

@@ -191,13 +191,13 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_first_run_of_the_manual_ends_with_one_screen() {
         assert_valid_on_one_screen(&Workplace::new().run_on_terminal("run raft --seed 1"));
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_perform_that_returns_no_pair_is_named_with_its_line() {
         let place = Workplace::with_system();
         place.edit("mine/driver.py", "return \"ok\", answer", "return answer");
@@ -210,7 +210,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_system_of_ones_own_gets_one_screen_and_its_tables_on_request() {
         let place = Workplace::with_system();
         assert_valid_on_one_screen(&place.run_on_terminal("run mine --time 1s --faults none"));
@@ -220,7 +220,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn an_invalid_run_shows_its_evidence_and_how_to_shrink_it() {
         let bug = "run raft --bug local-read-at-follower";
         let run = Workplace::new().run(&format!(
@@ -239,7 +239,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn only_a_cluster_is_told_that_its_replicas_were_not_compared() {
         let place = Workplace::with_system();
         for (nodes, is_told) in [(1, false), (3, true)] {

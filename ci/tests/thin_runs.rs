@@ -101,7 +101,7 @@ mod sweeps {
     use crate::support::{command, done, object, short_deadline};
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_soak_counts_the_outage_of_a_run_that_it_cuts_short() {
         let system = ThinSystem::new();
         let mut words = system.arguments("--time 1h --faults none --set flaw=down --swarm=false");
@@ -115,7 +115,7 @@ mod sweeps {
 
     /// A node answers no read until the deadline, and the harness stands still for a part of that time.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_deadline_that_is_missed_for_lack_of_time_is_unknown() {
         let system = ThinSystem::new();
         let deadline = short_deadline(&system.0, "6s");
@@ -142,7 +142,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_node_whose_operations_time_out_does_not_refuse() {
         let system = ThinSystem::new();
         let deadline = short_deadline(&system.0, "6s");
@@ -154,7 +154,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_node_whose_operations_time_out_is_not_healed() {
         let system = ThinSystem::new();
         let manifest = format!("{MANIFEST}[limits]\nrestart = \"1s\"\n");
@@ -169,7 +169,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_fault_is_added_if_nothing_took_effect_under_the_others() {
         let flags =
             format!("--time 1s --faults nap --targets nap:one {ONE_CLIENT} --set flaw=first-nap");
@@ -189,7 +189,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_log_is_read_to_its_end_through_short_polls() {
         let system = ThinSystem::new();
         let flags = "--workload log --faults none --keys 1";
@@ -206,7 +206,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_schedule_under_which_nothing_takes_effect_is_unknown_and_a_series_keeps_the_note() {
         let system = ThinSystem::new();
         let schedule =
@@ -229,7 +229,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_scheduled_fault_that_has_to_wait_is_reported() {
         let system = ThinSystem::new();
         let pause = r#"{"at":"0s","for":"3s","fault":"pause","targets":["n1"]}"#;
@@ -242,7 +242,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn writes_that_no_final_read_returns_make_a_run_unknown() {
         let flags = "--workload list-append --level read-committed --txn-keys 1 --faults none";
         let (code, report, stderr) =
@@ -254,7 +254,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
         let system = ThinSystem::new();
         let schedule = system.schedule(r#"{"at":"0s","for":"2s","fault":"nap","targets":"all"}"#);

@@ -93,7 +93,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_restart_that_hangs_is_cut() {
         let store = Store::new();
         let hangs = format!(
@@ -112,7 +112,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_checker_that_hangs_is_cut() {
         let store = Store::new();
         let check = "\n[workload.register]\ncheck = ['sh', '{here}/check.sh', '{history}']\n[node]";
@@ -132,7 +132,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_long_load_is_cut_and_its_time_is_named() {
         let store = Store::new();
         let history = format!("{}/latest/history.jsonl", store.out);

@@ -168,7 +168,7 @@ mod needs_languages {
     "#;
 
     #[test]
-    #[ignore = "needs Node.js: run by .ci/run"]
+    #[ignore = "needs Node.js: run by .ci/run all"]
     fn node_js_loses_power_although_it_asks_for_io_uring() {
         let folder = TestFolder::new();
         fs::write(folder.path().join("system.toml"), MANIFEST).unwrap();
@@ -199,7 +199,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_cut_lies_between_its_two_services_and_a_failure_is_on_the_page() {
         let stack = start_stack("");
         assert_eq!(stack.send("app-1", "increment a"), "1");
@@ -234,7 +234,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_fault_without_effect_makes_the_run_unknown_unless_it_is_optional() {
         for (flag, expected) in [("", 2), (" --optional", 0)] {
             let stack = start_stack("");
@@ -251,7 +251,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_power_loss_takes_unsynced_writes_from_before_it_and_a_kill_does_not() {
         let stack = start_stack("");
         assert_eq!(stack.send("store", "increment a first"), "1");
@@ -284,7 +284,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_wrong_order_is_refused_and_leaves_no_trace() {
         let raft =
             UpSystem::raft("--net proxy --faults kill,pause,partition,loss,crash-at,client-cut");
@@ -318,7 +318,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn ctrl_c_and_a_closed_input_end_the_run_in_an_orderly_way() {
         for is_signalled in [true, false] {
             let mut raft = UpSystem::raft("");
@@ -341,7 +341,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn among_several_systems_a_command_does_not_guess() {
         let first = UpSystem::raft("");
         let out = first.folder.path().join("tribunal-runs");

@@ -390,7 +390,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_check_goes_on_by_the_command_that_it_ends_with() {
         let folder = TestFolder::new();
         let kept = folder.path().join("kept").to_string_lossy().into_owned();
@@ -426,7 +426,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn ctrl_c_ends_a_check_in_unknown_with_what_was_covered() {
         // Far more than anybody would wait for.
         let (code, answer) =

@@ -94,13 +94,13 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_kind_of_history_gets_the_right_verdict() {
         assert_verdicts(include_str!("user_histories.json"));
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn histories_of_jepsen_and_maelstrom_get_the_right_verdict() {
         assert_verdicts(include_str!("jepsen_histories.json"));
     }

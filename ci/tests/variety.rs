@@ -119,7 +119,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn crashes_reach_the_syncs_of_maintenance() {
         let store = Store::new();
         let code_with = |flags: &str| {
@@ -132,7 +132,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn maintenance_is_on_the_timeline() {
         let store = Store::new();
         let report = store.run("--sizes small", 0);
@@ -144,7 +144,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn pressure_comes_first_and_is_judged() {
         let report = Store::new().run("--pressure 1s --sizes small", 0);
         let mut phases = report["phases"].as_array().unwrap().iter();
@@ -156,7 +156,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_soak_finds_what_needs_another_workload_and_replay_repeats_the_choice() {
         let store = Store::new();
         let words = store.words(
@@ -178,7 +178,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_node_that_lost_its_disk_is_prepared_again() {
         let store = Store::new();
         let fields = "ports = [7000]\ndamage = ['journal']\nprepare = ['sh', '-c', 'echo >>{here}/prepared']";
@@ -198,7 +198,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_large_value_is_checked_whole_and_only_sent_to_a_driver_that_takes_it() {
         let store = Store::new();
         let report = store.run("--set mistake=cuts-values", 1);
@@ -214,7 +214,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_watch_that_drops_events_is_refuted() {
         let store = Store::new();
         store.run("--workload watch", 0);

@@ -823,7 +823,7 @@ mod sweeps {
     use crate::support::{object, said, start_telling};
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn ctrl_c_leaves_unknown_what_is_not_decided() {
         // Many operations at a time on a stack of few values.
         let (mut drawn, mut text) = (7_u64, String::new());
@@ -862,7 +862,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_streamed_file_of_jepsens_gets_the_report_and_the_questions_of_a_whole_one() {
         let call = |f: &str, asked: &str, found: &str| {
             let line = |kind, value| {
@@ -907,7 +907,7 @@ mod sweeps {
 
     #[test]
     #[cfg(target_os = "linux")]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_known_violation_outlasts_the_memory() {
         let endless = format!(
             r#"{{"op":"write","start":1,"end":2,"value":[{}0]}}"#,
@@ -941,7 +941,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn registers_are_judged_in_less_memory_than_their_events_take() {
         let judge = |seen, flags: &[&str]| {
             let (_folder, path) = file("long.jsonl", &long_history(seen));

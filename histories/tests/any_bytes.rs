@@ -155,7 +155,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_is_too_long_or_too_deep_is_refused_and_not_held() {
         /// So many bytes, made while they are read.
         struct Endless(&'static [u8], usize);

@@ -1465,7 +1465,7 @@ mod sweeps {
     /// Two nodes want a processor all the time, and one gets it.
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     async fn a_starved_node_has_little_of_a_processor() {
         let run = run_with(
             "[ $0 != n3 ] || exec sleep 1000; while :; do :; done",
@@ -1495,7 +1495,7 @@ mod sweeps {
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     async fn files_on_a_full_disk_grow_no_longer_and_all_others_do() {
         let run = run_with(SYNCS, false).await;
         let length = |name: &str| {

@@ -463,7 +463,7 @@ mod tests {
         use super::*;
 
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn many_searches_look_at_the_limits_as_often_as_one() {
             let limits = Limits {
                 memory: Some(1),

@@ -722,7 +722,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_wrong_key_is_not_stuck_behind_a_hard_one() {
         let mut both = hard();
         let wrong = [

@@ -71,7 +71,7 @@ mod tests {
         use super::*;
 
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn a_multiset_keeps_the_laws() {
             check::<Multiset>(
                 &["null", "[1,1,2]"],

@@ -519,7 +519,7 @@ mod tests {
         use super::*;
 
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn what_the_catalogue_says_shows_a_wrong_version_can_be_typed() {
             let words = |command: &'static str, system: &'static str, bug: &Bug| {
                 let args = match command {

@@ -42,7 +42,7 @@ mod sweeps {
     const KILL: &str = r#"{"faults": [{"after": {"ok": 150}, "for": "100ms", "fault": "kill", "targets": ["n1"]}]}"#;
 
     #[test]
-    #[ignore = "waits for deadlines: run by .ci/run"]
+    #[ignore = "waits for deadlines: run by .ci/run all"]
     fn the_folder_of_a_run_shows_what_became_of_its_jobs() {
         let folder = TestFolder::new();
         for (name, text) in [

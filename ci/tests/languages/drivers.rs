@@ -291,7 +291,7 @@ mod needs_examples {
     use super::*;
 
     #[test]
-    #[ignore = "needs the examples, which `cargo test` builds: run by .ci/run"]
+    #[ignore = "needs the examples, which `cargo test` builds: run by .ci/run all"]
     fn other_errors_of_rusts_parsers_are_reported_unless_the_answer_is_cut_short() {
         let rust = Language::Rust;
         assert_unreadable(rust, ("parse-and-unwrap", "<html>"), "expected value");
@@ -306,7 +306,7 @@ mod needs_languages {
     use super::*;
 
     #[test]
-    #[ignore = "needs Go: run by .ci/run"]
+    #[ignore = "needs Go: run by .ci/run all"]
     fn an_answer_that_does_not_fit_a_type_of_go_is_reported() {
         for count in ["-1", "256", "0.5", "null", "\"7\""] {
             let answer = format!(r#"{{"count":{count}}}"#);
@@ -318,7 +318,7 @@ mod needs_languages {
     }
 
     #[test]
-    #[ignore = "needs Node.js: run by .ci/run"]
+    #[ignore = "needs Node.js: run by .ci/run all"]
     fn a_stray_rejection_ends_the_driver_unless_it_is_from_the_network() {
         let mut running = RunningDriver::start(Language::JavaScript);
         let reset = text("ECONNRESET");

@@ -28,13 +28,13 @@ macro_rules! test_in_js_and_go {
                 use super::Language;
 
                 #[test]
-                #[ignore = "needs Node.js: run by .ci/run"]
+                #[ignore = "needs Node.js: run by .ci/run all"]
                 fn js() {
                     super::super::$test(Language::JavaScript);
                 }
 
                 #[test]
-                #[ignore = "needs Go: run by .ci/run"]
+                #[ignore = "needs Go: run by .ci/run all"]
                 fn go() {
                     super::super::$test(Language::Go);
                 }
@@ -53,7 +53,7 @@ macro_rules! test_in {
     (rust, $test:ident) => {
         mod needs_examples {
             #[test]
-            #[ignore = "needs the examples, which `cargo test` builds: run by .ci/run"]
+            #[ignore = "needs the examples, which `cargo test` builds: run by .ci/run all"]
             fn rust() {
                 super::super::$test(super::Language::Rust);
             }

@@ -36,13 +36,13 @@ mod needs_languages {
     use super::*;
 
     #[test]
-    #[ignore = "needs Go: run by .ci/run"]
+    #[ignore = "needs Go: run by .ci/run all"]
     fn slices_that_overlap_are_a_mistake() {
         assert_refuses(Language::Go, "overlap", &["`parts.first`", "`parts.again`"]);
     }
 
     #[test]
-    #[ignore = "needs Node.js: run by .ci/run"]
+    #[ignore = "needs Node.js: run by .ci/run all"]
     fn what_javascript_hides_from_a_copy_is_a_mistake() {
         assert_refuses(Language::JavaScript, "private", &["begin with #"]);
         assert_refuses(Language::JavaScript, "static", &["a static field"]);
@@ -50,7 +50,7 @@ mod needs_languages {
     }
 
     #[test]
-    #[ignore = "needs Node.js: run by .ci/run"]
+    #[ignore = "needs Node.js: run by .ci/run all"]
     fn relying_on_the_order_of_a_map_is_a_mistake() {
         let job = r#"{"owner":"c1","job":"a"}"#;
         let calls = [
@@ -63,7 +63,7 @@ mod needs_languages {
     }
 
     #[test]
-    #[ignore = "needs Node.js 22.18, which runs TypeScript: run by .ci/run"]
+    #[ignore = "needs Node.js 22.18, which runs TypeScript: run by .ci/run all"]
     fn a_model_in_typescript_takes_its_arguments_by_name() {
         let calls = [
             ("hold", r#"{"seat":1,"customer":"c1"}"#, "true"),

@@ -28,7 +28,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn quick_commands_do_what_their_page_says() {
         let mut count = 0;
         for (page, text) in pages() {

@@ -10,7 +10,7 @@ mod sweeps {
     use crate::support::{TestFolder, command, done};
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_tutorial_leads_from_a_server_to_a_suite_that_fails_until_it_is_fixed() {
         let printed = follow_page("docs/tutorial.md", |_| {});
 
@@ -25,7 +25,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_tutorial_leads_from_a_bug_of_a_cluster_to_a_test_and_a_new_scenario() {
         let printed = follow_page("docs/tutorial-cluster.md", |folder| {
             limit_rounds(&folder.join("forgotten-vote.toml"));

@@ -400,7 +400,7 @@ mod sweeps {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     async fn a_node_crashes_between_two_outputs_where_it_is_asked_to() {
         for (after, of, answered) in [
             ("persist", None, false),
@@ -437,7 +437,7 @@ mod sweeps {
     }
 
     #[tokio::test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     async fn raft_keeps_every_acknowledged_write_when_all_nodes_are_killed_again_and_again() {
         let mut cluster = Cluster::new("raft", 3);
         cluster.arguments = vec!["--checkpoint-bytes", "2000"];
@@ -469,7 +469,7 @@ mod sweeps {
     }
 
     #[tokio::test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     async fn a_client_does_not_know_what_became_of_a_write_that_a_paused_leader_swallowed() {
         let mut cluster = Cluster::new("raft", 1);
         cluster.start(1);

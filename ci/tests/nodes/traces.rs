@@ -142,7 +142,7 @@ mod sweeps {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     async fn every_kind_of_false_line_is_noticed() {
         let mut cluster = served(&[]).await;
         assert_eq!(cluster.judge_traces(), None, "untouched");

@@ -82,7 +82,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_number_of_any_kind_is_recorded_and_judged() {
         let (run, again) = run_with_answer("tally", "[0.5, 2**70 + 1, float('nan')]");
         let words = ["returned [0.5,1180591620717411303425,NaN]"];
@@ -91,14 +91,14 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn an_answer_that_cannot_be_read_makes_the_run_unknown() {
         let (run, _) = run_with_answer("tally", "b'odd'");
         assert_ends(&run, 2, &["an answer could not be read", "b'odd'"]);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn an_answer_that_the_driver_cannot_parse_makes_the_run_unknown() {
         let (run, _) = run_with_answer("tally", "json.loads('odd')");
         assert_ends(

@@ -188,7 +188,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_new_system_with_a_model_passes_every_step() {
         let (code, report, stderr) = Rooms::new().adapter_check();
         assert_eq!(code, 0, "{report} {stderr}");
@@ -200,7 +200,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_stale_read_gets_time_to_become_current() {
         let rooms = Rooms::new();
         let (code, report, stderr) = rooms.cache_bookings("2").run_without_faults();
@@ -208,7 +208,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_stale_read_must_become_current() {
         let rooms = Rooms::new();
         rooms.edit(
@@ -226,7 +226,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn an_eventual_read_is_repeated_until_it_is_right() {
         let rooms = rooms_with_mail("3", "60s");
         let (code, report, stderr) = rooms.run_without_faults();
@@ -240,7 +240,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn an_eventual_read_that_stays_wrong_is_a_violation_only_after_its_time() {
         let rooms = rooms_with_mail("1000", "2s");
         take_whole_host();
@@ -263,7 +263,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn crashes_send_eventual_reads() {
         let rooms = rooms_with_mail("1000", "1s");
         // After a restart, no booking is ever mailed.
@@ -281,7 +281,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_edit_that_adapter_new_prints_is_found_after_a_kill() {
         let rooms = Rooms::new();
         rooms.edit("server.py", MODEL_MISTAKE[0], MODEL_MISTAKE[1]);
@@ -312,7 +312,7 @@ mod sweeps {
     const FEW_CRASHES: [&str; 4] = ["--writes", "5", "--one-round", "--workload-only"];
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn crashes_find_a_missing_sync() {
         let rooms = Rooms::new();
         rooms.edit("server.py", "os.fsync(journal.fileno())", "pass");
@@ -325,7 +325,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn crashes_wait_for_a_stale_read() {
         let rooms = Rooms::new();
         // For a second after each start, every day seems empty.
@@ -343,7 +343,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_checker_judges_clients_without_a_model() {
         let rooms = Rooms::new();
         fs::write(rooms.path("check.py"), COUNTS_FINAL_READS).unwrap();
@@ -366,7 +366,7 @@ mod sweeps {
     /// The proof on a busy key is not the smallest one, or too large to list. Either way, right answers
     /// come between the kill and the wrong one.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_kill_is_named_even_if_its_loss_shows_several_operations_later() {
         let rooms = Rooms::new();
         let (history, model) = (rooms.path("history.jsonl"), rooms.path("model.py"));
@@ -384,7 +384,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_mistake_in_the_model_or_its_clients_ends_a_run_and_keeps_its_history() {
         for (from, to, words) in [
             (
@@ -418,7 +418,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_is_judged_again_only_on_request_and_by_the_model_that_it_kept() {
         let rooms = Rooms::new();
         fs::write(rooms.path("names.py"), "ROOMS = ['red', 'green']").unwrap();
@@ -451,7 +451,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_keeps_what_a_wrapper_needs_and_says_what_is_missing() {
         let rooms = Rooms::new();
         fs::create_dir(rooms.path("../lib")).unwrap();
@@ -500,7 +500,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_same_seed_draws_the_same_visits() {
         let rooms = Rooms::new();
         let rooms_by_guest = |seed: &str| {
@@ -531,7 +531,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn adapter_check_says_first_that_model_and_system_disagree() {
         let rooms = Rooms::new();
         rooms.edit(
@@ -559,7 +559,7 @@ mod needs_examples {
     use super::*;
 
     #[test]
-    #[ignore = "needs the examples, which `cargo test` builds: run by .ci/run"]
+    #[ignore = "needs the examples, which `cargo test` builds: run by .ci/run all"]
     fn the_model_in_rust_accepts_the_service_and_refutes_its_edit() {
         let model = Path::new(env!("CARGO_BIN_EXE_tribunal")).with_file_name("examples/model");
         let rooms = Rooms::new();

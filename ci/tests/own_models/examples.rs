@@ -17,14 +17,14 @@ mod needs_servers {
     }
 
     #[test]
-    #[ignore = "needs etcd, and what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs etcd, and what `tribunal doctor` calls switch: run by .ci/run all"]
     fn etcd_keeps_its_revisions() {
         let (code, report, stderr) = run("etcd-revisions", &[]);
         assert_eq!(code, 0, "{report} {stderr}");
     }
 
     #[test]
-    #[ignore = "needs Redis, and what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs Redis, and what `tribunal doctor` calls switch: run by .ci/run all"]
     fn redis_keeps_its_queue_only_with_an_append_only_file() {
         let (code, report, stderr) = run("redis-stream-queue", &[]);
         assert_eq!(code, 0, "{report} {stderr}");

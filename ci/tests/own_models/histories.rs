@@ -252,7 +252,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_model_that_hangs_is_ended_with_its_line() {
         let model = "class Model:\n    def spins(self):\n        import time; time.sleep(1000)\n";
         let done = verify(model, json!([["spins", null, 1]]));
@@ -260,14 +260,14 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_program_that_never_replies_is_ended() {
         let done = verify_file("", ("history.jsonl", ""), &["--model", "sleep 1000"]);
         assert_ends(&done, 254, &["was silent for 15s"]);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_checker_gets_any_file_as_operations() {
         let checker = "import sys
 for op in operations(sys.argv[1]):
@@ -286,7 +286,7 @@ for op in operations(sys.argv[1]):
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_mistake_in_a_model_has_its_line_and_is_no_verdict() {
         let model = "import random
 class Model:
@@ -326,7 +326,7 @@ class Model:
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn chosen_answers_work_with_unknown_outcomes() {
         let queue = "
 class Model:

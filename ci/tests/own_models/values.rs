@@ -177,7 +177,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn fractions_and_large_numbers_are_numbers_in_every_format() {
         let header = r#"{"format":"tribunal-history","version":1,"workload":"own:sum"}"#;
         let event = r#""time":0,"process":0,"f":"add""#;
@@ -223,7 +223,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_word_for_an_outcome_is_an_answer() {
         let model = "class Model:\n    def finish(self): return 'done'\nserve(Model)";
         for word in ["pending", "timeout", "error"] {

@@ -142,7 +142,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn only_a_soak_needs_every_sometimes() {
         let system = Scripted::new("", "[test]\nfinally = ['sh', '{here}/test.sh']");
         let unmet = assertion("sometimes", "a log is compacted", false);

@@ -127,7 +127,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn crashes_start_after_prepare_and_setup() {
         let system = Scripted(TestFolder::new());
         let (folder, out) = (system.path("rooms"), system.path("runs"));
@@ -163,7 +163,7 @@ mod needs_switch {
     use super::*;
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn names_resolve_in_every_run() {
         let resolves = "getent hosts {host} {node} | grep -c \"^{address} \" | grep -qx 2";
         let rest = format!(
@@ -179,7 +179,7 @@ mod needs_switch {
     }
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn clients_lose_answers_and_partitions_cut_rings_and_single_links() {
         let system = Scripted(TestFolder::new());
         let faults = r#"{"faults": [
@@ -229,7 +229,7 @@ mod needs_servers {
     }
 
     #[test]
-    #[ignore = "needs etcd, and what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs etcd, and what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_member_of_etcd_leaves_and_returns() {
         let report = run(
             "etcd",
@@ -242,7 +242,7 @@ mod needs_servers {
     }
 
     #[test]
-    #[ignore = "needs etcd, and what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs etcd, and what `tribunal doctor` calls switch: run by .ci/run all"]
     fn the_recipe_for_tls_works() {
         let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/examples/etcd-tls");
         let report = run(example, &["--faults=kill", "--targets=one", "--rate=10"]);

@@ -184,7 +184,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_fault_is_added_if_no_execution_under_the_others_had_a_result() {
         // The trial passes. After it, nothing has a result until the seed's two kills are over. The
         // execution that first sees their end may have begun under the second one.
@@ -207,7 +207,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_suite_adds_its_flags_before_the_test_and_a_failure_shrinks() {
         let system = Scripted::new("", "");
         let fails = "[ $(cat {run}/nodes/*/data/starts | wc -l) = $(ls {run}/nodes | wc -l) ]";
@@ -251,7 +251,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_test_runs_next_to_a_workload() {
         let system = Scripted(TestFolder::new());
         let (folder, out) = (system.path("mykv"), system.path("runs"));
@@ -277,7 +277,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_test_that_fails_without_faults_is_an_error_of_the_set_up() {
         let system = Scripted::new("", "");
         let marker = system.path("sleeper");

@@ -31,7 +31,7 @@ while True:
 "#;
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn packets_for_all_arrive_unless_their_link_is_cut() {
         let patterns = "log-sometimes = ['^group is back', '^subnet is back', '^all is back']";
         let system = Scripted::new("", &format!("{patterns}\n[test]\nfinally = ['true']"));

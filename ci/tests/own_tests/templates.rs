@@ -72,7 +72,7 @@ mod needs_switch {
     use super::*;
 
     #[test]
-    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn only_packets_from_a_command_after_the_first_one_are_a_contact() {
         let connects = "true </dev/tcp/$NODE/7000; sleep 0.1";
         for (driver, expected) in [("sleep 0.1", 2), (connects, 0)] {

@@ -350,7 +350,7 @@ serve(Register)
 
     mod sweeps {
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn a_register_in_python_gets_the_same_verdict_on_ten_thousand_histories() {
             super::compare_with_built_in_register(10_000);
         }

@@ -118,7 +118,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_wrong_version_breaks_its_property() {
         catalogue::every_wrong_version_breaks_its_property::<HeartbeatSystem>();
         catalogue::every_wrong_version_breaks_its_property::<ObserverSystem>();
@@ -127,7 +127,7 @@ mod sweeps {
 
     /// A node that restarts begins anew, and is noticed if it then stops.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn restarted_nodes_suspect_and_are_suspected() {
         let crashing = |bounds: Bounds| bounds.with(Limit::Crashes, 1).with(Limit::Ticks, 16);
         let atomic = Granularity::Atomic;
@@ -140,7 +140,7 @@ mod sweeps {
     /// Of the accrual detector, for the sake of time. Nothing is on disk, so that it
     /// makes no difference when writes complete.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_shipped_bounds_but_for_ticks_have_this_many_states() {
         let bounds = shipped::<AccrualSystem>(&[(Limit::Ticks, 9)]);
         let report = checked::<AccrualSystem>(&CheckOptions {

@@ -114,7 +114,7 @@ mod tests {
         use super::*;
 
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn the_same_holds_for_wider_codes() {
             join_every_subset(&[(3, 2), (5, 3)]);
         }

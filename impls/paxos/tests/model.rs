@@ -189,7 +189,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_wrong_version_breaks_its_property() {
         catalogue::every_wrong_version_breaks_its_property::<PaxosSystem>();
     }

@@ -306,7 +306,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_wrong_version_breaks_its_property() {
         catalogue::every_wrong_version_breaks_its_property::<RaftSystem>();
     }
@@ -314,7 +314,7 @@ mod sweeps {
     /// Logs that nodes compact by themselves, and that begin where the snapshot
     /// ends or an entry before it.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn logs_that_begin_before_their_snapshots_end_have_this_many_states() {
         let bounds = Bounds::of(3)
             .with(Limit::Elections, 2)

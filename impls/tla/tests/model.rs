@@ -126,7 +126,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn two_phase_has_as_many_states_as_are_published() {
         for (nodes, published) in [(3, 288), (5, 8_832), (6, 50_816), (7, 296_448)] {
             assert_eq!(states("tla-two-phase", Bounds::of(nodes)), published);

@@ -115,13 +115,13 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_wrong_version_breaks_its_property() {
         catalogue::every_wrong_version_breaks_its_property::<TwoPhaseSystem>();
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
         catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<TwoPhaseSystem>();
     }

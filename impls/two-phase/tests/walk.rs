@@ -407,7 +407,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn walks_find_the_wrong_versions_of_two_phase_commit() {
         assert_eq!(missed(|name| !NOT_FOUND.contains(&name)), [""; 0]);
     }

@@ -71,7 +71,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn two_nodes_have_this_many_states_and_keep_what_they_promise() {
         let bounds = Bounds::of(2)
             .with(Limit::Elections, 1)
@@ -88,7 +88,7 @@ mod sweeps {
     /// that end with their counter, elections and quorums as a server has them,
     /// local reads, compaction.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_the_shipped_bounds_leave_out_has_this_many_states() {
         let bounds = |nodes| Bounds::of(nodes).with(Limit::Operations, 1);
         let two = bounds(2).with(Limit::Elections, 1).with(Limit::Crashes, 1);

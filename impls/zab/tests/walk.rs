@@ -189,7 +189,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_walk_of_zab_never_contradicts_itself() {
         for start in STARTS {
             let (mut committed, mut established) = (0, 0);

@@ -44,7 +44,7 @@ fn project() -> Project {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn commands_run_in_their_container_after_its_set_up() {
     let project = project();
     let flags = "run compose.yaml --seed 1 --time 6s --rate 10 --faults kill";
@@ -70,7 +70,7 @@ fn commands_run_in_their_container_after_its_set_up() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_command_that_a_fault_has_killed_has_no_result() {
     let project = project();
     project.write("client/test/v1/main/anytime_waits", "#!/bin/sh\nsleep 0.5");
@@ -89,7 +89,7 @@ fn a_command_that_a_fault_has_killed_has_no_result() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn parallel_drivers_may_wait_for_each_other_and_need_not_end() {
     let project = project();
     project.write(

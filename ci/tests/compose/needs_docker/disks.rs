@@ -32,7 +32,7 @@ fn project() -> Project {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn crashes_finds_a_missing_sync_wherever_the_files_are() {
     let project = project();
     for folder in FOLDERS {
@@ -58,7 +58,7 @@ fn crashes_finds_a_missing_sync_wherever_the_files_are() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_power_loss_takes_only_what_is_not_synced() {
     // It appends to two files, and syncs one. Its log has the lines of that one after each step.
     let project = Project::new(

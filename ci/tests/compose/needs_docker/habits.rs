@@ -5,7 +5,7 @@ use super::super::project::{Project, assert_has};
 const CALM: &str = "run compose.yaml --faults none --time 100ms";
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn an_entry_point_finds_its_network_its_limit_and_a_config_of_its_own() {
     let project = Project::new(
         r#"
@@ -46,7 +46,7 @@ fn an_entry_point_finds_its_network_its_limit_and_a_config_of_its_own() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn jobs_and_side_services_cost_only_notes() {
     let project = Project::new(
         r#"
@@ -71,7 +71,7 @@ fn jobs_and_side_services_cost_only_notes() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_test_and_a_container_share_files_that_never_reach_the_project() {
     let project = Project::new(
         r#"
@@ -108,7 +108,7 @@ fn a_test_and_a_container_share_files_that_never_reach_the_project() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_power_loss_takes_a_new_file_from_a_mount_that_a_test_shares() {
     let project = Project::new(
         r#"
@@ -137,7 +137,7 @@ fn a_power_loss_takes_a_new_file_from_a_mount_that_a_test_shares() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_suite_that_trips_over_its_leftovers_convicts_nobody() {
     let project =
         Project::new("services: { web: { image: '${IMAGE}', command: httpd -f, expose: [80] } }");

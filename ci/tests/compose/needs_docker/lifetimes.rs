@@ -3,7 +3,7 @@
 use super::super::project::{Project, assert_has};
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_health_check_that_passes_before_the_first_port_is_not_enough() {
     let project = Project::new(
         r#"
@@ -28,7 +28,7 @@ fn a_health_check_that_passes_before_the_first_port_is_not_enough() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn services_that_are_healthy_only_together_can_start() {
     let project = Project::new(
         r#"
@@ -48,7 +48,7 @@ fn services_that_are_healthy_only_together_can_start() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_worker_that_gives_up_never_leaves_the_run_valid() {
     let project = Project::new(
         r#"
@@ -75,7 +75,7 @@ fn a_worker_that_gives_up_never_leaves_the_run_valid() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_command_ends_with_its_own_process_and_code() {
     let project = Project::new("services: { db: { image: '${IMAGE}', command: sleep 1000 } }");
     let run = |script: &str| {

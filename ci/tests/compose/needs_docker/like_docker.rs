@@ -64,7 +64,7 @@ fn until_end(log: &str) -> Vec<&str> {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_dozen_services_see_what_they_see_under_docker() {
     let project = Project::new(include_str!("../like_docker/compose.yaml"));
     project.write(

@@ -69,7 +69,7 @@ fn project() -> Project {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn an_ordinary_suite_may_fail_under_faults_and_a_strict_one_may_not() {
     let project = project();
     let flags = "run compose.yaml --schedule kills.json --time 4s --rate 20";
@@ -93,7 +93,7 @@ fn an_ordinary_suite_may_fail_under_faults_and_a_strict_one_may_not() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_service_that_does_not_recover_is_found_before_a_kill_cures_it() {
     let flags = "run compose.yaml --schedule kills.json --time 4s --rate 20 --set RECONNECTS=false";
     let project = project();
@@ -116,7 +116,7 @@ fn a_service_that_does_not_recover_is_found_before_a_kill_cures_it() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_suite_that_never_passes_is_refused_with_the_end_of_its_output() {
     let suite = ["sh", "-c", "seq 30; echo no such port; exit 1"];
     let project =
@@ -132,7 +132,7 @@ fn a_suite_that_never_passes_is_refused_with_the_end_of_its_output() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn only_containers_with_a_common_network_can_connect() {
     let project = project();
     for (service, outcome) in [("app", " 0% packet loss"), ("stranger", "100% packet loss")] {
@@ -147,7 +147,7 @@ fn only_containers_with_a_common_network_can_connect() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_manifest_adds_probes_and_maintenance_in_a_container() {
     let project = project();
     project.write(
@@ -178,7 +178,7 @@ fn a_manifest_adds_probes_and_maintenance_in_a_container() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_tag_of_the_user_is_tested_and_not_replaced() {
     let project = Project::new(
         "services: { app: { image: '${IMAGE}', build: app, command: sh -c 'ls /; sleep 1000' } }",
@@ -196,7 +196,7 @@ fn a_tag_of_the_user_is_tested_and_not_replaced() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn an_edit_is_built_and_a_replay_says_that_the_image_has_changed() {
     let project =
         Project::new("services: { app: { build: { context: app, args: { BASE: '${IMAGE}' } } } }");
@@ -246,7 +246,7 @@ fn an_edit_is_built_and_a_replay_says_that_the_image_has_changed() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn mistakes_are_named_with_their_remedy() {
     let project = Project::new(
         r#"
@@ -283,7 +283,7 @@ fn mistakes_are_named_with_their_remedy() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn the_files_of_another_user_are_limited_and_freed() {
     let project = Project::new(
         r#"

@@ -10,7 +10,7 @@ use super::super::project::{Project, assert_has, succeed};
 use crate::support::{Killed, until};
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn containers_share_their_changes_and_the_source_of_a_mount_has_none() {
     let project = Project::new(
         r#"
@@ -46,7 +46,7 @@ fn containers_share_their_changes_and_the_source_of_a_mount_has_none() {
 }
 
 #[test]
-#[ignore = "needs Docker: run by .ci/run"]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn a_killed_run_leaves_no_process_and_only_files_of_its_user() {
     let project = Project::new(
         r#"

@@ -242,7 +242,7 @@ print(tasks[0].exception()); sys.exit(1)";
         use super::*;
 
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn a_checker_of_which_a_part_fails_has_no_verdict() {
             let thread = "import threading; t = threading.Thread(target=fail); t.start(); t.join()";
             let pool = "from concurrent.futures import ThreadPoolExecutor as Pool";

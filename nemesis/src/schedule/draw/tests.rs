@@ -364,7 +364,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_fault_asked_for_occurs_and_is_healed_before_the_quiet_end() {
         for (seed, options) in asked() {
             let schedule =
@@ -386,7 +386,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn faults_on_links_never_hide_each_other() {
         let faults = [FaultKind::DEFAULT, FaultKind::ON_PACKETS].concat();
         for (nodes, seconds) in [(3, 20), (3, 60), (5, 20)] {
@@ -417,7 +417,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn no_more_nodes_are_away_at_once_than_may_be() {
         let kinds = &FaultKind::ALL[..5];
         for seed in 0..300 {
@@ -444,7 +444,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn no_node_is_under_two_faults_at_once() {
         for (seed, options) in asked() {
             let schedule = draw(seed, &options).unwrap();
@@ -467,7 +467,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn of_roles_only_those_that_there_are_get_drawn() {
         let all = |options: &ScheduleOptions| {
             let mut seen = std::collections::BTreeSet::new();
@@ -507,7 +507,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn one_fault_of_each_kind_is_sure() {
         for (seed, options) in asked() {
             let is_by_role = |target: &Target| target.role().is_some();
@@ -540,7 +540,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_is_asked_of_the_cluster_is_drawn_beside_everything_else() {
         let asking = [
             FaultKind::Membership,
@@ -563,7 +563,7 @@ mod sweeps {
 
     /// It is drawn when the cluster runs already.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn whatever_can_be_drawn_can_take_turns() {
         for (seed, mut options) in asked().step_by(11) {
             options.interval = None;

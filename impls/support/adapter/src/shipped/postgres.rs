@@ -323,7 +323,7 @@ mod tests {
         use super::*;
 
         #[test]
-        #[ignore = "a sweep: run by .ci/run"]
+        #[ignore = "a sweep: run by .ci/run all"]
         fn a_server_that_hangs_refuses_nothing() {
             // The kernel accepts the connection, and nobody reads from it.
             let server = TcpListener::bind("127.0.0.1:0").unwrap();

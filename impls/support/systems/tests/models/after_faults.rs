@@ -386,7 +386,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn an_object_may_grow_and_keep_its_clients_waiting() {
         let report = simulated(&*erased::<Model<Replicated<Stack>>>(), None, 1..=33);
         assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));

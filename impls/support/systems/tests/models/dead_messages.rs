@@ -217,7 +217,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn every_seeded_bug_reaches_the_same_states() {
         let with_pre_votes = with::<RaftSystem>(pair_with_crash(), "pre-vote", 1);
         let with_write = pair_with_crash().with(Limit::Operations, 1);

@@ -56,7 +56,7 @@ mod sweeps {
     /// Termination is asked of every state, with pre-votes, quorum checks, timers
     /// that have expired and sessions that have broken too.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn there_is_always_a_way_to_a_leader() {
         let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
         let asking_first = ["pre-vote", "check-quorum"].iter().fold(
@@ -86,14 +86,14 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_is_sent_too_early_is_seen_only_where_persists_take_time() {
         catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftElectionSystem>(
         );
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn wrong_versions_break_their_properties() {
         catalogue::every_wrong_version_breaks_its_property::<RaftElectionSystem>();
         catalogue::every_wrong_version_breaks_its_property::<ZabElectionSystem>();

@@ -156,19 +156,19 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_decision_told_too_early_breaks_agreement() {
         only_the_staged_host_refutes::<Commitment>(commitment(), "Agreement", 7);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_promise_spoken_too_early_breaks_agreement() {
         only_the_staged_host_refutes::<Decree>(decree(), "Agreement", 9);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_right_versions_are_valid_and_have_so_many_states() {
         assert_eq!(states::<Decree>(decree()), [40318, 40318]);
         assert_eq!(states::<Commitment>(commitment()), [39070, 104844]);
@@ -176,7 +176,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn one_unit_of_drift_beyond_what_the_lock_stands_gives_two_holders() {
         let mut bounds = Leased::default_bounds();
         bounds.drift = Some(2);

@@ -128,7 +128,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_coordinator_is_the_same_in_both_forms() {
         let bounds = Commitment::default_bounds();
         both(&*erased::<Commitment>(), bounds.with(Limit::Breaks, 1));

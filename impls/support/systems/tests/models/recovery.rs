@@ -344,7 +344,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn sessions_lose_nothing_on_a_way_and_two_phase_commit_can_always_decide() {
         let bounds = Commitment::default_bounds();
         let bounds = bounds.with(Limit::Crashes, 1).with(Limit::Breaks, 1);
@@ -364,7 +364,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_way_that_was_not_followed_to_its_end_is_unknown() {
         let mut options = options(Some("gossips"));
         options.bounds = options.bounds.with(Limit::Crashes, 0);

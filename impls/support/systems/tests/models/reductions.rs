@@ -122,7 +122,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn right_stays_right_and_wrong_stays_wrong() {
         verdicts_stay::<Commitment>(commitment());
         verdicts_stay::<Leased>(lock());

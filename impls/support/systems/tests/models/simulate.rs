@@ -604,13 +604,13 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_decision_told_too_early_breaks_agreement() {
         right_is_valid_and_hasty_is_not::<Commitment>("Agreement");
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn only_chosen_faults_strike() {
         let under = |faults: &[Fault]| {
             let raft = named("raft");
@@ -633,7 +633,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn sessions_break_and_clocks_advance() {
         let kinds = |report: Report, kinds: &[ActionKind]| {
             for kind in kinds {
@@ -650,13 +650,13 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_result_does_not_depend_on_threads() {
         does_not_depend_on_threads(&[None], 30);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_same_seed_makes_the_same_run_to_the_byte() {
         let told = |seed| trace::<RaftSystem>(None, seed).expect("a trace");
         let mut lines = 0;
@@ -670,7 +670,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_long_seed_answers_more_than_a_hundred_operations() {
         for name in ["raft", "paxos", "zab"] {
             let report = shipped(name, &only_seed(None, LONG_SEED));
@@ -683,7 +683,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn what_was_taken_leads_to_the_same_end_again() {
         audit::leads_to_the_same_end::<RaftSystem>();
     }

@@ -126,7 +126,7 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn bytes_beside_the_journal() {
         let beside = |byte, length| vec![Record::Beside(Bulk(vec![byte; length]))];
         every_crash_keeps_the_word(&[
@@ -139,7 +139,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn checkpoints_and_what_follows_them() {
         every_crash_keeps_the_word(&[
             Step::Commit(vec![push([1, 2])]),
@@ -151,7 +151,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn restarts_between_everything() {
         every_crash_keeps_the_word(&[
             Step::Restart,

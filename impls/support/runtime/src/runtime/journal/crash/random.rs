@@ -125,13 +125,13 @@ mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn many_random_lives_keep_the_word() {
         keep_the_word(LIVES / 6..LIVES);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn random_lives_notice_a_sync_that_is_tried_again() {
         is_noticed(Mutant::SyncRetried, 0);
     }
