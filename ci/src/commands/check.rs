@@ -111,7 +111,7 @@ pub struct CheckArgs {
         ("compact", Engine::Compact, "Tribunal's own search: a second opinion, which can use the disk"),
     ]))]
     pub engine: Option<Engine>,
-    /// Use other fingerprints: states that collide with one salt differ with another
+    /// Use other fingerprints: states that collide with one salt differ with another. With --for, also other seeds and searches
     #[arg(long, value_name = "S", default_value_t)]
     pub salt: u64,
     /// Instead of checking, serve the page of `explore` on this address
@@ -808,6 +808,22 @@ mod tests {
             args.command_line(""),
             "tribunal check raft --bounds wide --elections 1"
         );
+    }
+
+    #[test]
+    fn narrow_bounds_drop_only_the_widest_search() {
+        let raft = raft();
+        let searches = |words| parsed(words).profiles(raft.as_ref(), raft.default_bounds());
+        let narrow = searches("raft --bounds narrow").unwrap();
+
+        let mut dropped = searches("raft").unwrap();
+        dropped.retain(|usual| {
+            !narrow
+                .iter()
+                .any(|it| (it.name, it.bounds) == (usual.name, usual.bounds))
+        });
+        assert_eq!(Vec::from_iter(dropped.iter().map(|it| it.name)), [WHOLE]);
+        assert!(searches("raft --bounds narrow --nodes 2").is_err());
     }
 
     #[test]

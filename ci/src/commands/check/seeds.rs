@@ -27,6 +27,10 @@ const FIRST_TIME_DIVISOR: u32 = 10;
 /// More seeds than a machine runs in a year, so that only a time limit ends them.
 const ENDLESS_SEEDS: u64 = 1 << 48;
 
+/// Each salt begins the endless seeds elsewhere. They stay below 2⁵³, which every reader of JSON holds.
+const SALTS: u64 = 1 << 20;
+const SEEDS_OF_A_SALT: u64 = 1 << 32;
+
 /// The seeds that a check has run so far.
 pub struct CheckSeeds<'a> {
     args: &'a CheckArgs,
@@ -70,6 +74,8 @@ impl<'a> CheckSeeds<'a> {
         if limit.is_zero() || self.last_count == 0 {
             return Ok(());
         }
+
+        self.next += self.args.salt % SALTS * SEEDS_OF_A_SALT;
         self.run(ENDLESS_SEEDS, Some(limit))
     }
 
