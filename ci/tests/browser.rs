@@ -186,16 +186,8 @@ mod needs_browser {
     #[ignore = "needs a browser: run by .ci/run all"]
     fn each_node_has_a_lane_and_no_label_overlaps_another() {
         let folder = TestFolder::new();
-        let steps = [
-            "old = leader",
-            "partition old --optional",
-            "pause old",
-            "new = leader",
-        ];
-        let campaign =
-            format!("system = 'raft'\n[[scenario]]\nname = 'mine'\nrounds = 6\nsteps = {steps:?}");
-        fs::write(folder.path().join("mine.toml"), campaign).unwrap();
-        run_in(&folder, "run --campaign mine.toml --nodes 3 --rate 50");
+        let (_, report) = run_in(&folder, "run raft --seed 1");
+        assert!(report["faults"].as_array().unwrap().len() > 30, "{report}");
 
         let mut tab = Tab::start();
         tab.open(
@@ -205,8 +197,13 @@ mod needs_browser {
         );
         let [labels, overlapping]: [Vec<String>; 2] =
             serde_json::from_value(tab.run(FIND_OVERLAPS)).unwrap();
-        assert_eq!(labels[..4], ["scenario", "n1", "n2", "n3"]);
+        assert_eq!(labels[..6], ["scenario", "n1", "n2", "n3", "n4", "n5"]);
         assert_eq!(overlapping, [""; 0]);
+
+        let legend = tab.run("return document.getElementById('legend').textContent;");
+        for name in ["leader", "kill", "partition"] {
+            assert!(legend.to_string().contains(name), "{legend}");
+        }
     }
 
     #[test]

@@ -70,7 +70,7 @@ const FONT = '11px system-ui, sans-serif';
 paint.font = FONT;
 const widestLane = Math.max(0, ...lanes.map(name => paint.measureText(withHost(name)).width));
 const LEFT = Math.round(Math.max(74, Math.min(widestLane + 12, 220, window.innerWidth / 3)));
-const TOP = 8 + lanes.length * LANE;
+const TOP = 22 + lanes.length * LANE;
 const PANELS = [
   { name: 'latency', from: TOP, height: 270 },
   { name: 'operations/s', from: TOP + 296, height: 110 },
@@ -318,9 +318,9 @@ function drawQuantiles() {
     paint.strokeStyle = colours.ink;
     paint.setLineDash(dash);
     paint.beginPath();
-    paint.moveTo(legend, TOP + 7);
-    paint.lineTo(legend + 22, TOP + 7);
-    text(name, legend + 26, TOP + 10, colours.ink);
+    paint.moveTo(legend, TOP - 7);
+    paint.lineTo(legend + 22, TOP - 7);
+    text(name, legend + 26, TOP - 4, colours.ink);
     legend += 56;
     let isOpen = false;
     gathered.parts.forEach((part, place) => {
@@ -435,7 +435,7 @@ function draw() {
   const seen = drawLatencies();
   drawSums();
   drawTimes();
-  for (const { name, from } of PANELS) text(name, LEFT, from === TOP ? from + 10 : from - 4, colours.ink);
+  for (const { name, from } of PANELS) text(name, LEFT, from - 4, colours.ink);
   const left = gathered.left_out > 0 ? `; ${gathered.left_out} of ${count + gathered.left_out} are only in the sums` : '';
   byId('status').textContent = `${seen} operations from ${seconds(view.from)} to ${seconds(view.until)}${left}. Drag or scroll to zoom, double-click for the whole run.`;
   document.body.dataset.from = view.from;
