@@ -50,10 +50,10 @@ pub struct FaultOptions {
     /// Time between the crash of the first target of crash-at and that of the others [default: 0s]
     #[arg(long, value_name = "TIME", help_heading = "Faults")]
     pub crash_lag: Option<Time>,
-    /// Mean time between the starts of two faults of the same kind; for one kind: 2s,partition:5s [default: a fifth of --time, 1s to 10s]
+    /// Mean time between the starts of two faults of the same kind; for one kind: 2s,partition:5s [default: scenarios set the pace; for random faults, a fifth of --time, 1s to 10s]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub fault_interval: Option<Intervals>,
-    /// Mean duration of a fault; for one kind: 1s,partition:3s [default: half the interval]
+    /// Mean duration of a fault; for one kind: 1s,partition:3s [default: as a scenario needs; for random faults, half the interval]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub fault_lasts: Option<Intervals>,
     /// Pace faults for a cluster that takes this long to recover; some may still overlap, and the run has no scripted scenarios
