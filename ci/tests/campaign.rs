@@ -420,7 +420,7 @@ fn a_killed_harness_leaves_a_history_and_no_process() {
     )
     .is_empty()));
     let (code, judged, stderr) = json(&["verify", history.to_str().unwrap()]);
-    assert!(matches!(code, 0 | 2), "{stderr}");
+    assert_eq!(code, 0, "{judged} {stderr}");
     assert!(judged["files"][0]["operations"].as_u64() > Some(50));
     // What it did until then can be looked at.
     let run = history.parent().unwrap().to_str().unwrap();

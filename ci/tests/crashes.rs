@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{TestFolder, command, is_invalid, json, json_until};
+use crate::support::{TestFolder, command, is_invalid, json, json_until, note_repetition};
 
 const SNAPSHOT_STORE: &str = include_str!("crashes.py");
 const LOG_STORE: &str = include_str!("crashes_log.py");
@@ -100,6 +100,7 @@ fn a_write_after_its_answer_is_lost_in_a_kill() {
 
     // A write is held back for 5 ms. On a busy machine, many answers need longer to reach the history.
     if code == 0 {
+        note_repetition("few --writes");
         set_writes(&mut words, 40);
         (code, report) = run(&words, &flags);
     }

@@ -52,7 +52,7 @@ fn single_messages_are_lost_and_drawn() {
 #[test]
 fn output_that_is_no_message_is_named_with_its_line() {
     let (code, answer, stderr) = run("broken.py", &["--workload", "echo"]);
-    assert_ne!(code, 0, "{answer}");
+    assert_eq!(code, 254, "{answer}");
     assert!(
         stderr.contains("line 1 of its standard output: expected a message"),
         "{stderr}"

@@ -74,6 +74,8 @@ fn repeat(is_meant: impl Fn(&str, &str) -> bool) -> usize {
             of_systems.entry(system).or_default().push(bug);
         }
     }
+
+    support::slots::take_whole_host();
     thread::scope(|scope| {
         for bugs in of_systems.values() {
             scope.spawn(|| bugs.iter().copied().for_each(repeats));

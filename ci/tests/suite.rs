@@ -58,6 +58,27 @@ fn a_suite_ends_well_where_every_expectation_is_met() {
 }
 
 #[test]
+fn an_entry_without_a_baseline_says_so() {
+    let folder = TestFolder::new();
+    let out = folder.path().join("runs").to_string_lossy().into_owned();
+    let path = suite(folder.path(), "");
+    tribunal(&[
+        "suite",
+        &path,
+        "--out",
+        &out,
+        "--tag",
+        "valid",
+        "--save-baseline",
+    ]);
+
+    let (code, said, stderr) = json(&["suite", &path, "--out", &out, "--compare"]);
+    assert_eq!(code, 0, "{stderr}");
+    let has_note = |item: usize| said["items"][item].to_string().contains("no baseline");
+    assert_eq!([0, 1].map(has_note), [false, true], "{said}");
+}
+
+#[test]
 fn what_did_not_come_to_what_is_expected_is_shown_with_its_command() {
     let folder = TestFolder::new();
     let out = folder.path().join("runs").to_string_lossy().into_owned();

@@ -98,7 +98,7 @@ mod sweeps {
     use nix::unistd::Pid;
 
     use super::*;
-    use crate::support::{command, done, object, short_deadline};
+    use crate::support::{command, done, object, short_deadline, slots};
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
@@ -144,6 +144,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_node_whose_operations_time_out_does_not_refuse() {
+        slots::take_whole_host();
         let system = ThinSystem::new();
         let deadline = short_deadline(&system.0, "6s");
         let (code, report, stderr) = system.run(&format!(

@@ -87,6 +87,18 @@ impl UpSystem {
         self.outline["run"].as_str().unwrap().into()
     }
 
+    /// Waits for more writes than can be open already, so that the run says something about the present faults.
+    fn await_writes(&self) {
+        let history = self.folder.path().join(self.run()).join("history.jsonl");
+        let count_writes = || {
+            let text = fs::read_to_string(&history).unwrap();
+            text.matches(r#""type":"ok","f":"write""#).count()
+        };
+
+        let enough = count_writes() + 30;
+        assert!(support::until(Duration::from_secs(60), || count_writes() >= enough));
+    }
+
     /// The exit code of `up`, and its last line.
     pub fn await_end(&mut self) -> (i32, Value) {
         let report = next_object(&mut self.output);
@@ -109,6 +121,7 @@ fn a_fault_stays_until_its_own_heal_and_the_run_records_it() {
         (&json!(0), &json!(true))
     );
     assert_eq!(killed["effective"], true);
+    raft.await_writes();
     raft.fault("fault pause n2");
 
     assert_eq!(raft.fault("heal 1")["healed"], true);
@@ -132,7 +145,7 @@ fn a_fault_stays_until_its_own_heal_and_the_run_records_it() {
     // `down` and `up` print the same report.
     let (code, report) = raft.ask("down");
     assert_eq!((code, report.clone()), raft.await_end());
-    assert_ne!(report["verdict"], "invalid", "{report}");
+    assert_eq!(report["verdict"], "valid", "{report}");
     assert!(Path::new(raft.outline["page"].as_str().unwrap()).is_file());
 
     let schedule = object(
@@ -323,6 +336,7 @@ mod sweeps {
         for is_signalled in [true, false] {
             let mut raft = UpSystem::raft("");
             raft.fault("fault pause n1");
+            raft.await_writes();
             let control = fs::metadata(raft.run().join("control")).unwrap();
             assert_eq!(control.permissions().mode() & 0o777, 0o700);
 
@@ -332,7 +346,9 @@ mod sweeps {
                 drop(raft.process.0.stdin.take());
             }
 
-            let (_, report) = raft.await_end();
+            // `up` has no planned end, so nothing was cut short.
+            let (code, report) = raft.await_end();
+            assert_eq!(code, 0, "{report}");
             assert_eq!(report["faults"][0]["healed"], true, "{report}");
             assert!(report["seconds_to_recover"].is_number(), "{report}");
             assert_eq!(node_processes(raft.folder.path()), [0; 0]);

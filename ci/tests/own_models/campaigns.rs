@@ -477,8 +477,8 @@ mod sweeps {
                 "serve(Day",
                 "from names import ROOMS\nserve(Day",
             );
-        let (code, report, stderr) = rooms.command("run", &["--faults", "none", "--time", "500ms"]);
-        assert_ne!(code, 254, "{report} {stderr}");
+        let (code, report, stderr) = rooms.command("run", &["--faults", "none", "--time", "2s"]);
+        assert_eq!(code, 0, "{report} {stderr}");
 
         // Nothing but the folder of the run is left.
         let elsewhere = TestFolder::new();

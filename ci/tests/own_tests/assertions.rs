@@ -160,10 +160,15 @@ mod sweeps {
 
         // A busy machine needs longer for a whole run.
         let limits = ["--for=3s", "--for=12s", "--for=48s"];
-        let mut soaks = limits
-            .iter()
-            .map(|limit| system.command("soak", "1s", &[], &[limit]));
-        let (code, report) = soaks.find(|(_, it)| it["verdicts"]["valid"] != 0).unwrap();
+        let soak_with_a_run = |limit| {
+            let (code, report) = system.command("soak", "1s", &[], &[limit]);
+            if code == 2 && report["verdicts"]["valid"] == 0 {
+                crate::support::note_repetition(limit);
+                return None;
+            }
+            Some((code, report))
+        };
+        let (code, report) = limits.into_iter().find_map(soak_with_a_run).unwrap();
         assert_eq!(code, 2, "{report}");
         assert_eq!(
             report["reason"],

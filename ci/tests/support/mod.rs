@@ -84,15 +84,21 @@ pub fn json_until(
             return (code, answer, stderr);
         }
 
-        // Unlike `eprintln!`, this also shows if the test passes.
-        let test = std::thread::current();
-        let (name, time) = (test.name().unwrap_or_default(), seconds * factor);
-        let line = format!("repeated: {name}: too little happened with {flag} {time}s\n");
-        std::io::stderr()
-            .write_all(line.as_bytes())
-            .expect("stderr is open");
+        note_repetition(&format!("{flag} {}s", seconds * factor));
     }
     within(16)
+}
+
+/// Says that this test tries again, because too little has happened with these flags.
+pub fn note_repetition(flags: &str) {
+    let test = std::thread::current();
+    let name = test.name().unwrap_or_default();
+    let line = format!("repeated: {name}: too little happened with {flags}\n");
+
+    // Unlike `eprintln!`, this also shows if the test passes.
+    std::io::stderr()
+        .write_all(line.as_bytes())
+        .expect("stderr is open");
 }
 
 /// Returns the flag for a campaign file in this folder, for a run that is meant to miss a deadline.

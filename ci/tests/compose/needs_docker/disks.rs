@@ -1,6 +1,7 @@
 //! A volume, the writable layer and a bind mount are each a part of the node's disk.
 
 use super::super::project::Project;
+use crate::support::note_repetition;
 
 const FOLDERS: [&str; 3] = ["/volume", "/etc/layer", "/bound"];
 
@@ -66,6 +67,7 @@ fn a_power_loss_takes_only_what_is_not_synced() {
         services:
           db:
             image: ${IMAGE}
+            restart: always # or each run waits two minutes to see whether it is a job
             working_dir: ${FOLDER}
             volumes: [/volume, "./bound:/bound"]
             command:
@@ -92,7 +94,11 @@ fn a_power_loss_takes_only_what_is_not_synced() {
         );
         let has_lost_data = |time: &str| {
             let (_, report, _) = project.run(&format!("{flags} --time {time}"), &["sleep", "0.1"]);
-            report["faults"].to_string().contains("unsynced lost")
+            let has_lost = report["faults"].to_string().contains("unsynced lost");
+            if !has_lost {
+                note_repetition(&format!("--time {time}"));
+            }
+            has_lost
         };
         assert!(
             ["4s", "12s", "40s"].into_iter().any(has_lost_data),
