@@ -135,15 +135,6 @@ fn a_spare_node_keeps_no_client_waiting() {
 }
 
 #[test]
-fn a_majority_must_go_on_without_the_others() {
-    let options = CheckOptions {
-        from: Some("elected".to_owned()),
-        ..CheckOptions::new(Bounds::of(3).with(Limit::Halts, 1))
-    };
-    assert!(breaks("waits-for-all", "A Majority Goes On", options));
-}
-
-#[test]
 fn a_cluster_of_one_is_valid_though_nobody_hears_it() {
     let mut bounds = RaftSystem::default_bounds()
         .with(Limit::Duplicates, 1)
@@ -304,6 +295,16 @@ mod long_sweeps {
 
 mod sweeps {
     use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
+    fn a_majority_must_go_on_without_the_others() {
+        let options = CheckOptions {
+            from: Some("elected".to_owned()),
+            ..CheckOptions::new(Bounds::of(3).with(Limit::Halts, 1))
+        };
+        assert!(breaks("waits-for-all", "A Majority Goes On", options));
+    }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]

@@ -35,7 +35,8 @@ pub fn fake_run(respond: Responder) -> (RunState, TempDir) {
 pub fn fake_run_by_key(
     respond: impl Fn(Node, i64, Duration) -> Completion + Send + Sync + 'static,
 ) -> (RunState, TempDir) {
-    let plan = resolved(serde_json::json!({ "system": "etcd", "nodes": 3, "seed": 1 })).unwrap();
+    let options = serde_json::json!({ "system": "etcd", "nodes": 3, "seed": 1, "sizes": "small" });
+    let plan = resolved(options).unwrap();
     let by_key = move |node, invocation: &Invocation, time| match invocation.key {
         Value::Int(key) => respond(node, key, time),
         _ => unreachable!("registers have numbers"),

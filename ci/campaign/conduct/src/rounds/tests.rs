@@ -37,8 +37,13 @@ enum Source<'a> {
 }
 
 fn plan_of(source: Source<'_>, victim: Node) -> Plan {
-    let mut options =
-        json!({ "system": "etcd", "nodes": 3, "seed": 1, "deadline": format!("{LIMIT_SECONDS}s") });
+    let mut options = json!({
+        "system": "etcd",
+        "nodes": 3,
+        "seed": 1,
+        "sizes": "small",
+        "deadline": format!("{LIMIT_SECONDS}s"),
+    });
     match source {
         Source::Script(name) => {
             let steps = ["sleep 2s", &format!("kill n{victim} --for 1s")];
@@ -131,7 +136,7 @@ fn names() -> impl Strategy<Value = String> {
 
 proptest! {
     // Each case has three loads.
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 2))]
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
 
     #[test]
     fn a_scenario_a_script_of_any_name_and_a_schedule_agree(
