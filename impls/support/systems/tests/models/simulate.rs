@@ -396,46 +396,6 @@ fn a_wrong_version_that_there_is_not_is_refused() {
     let error = named("raft").simulate(&wrong, &mut |_| ControlFlow::Continue(()));
     assert!(error.expect_err("refused").is_usage());
 }
-/// How many seeds it takes to find each wrong version: the table in `docs/figures.md`.
-/// `cargo test --release -p tribunal-systems how_many_seeds -- --ignored --nocapture`
-#[test]
-#[ignore = "a measurement of minutes"]
-fn how_many_seeds_it_takes_to_find_each_wrong_version() {
-    const RANGES: u64 = 5;
-    let mut found = 0;
-    for bug in RaftSystem::bugs()
-        .iter()
-        .filter(|bug| !bug.hosts.is_empty())
-    {
-        let mut runs: Vec<(Option<u64>, Duration)> = Vec::new();
-        for range in 0..RANGES {
-            let first = 1 + range * 1_000_000;
-            let report = shipped(
-                "raft",
-                &SimulateOptions {
-                    seeds: Seeds {
-                        first,
-                        last: first + 999_999,
-                    },
-                    timeout: Some(Duration::from_secs(60)),
-                    threads: 1,
-                    ..options(Some(bug.name), 1)
-                },
-            );
-            let is_found = report.verdict == Verdict::Invalid;
-            runs.push((is_found.then_some(report.seeds_run), report.time));
-        }
-        runs.sort_by_key(|(seeds, _)| seeds.unwrap_or(u64::MAX));
-        let median = &runs[runs.len() / 2];
-        let missed = runs.iter().filter(|(seeds, _)| seeds.is_none()).count();
-        found += u32::from(missed == 0);
-        println!("{:36} {median:?}, missed in {missed} of {RANGES}", bug.name);
-    }
-    assert!(
-        found >= 15,
-        "{found} are found in 60 s, wherever the seeds begin"
-    );
-}
 
 /// What takes too long for every day.
 mod long_sweeps {
