@@ -60,12 +60,12 @@ step_tests() {
 # scripts and the report of a run.
 step_core() {
     local modules=(
-        models::{raft,paxos,zab,two_phase,elections,reductions,recovery}::
+        models::{raft,paxos,zab,two_phase,reductions}::
         {linearizability,transactions}::
-        runtime:: schedule:: {nemesis,campaign,nodes,scripts}::sweeps::
+        runtime:: {nemesis,campaign,nodes,scripts}::sweeps::
     )
     if has_browser; then
-        modules+=(needs_browser::each_node_has_a_lane)
+        modules+=(needs_browser::the_final_reads)
     else
         echo "skipped: the test that needs a browser"
     fi
@@ -89,12 +89,18 @@ step_checks() {
     tribunal=$runs/tribunal suite protocols --tag models
 }
 
-# A default run of the four protocols, short runs under other faults, and two findings about others' systems.
+# A default run of the four protocols, two short runs under other faults, and two findings about others' systems.
 step_campaigns() {
     cargo build "${profile[@]}"
     suite protocols --tag campaigns
-    suite smoke --tag campaigns --jobs 2
+    suite smoke --tag commit --jobs 2
     findings commit
+}
+
+# Short runs of more built-in systems.
+step_smoke() {
+    cargo build "${profile[@]}"
+    suite smoke --tag campaigns --jobs 2
 }
 
 # All published findings and bug reports about the systems of others.

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lints, tests, checks, sweeps, campaigns, integrations, api, packages]
+        step: [lints, tests, checks, sweeps, campaigns, integrations, smoke, api, packages]
     uses: ./.github/workflows/step.yml
     with:
       step: ${{ matrix.step }}
