@@ -36,7 +36,11 @@ missing_for() { # missing_for STEP: prints names of Debian's packages
     case $1 in
     lints) has shellcheck || echo shellcheck ;;
     core) has_browser || echo chromium ;;
-    campaigns | findings) missing_servers ;;
+    campaigns) missing_servers ;;
+    findings)
+        missing_servers
+        has etcdctl || echo etcd-client
+        ;;
     integrations)
         missing_servers
         has_browser || echo chromium
