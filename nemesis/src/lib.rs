@@ -71,14 +71,14 @@ pub mod vocabulary;
 
 #[cfg(target_os = "linux")]
 pub use mechanisms::switch;
+pub use mechanisms::{BoxFuture, container_paths, netns};
 #[cfg(unix)]
 pub use mechanisms::{clock, commands, disk, hangup, host_names, links, loopback, ports, process};
-pub use mechanisms::{container_paths, netns};
 
 #[cfg(unix)]
 pub use cluster::{
-    Administration, BoxFuture, Cluster, DamageTargets, FaultCommand, Leader, MemberChanges,
-    Members, Network, NodeStatus, Processes, Transactions, VersionChanges,
+    Administration, Cluster, DamageTargets, FaultCommand, Leader, MemberChanges, Members, Network,
+    NodeStatus, Processes, Transactions, VersionChanges,
 };
 pub use fault::{
     Carrier, ClockChange, CrashAfter, CrashChoice, CrashOutput, CrashPlace, Cut, Damage, DiskCall,

@@ -49,7 +49,6 @@ pub use control::{ClientTraffic, Network, ObservedCalls, Processes};
 /// A future that a trait object can return.
 ///
 /// Other slow functions return one too, so that their code is not compiled again for each caller.
-#[cfg(unix)]
 pub use tribunal_adapter::BoxFuture;
 
 #[doc(hidden)] // former names

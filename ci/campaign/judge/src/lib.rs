@@ -26,6 +26,7 @@ mod coverage;
 pub mod detection;
 #[cfg(unix)]
 mod edges;
+#[cfg(unix)]
 mod expectations;
 pub mod history;
 #[cfg(unix)]
