@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tribunal_runtime::adapter::BoxFuture;
 
 use super::exit;
+use super::progress::interject;
 
 /// Signals within this time count as one: `timeout` signals a command, and then its process group.
 const DEBOUNCE: Duration = Duration::from_millis(100);
@@ -71,14 +72,17 @@ impl Interrupt {
         let mut signals = system::listen().context("listen for Ctrl-C")?;
         let listen: BoxFuture<'static, ()> = Box::pin(async move {
             signals.next().await;
-            eprintln!("interrupted: {first}; press Ctrl-C again to quit at once");
+            interject(
+                "interrupted: ",
+                &format!("{first}; press Ctrl-C again to quit at once"),
+            );
             sender.send_replace(true);
             // The end of a terminal or a parent is not a second request.
             signals.hangup = None;
             let once = Instant::now() + DEBOUNCE;
             while timeout_at(once, signals.next()).await.is_ok() {}
             signals.next().await;
-            eprintln!("interrupted twice: no verdict{second}");
+            interject("interrupted twice: ", &format!("no verdict{second}"));
             // The nodes die with this process.
             std::process::exit(exit::HARNESS.into());
         });

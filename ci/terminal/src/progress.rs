@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use super::output::{Screen, plain};
+use super::output::{Screen, plain, wrap_beside};
 
 /// How often progress is shown, on a terminal and elsewhere.
 pub fn period(terminal: bool) -> Duration {
@@ -19,6 +19,18 @@ pub fn redraw(text: &str) -> io::Result<()> {
     let room = Screen::of_stderr().map_or(usize::MAX, |screen| screen.width);
     let text: String = text.chars().take(room).collect();
     write!(io::stderr(), "\r\x1b[K{text}")
+}
+
+/// Prints a message at any moment. On a terminal, it takes the place of the updated line.
+pub(crate) fn interject(label: &str, text: &str) {
+    let Some(screen) = Screen::of_stderr() else {
+        eprintln!("{label}{text}");
+        return;
+    };
+
+    // The terminal may be gone.
+    let lines = wrap_beside(label, text, screen.width).join("\n");
+    let _ = writeln!(io::stderr(), "\r\x1b[K{lines}");
 }
 
 pub struct ProgressLine {
