@@ -79,7 +79,7 @@ impl EntryFigures {
         {
             changes
                 .failures
-                .push(format!("{now} states instead of {before}"));
+                .push(format!("{now} states instead of the baseline's {before}"));
         }
         if let (Some(before), Some(now)) = (self.operations, now.operations)
             && (now > 2 * before || 2 * now < before)
@@ -87,7 +87,7 @@ impl EntryFigures {
             let has_collapsed = now * u64::from(COLLAPSE_DIVISOR) < before;
             changes.add(
                 has_collapsed,
-                format!("{now} operations instead of {before}"),
+                format!("{now} operations instead of the baseline's {before}"),
             );
         }
         if let (Some(before), Some(now)) = (self.availability, now.availability)
@@ -97,14 +97,14 @@ impl EntryFigures {
             let [now, before] = [now, before].map(|share| format!("{:.1}%", 100.0 * share));
             changes.add(
                 has_collapsed,
-                format!("{now} available instead of {before}"),
+                format!("{now} available instead of the baseline's {before}"),
             );
         }
         if is_refuted && self.seconds >= 1.0 && now.seconds > 3.0 * self.seconds {
             let (now, before) = (now.seconds, self.seconds);
-            changes
-                .notes
-                .push(format!("found after {now:.1} s instead of {before:.1} s"));
+            changes.notes.push(format!(
+                "found after {now:.1} s instead of the baseline's {before:.1} s"
+            ));
         }
         changes
     }
@@ -201,17 +201,23 @@ mod tests {
             ..figures(2.0, 1_035)
         };
         let changes = before.compare(&slow, false);
-        assert_eq!(changes.failures, ["101 states instead of 100"]);
+        assert_eq!(
+            changes.failures,
+            ["101 states instead of the baseline's 100"]
+        );
         assert_eq!(
             changes.notes,
             [
-                "1035 operations instead of 3402",
-                "70.0% available instead of 90.0%"
+                "1035 operations instead of the baseline's 3402",
+                "70.0% available instead of the baseline's 90.0%"
             ]
         );
 
         let collapse = before.compare(&figures(2.0, 300), false);
-        assert_eq!(collapse.failures, ["300 operations instead of 3402"]);
+        assert_eq!(
+            collapse.failures,
+            ["300 operations instead of the baseline's 3402"]
+        );
     }
 
     #[test]
