@@ -97,7 +97,7 @@ pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     if let (None, Some(note)) = (&args.events, single_seed_hint(args.seeds)) {
         eprintln!("{note}");
     }
-    let report = args.run_seeds(system.as_ref(), &fixed, &options)?;
+    let report = args.run_seeds(system.as_ref(), &fixed, &options, None)?;
     if let Some(file) = &args.events {
         let events = system.trace(args.fault_list(), &fixed, args.bug.as_deref(), first)?;
         let text = events.iter().map(|event| format!("{event}\n"));
@@ -119,6 +119,7 @@ pub fn for_check(
     args: &CheckArgs,
     seeds: Seeds,
     limit: Option<Duration>,
+    stage: &str,
 ) -> anyhow::Result<SeedRun> {
     let args = SimulateArgs {
         system: args.system.clone(),
@@ -136,7 +137,7 @@ pub fn for_check(
         threads: args.threads,
     };
     let system = args.model()?;
-    let report = args.run_seeds(&*system, &[], &args.options(&*system)?)?;
+    let report = args.run_seeds(&*system, &[], &args.options(&*system)?, Some(stage))?;
     let repeat = args.command_line(&report);
     Ok(SeedRun {
         report,
@@ -162,7 +163,13 @@ impl SeedRun {
     }
 }
 
-fn progress_text(progress: &Progress, options: &SimulateOptions, time: Duration) -> String {
+/// `stage` says where in a check these seeds are: the time that is left is only theirs.
+fn progress_text(
+    progress: &Progress,
+    options: &SimulateOptions,
+    time: Duration,
+    stage: Option<&str>,
+) -> String {
     if progress.shortening {
         return "looking for a shorter counterexample".to_owned();
     }
@@ -176,12 +183,16 @@ fn progress_text(progress: &Progress, options: &SimulateOptions, time: Duration)
         Some(until_limit) => (String::new(), Some(until_limit)),
         None => (format!(" of {}", with_commas(all)), left),
     };
-    format!(
-        "{}{of_all} seeds{}, {} steps",
+
+    let seeds = format!(
+        "{}{of_all} seeds{}",
         with_commas(progress.seeds),
-        time_and_left(time, left),
-        with_commas(progress.steps),
-    )
+        time_and_left(time, left)
+    );
+    match stage {
+        Some(stage) => format!("{stage}: {seeds}"),
+        None => format!("{seeds}, {} steps", with_commas(progress.steps)),
+    }
 }
 
 const ALL: &str = "all";
@@ -208,6 +219,7 @@ impl SimulateArgs {
         system: &dyn System,
         fixed: &[(&'static str, u8)],
         options: &SimulateOptions,
+        stage: Option<&str>,
     ) -> anyhow::Result<Report> {
         let first = "no further seed starts, and the report covers those that ran";
         let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
@@ -226,7 +238,7 @@ impl SimulateArgs {
         extra.shortening = self.shorten.map(|Time(time)| time);
         extra.on_violation = Some(&on_violation);
         let report = system.simulate_with_extras(options, extra, &mut |progress| {
-            let text = || progress_text(&progress, options, began.elapsed());
+            let text = || progress_text(&progress, options, began.elapsed(), stage);
             line.borrow_mut().show(text);
             interrupt.flow()
         });

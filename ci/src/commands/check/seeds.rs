@@ -60,12 +60,16 @@ impl<'a> CheckSeeds<'a> {
 
     pub fn run_first(&mut self) -> anyhow::Result<()> {
         let limit = self.args.timeout.map(|all| all.0 / FIRST_TIME_DIVISOR);
-        self.run(self.last_count / FIRST_DIVISOR, limit)
+        self.run(
+            self.last_count / FIRST_DIVISOR,
+            limit,
+            "before the searches",
+        )
     }
 
     pub fn run_last(&mut self) -> anyhow::Result<()> {
         let limit = self.args.timeout.map(|all| time_left(all.0, self.began));
-        self.run(self.last_count, limit)
+        self.run(self.last_count, limit, "after the searches")
     }
 
     /// Goes on until all seeds of the check have taken this long, but for `left` at most.
@@ -76,11 +80,11 @@ impl<'a> CheckSeeds<'a> {
         }
 
         self.next += self.args.salt % SALTS * SEEDS_OF_A_SALT;
-        self.run(ENDLESS_SEEDS, Some(limit))
+        self.run(ENDLESS_SEEDS, Some(limit), "further seeds")
     }
 
     /// Runs this part's share of the next seeds.
-    fn run(&mut self, count: u64, limit: Option<Duration>) -> anyhow::Result<()> {
+    fn run(&mut self, count: u64, limit: Option<Duration>, stage: &str) -> anyhow::Result<()> {
         let (part, parts) = self.args.shard.unwrap_or((1, 1));
         let before = |part: usize| (u128::from(count) * part as u128 / parts as u128) as u64;
         let (first, end) = (self.next + before(part - 1), self.next + before(part));
@@ -91,7 +95,7 @@ impl<'a> CheckSeeds<'a> {
                 first,
                 last: end - 1,
             };
-            let mut run = simulate::for_check(self.args, seeds, limit)?;
+            let mut run = simulate::for_check(self.args, seeds, limit, stage)?;
             // Its own words count only its own seeds, and may compare them with the endless ones.
             if let Some(Verdict::Unknown(_)) = run.objection() {
                 run.report.verdict = Verdict::Unknown("the seeds were interrupted".to_owned());
