@@ -17,6 +17,8 @@ pub struct OutageLog {
     ended: Vec<(Duration, Duration)>,
     /// When the last operation failed, if none took effect since.
     last_failure: Option<Duration>,
+    /// The long times between two successes, also if nobody is known to have asked in them.
+    gaps: Vec<(Duration, Duration)>,
 }
 
 impl OutageLog {
@@ -34,6 +36,11 @@ impl OutageLog {
             }
         }
 
+        let previous = self.last_ok.unwrap_or_default();
+        if completed >= previous + OUTAGE_MIN {
+            self.gaps.push((previous, completed));
+        }
+
         self.last_ok = self.last_ok.max(Some(completed));
         self.last_failure = None;
     }
@@ -47,6 +54,16 @@ impl OutageLog {
     /// Records only that a client tried, for an operation that a healthy system may refuse.
     pub fn record_request(&mut self, invoked: Duration) {
         self.asked_since = Some(self.asked_since.map_or(invoked, |since| since.min(invoked)));
+    }
+
+    /// Records that an operation has been open until now. One that hangs at a deposed leader often ends
+    /// only after the outage that it has met. This changes only [`Self::longest`].
+    pub fn record_wait(&mut self, invoked: Duration) {
+        let latest_first = self.gaps.iter().rev();
+        for &(since, until) in latest_first.take_while(|(_, until)| invoked < *until) {
+            let waited = until - since.max(invoked);
+            self.longest_without_ok = self.longest_without_ok.max(waited);
+        }
     }
 
     /// Keeps a pause of the clients out of an outage that has not ended.

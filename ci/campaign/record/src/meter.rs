@@ -145,9 +145,7 @@ impl LoadMeter {
         }
 
         self.record_service(sample);
-        if sample.phase == Phase::Load {
-            self.record_service_of_kind(sample);
-        }
+        self.record_service_of_kind(sample);
     }
 
     fn record_service(&mut self, sample: &OpSample<'_>) {
@@ -177,6 +175,13 @@ impl LoadMeter {
             &mut self.read_outages
         };
         let asked = sample.at.saturating_sub(sample.latency);
+
+        // An operation of the load may end after it.
+        outages.record_wait(asked);
+        if sample.phase != Phase::Load {
+            return;
+        }
+
         if let Completion::Ok(_) = sample.completion {
             outages.record_ok(asked, sample.at);
             self.load_writes += u64::from(sample.is_write);
@@ -347,6 +352,34 @@ mod tests {
         }
         let latency = meter.by_operation()[0].latency_ms.unwrap();
         assert!((3.9..4.1).contains(&latency.p50));
+    }
+
+    #[test]
+    fn a_write_that_hangs_beyond_an_outage_shows_its_length() {
+        let (ok, timeout) = (
+            Completion::Ok(Value::Null),
+            Completion::Info("timeout".to_owned()),
+        );
+        let mut meter = LoadMeter::default();
+        for (invoked_ms, completed_ms, completion, phase, longest_ms) in [
+            (990, 1000, &ok, Phase::Load, 10),
+            (1590, 1600, &ok, Phase::Load, 10),
+            (1100, 1700, &timeout, Phase::Load, 500),
+            (900, 1900, &timeout, Phase::FinalReads, 600),
+            (2000, 9000, &ok, Phase::FinalReads, 600),
+        ] {
+            meter.record(&OpSample {
+                f: "write",
+                is_write: true,
+                refusable: false,
+                phase,
+                conditions: &[],
+                at: Duration::from_millis(completed_ms),
+                latency: Duration::from_millis(completed_ms - invoked_ms),
+                completion,
+            });
+            assert_eq!(meter.write_outages.longest().as_millis(), longest_ms);
+        }
     }
 
     #[test]
