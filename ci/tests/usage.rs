@@ -1,11 +1,15 @@
 //! What is typed wrongly is refused in one clear error, and nothing else.
 
+use std::io::BufReader;
 use std::net::TcpListener;
+use std::process::Stdio;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use tribunal_nemesis::FaultKind;
 
-use crate::support::{TestFolder, interrupted, json, object, tribunal};
+use crate::support::{TestFolder, command, done, interrupted, json, object, said, tribunal};
 
 /// Codes 254 go with an error of a few lines, and an object that has it.
 #[track_caller]
@@ -436,5 +440,31 @@ mod sweeps {
         assert!(reason.contains("interrupted"), "{answer}");
         assert!(answer["states"]["unique"].as_u64() > Some(0), "{answer}");
         assert_eq!(answer["properties"][0]["result"], "unknown");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
+    fn a_whole_check_says_how_to_be_quicker_and_after_ctrl_c_what_has_not_begun() {
+        let mut check = command(&["check", "raft", "--seeds", "0"]);
+        let mut child = check
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut stderr = BufReader::new(child.stderr.take().unwrap());
+
+        let mut has_advice = false;
+        let progress = said(&mut stderr, |line| {
+            has_advice |= line.contains("cargo run --release -- check raft");
+            line.find(" states")
+        });
+        kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
+        let answer = said(&mut stderr, |line| line.find("interrupted: "));
+        let done = done(&child.wait_with_output().unwrap());
+
+        assert!(progress.is_some());
+        assert_eq!(has_advice, env!("TRIBUNAL_OPT_LEVEL") == "0");
+        assert_eq!((answer, done.code), (Some(0), 2));
+        assert!(done.stdout.contains(" not begun\n"), "{}", done.stdout);
     }
 }

@@ -582,6 +582,7 @@ mod tests {
         let mut seeds = CheckSeeds::new(&args, &*system, Instant::now());
         seeds.run_first().unwrap();
         let results = CheckResults {
+            not_begun: 0,
             system: &*system,
             omissions: Default::default(),
             without_liveness: Vec::new(),

@@ -38,6 +38,8 @@ pub struct CheckResults<'a> {
     /// The reports of all written searches as one, or that of a generated one with a violation.
     pub report: Report,
     pub omissions: Omissions,
+    /// The number of written searches that never began, as after Ctrl-C or a violation.
+    pub not_begun: usize,
     /// The written searches that judge no recovery property.
     pub without_liveness: Vec<&'static str>,
     /// The written searches that judge a single property.
@@ -162,9 +164,14 @@ impl<'a> CheckPlan<'a> {
             Verdict::Invalid => false,
         };
 
+        let has_begun =
+            |profile: &Profile| report.profiles.iter().any(|it| it.name == profile.name);
+        let not_begun = self.profiles.iter().filter(|it| !has_begun(it)).count();
+
         Ok(CheckResults {
             system: self.system,
             omissions,
+            not_begun,
             without_liveness: self.names_of(|profile| profile.skips_liveness),
             of_one_property: self.names_of(|profile| profile.property.is_some()),
             report,

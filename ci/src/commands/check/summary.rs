@@ -15,8 +15,14 @@ const UNKNOWN_SEARCHES_MAX: usize = 3;
 pub fn to_text(results: &CheckResults<'_>) -> String {
     let CheckResults { report, seeds, .. } = results;
     let mut rows = vec![("states", states_text(report))];
-    if report.profiles.len() > 1 {
-        rows.push(("searches", searches_text(report)));
+
+    // After a violation, the other searches do not matter.
+    let not_begun = match results.verdict() {
+        Verdict::Invalid => 0,
+        Verdict::Valid | Verdict::Unknown(_) => results.not_begun,
+    };
+    if report.profiles.len() + not_begun > 1 {
+        rows.push(("searches", searches_text(report, not_begun)));
         rows.extend(failed_searches(report).into_iter().map(|text| ("", text)));
     }
     if seeds.count() > 0 {
@@ -55,7 +61,7 @@ fn states_text(report: &Report) -> String {
     format!("{states} in {time}, with {engine}")
 }
 
-fn searches_text(report: &Report) -> String {
+fn searches_text(report: &Report, not_begun: usize) -> String {
     let (mut valid, mut invalid, mut unknown, mut unviolated) = (0, 0, 0, 0);
     for search in &report.profiles {
         match search.verdict {
@@ -70,6 +76,7 @@ fn searches_text(report: &Report) -> String {
         (unviolated, "without a violation"),
         (invalid, "invalid"),
         (unknown, "unknown"),
+        (not_begun, "not begun"),
     ])
 }
 
