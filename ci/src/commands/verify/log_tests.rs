@@ -5,10 +5,14 @@ mod logging;
 mod order;
 mod story;
 
+use std::time::Duration;
+
 use clap::Parser;
 use proptest::test_runner::{Config, RngSeed};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::units::Time;
 
-use super::{FileReport, VerifyArgs, judge_loaded, load_file};
+use super::{FileReport, VerifyArgs, judge_loaded, load_file, ties};
 
 fn verify(text: &str, flags: &[&str]) -> anyhow::Result<FileReport> {
     let folder = tempfile::tempdir().unwrap();
@@ -26,4 +30,22 @@ fn seeded() -> Config {
         failure_persistence: None,
         ..Config::default()
     }
+}
+
+#[test]
+fn a_limit_in_the_second_reading_is_unknown() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("log.csv");
+    std::fs::write(
+        &file,
+        "client,op,value,start,end\n1,write,1,1,1\n1,read,2,1,1\n",
+    )
+    .unwrap();
+    let mut args = VerifyArgs::parse_from(["verify", "-"]);
+    let case = load_file(&file, &args).unwrap();
+
+    args.timeout = Some(Time(Duration::ZERO));
+    let report = ties::judge_again(&case, &args).unwrap();
+    assert_eq!(report.verdict, Conclusion::Unknown);
+    assert_eq!(report.checker, "–");
 }

@@ -16,7 +16,7 @@ use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
 
 use super::interpretations::{FlagVerdict, command_lines};
-use super::{FileReport, InputFile, VerifyArgs, judge_file, load_file};
+use super::{FileReport, InputFile, VerifyArgs, cut_short_report, judge_file, load_file};
 
 /// The readings after the one with the proved order only add to a verdict. Together they get this many
 /// operations, which take a few seconds, and this time if their searches are hard.
@@ -46,6 +46,15 @@ fn needs_times(judge: Judge) -> bool {
 
 /// Judges a file that is invalid in a guessed order.
 pub fn judge_again(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
+    match judge_without_guess(case, args) {
+        Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
+            Ok(cut_short_report(&case.file, ended, args))
+        }
+        judged => judged,
+    }
+}
+
+fn judge_without_guess(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
     let (mut report, open) = judge_with(Ties::Proved, case, args)?;
     if report.verdict != Conclusion::Valid {
         return Ok(report);
