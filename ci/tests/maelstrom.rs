@@ -58,6 +58,7 @@ fn output_that_is_no_message_is_named_with_its_line() {
         "{stderr}"
     );
     assert!(stderr.contains("starting up"), "{stderr}");
+    assert!(!stderr.contains("it needs"), "{stderr}");
 }
 
 mod sweeps {

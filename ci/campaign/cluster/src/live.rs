@@ -98,7 +98,8 @@ impl LiveCluster {
             damage_reads: DamageReads::new(),
             needs: service
                 .map(|it| it.needs.to_owned())
-                .filter(|it| !it.is_empty()),
+                // A flag that the system needs has been given by now.
+                .filter(|it| !it.is_empty() && !it.starts_with("--")),
             has_bursts: plan.faults.has_bursts,
             poll_locks: run
                 .plans
