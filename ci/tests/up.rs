@@ -89,13 +89,15 @@ impl UpSystem {
 
     /// Waits for more writes than can be open already, so that the run says something about the present faults.
     fn await_writes(&self) {
+        const OPEN_WRITES_MAX: usize = 30;
+
         let history = self.folder.path().join(self.run()).join("history.jsonl");
         let count_writes = || {
             let text = fs::read_to_string(&history).unwrap();
             text.matches(r#""type":"ok","f":"write""#).count()
         };
 
-        let enough = count_writes() + 30;
+        let enough = count_writes() + OPEN_WRITES_MAX;
         assert!(support::until(Duration::from_secs(60), || count_writes() >= enough));
     }
 
