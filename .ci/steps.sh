@@ -3,6 +3,7 @@
 
 tribunal=target/debug/tribunal
 profile=(--config .ci/quick-models.toml)
+export PROPTEST_CASES=32
 
 suite() { # suite FILE ARGUMENTS…
     "$tribunal" suite "ci/suites/$1.toml" --out "$runs/runs" "${@:2}"
@@ -57,9 +58,10 @@ step_tests() {
 }
 
 # The part of `sweeps` and `integrations` that tests the four protocols, the checkers, the faults, the
-# scripts and the report of a run.
+# scripts and the report of a run; and all modules named `core_sweeps`.
 step_core() {
     local modules=(
+        core_sweeps::
         models::{raft,paxos,zab,two_phase,reductions}::
         {linearizability,transactions}::
         runtime:: {nemesis,campaign,nodes,scripts}::sweeps::

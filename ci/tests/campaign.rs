@@ -340,27 +340,6 @@ mod sweeps {
     }
 }
 
-#[test]
-fn a_run_without_an_order_is_drawn_in_its_folder() {
-    let (_out, path) = folder();
-    let bug = ["run", "raft", "--bug", "local-read-at-follower"];
-    let calm = ["--time", "60s", "--faults", "none", "--seed", "7"];
-    let stop = ["--stop-on-invalid", "--out", &path];
-    let done = tribunal(&[&bug[..], &calm, &stop].concat());
-    assert_eq!(done.code, 1, "{}", done.stderr);
-    let page = format!("{path}/raft-0001-seed7/linearizability.html");
-    let said = format!("\npage:    {page}\nagain:");
-    assert!(done.stdout.contains(&said), "{}", done.stdout);
-    let text = fs::read_to_string(&page).expect("a page");
-    for fact in ["tribunal replay", "local-read-at-follower", "linearizable"] {
-        assert!(text.contains(fact), "{fact}");
-    }
-    let verdict = format!("{path}/raft-0001-seed7/verdict.json");
-    let verdict = fs::read_to_string(verdict).expect("a verdict");
-    let verdict: Value = serde_json::from_str(&verdict).expect("JSON");
-    assert_eq!(verdict["checks"][0]["page"], page.as_str());
-}
-
 /// Beside a run that failed there is then one other, smaller one.
 fn becomes_smaller(run: &Path, out: &str) {
     let folder = run.to_string_lossy();
@@ -467,5 +446,31 @@ mod long_sweeps {
         let bug = "read-locks-let-go-at-execution";
         tells_apart("write-skew", bug, "isolation");
         tells_apart("bank", bug, "bank");
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_without_an_order_is_drawn_in_its_folder() {
+        let (_out, path) = folder();
+        let bug = ["run", "raft", "--bug", "local-read-at-follower"];
+        let calm = ["--time", "60s", "--faults", "none", "--seed", "7"];
+        let stop = ["--stop-on-invalid", "--out", &path];
+        let done = tribunal(&[&bug[..], &calm, &stop].concat());
+        assert_eq!(done.code, 1, "{}", done.stderr);
+        let page = format!("{path}/raft-0001-seed7/linearizability.html");
+        let said = format!("\npage:    {page}\nagain:");
+        assert!(done.stdout.contains(&said), "{}", done.stdout);
+        let text = fs::read_to_string(&page).expect("a page");
+        for fact in ["tribunal replay", "local-read-at-follower", "linearizable"] {
+            assert!(text.contains(fact), "{fact}");
+        }
+        let verdict = format!("{path}/raft-0001-seed7/verdict.json");
+        let verdict = fs::read_to_string(verdict).expect("a verdict");
+        let verdict: Value = serde_json::from_str(&verdict).expect("JSON");
+        assert_eq!(verdict["checks"][0]["page"], page.as_str());
     }
 }

@@ -178,33 +178,6 @@ fn hanging_verdict(way: &str, hang: [&str; 2], is_enough: fn(&Value) -> bool) ->
     (code, report)
 }
 
-#[test]
-fn the_time_limit_ends_a_first_start() {
-    let (code, report) =
-        hanging_verdict("plain", ["end = len(text)", "time.sleep(3600)"], |_| true);
-    let reason = report["reason"].as_str().unwrap_or_default();
-    assert!(
-        code == 2 && reason.contains("all crash points are untried; try --for "),
-        "{report}"
-    );
-}
-
-#[test]
-fn the_time_limit_ends_a_recovery_and_counts_the_crash_points() {
-    let hang = ["end = len(text)", "time.sleep(0 if is_new else 3600)"];
-    let is_recorded = |report: &Value| report["untried"]["crash_points"].is_u64();
-    let (code, report) = hanging_verdict("plain", hang, is_recorded);
-
-    let points = report["untried"]["crash_points"].as_u64().unwrap();
-    let expected = format!("the time was up with {points} crash points untried; try --for ");
-    let reason = report["reason"].as_str().unwrap_or_default();
-    assert!(
-        code == 2 && points >= 3 && reason.starts_with(&expected),
-        "{report}"
-    );
-    assert!(report["untried"]["seconds_needed"].as_f64() > report["seconds"].as_f64());
-}
-
 mod sweeps {
     use super::*;
 
@@ -527,5 +500,38 @@ mod long_sweeps {
             let (code, report) = run(&words, &[&["--workload", "log"], ONE_ROUND].concat());
             assert_eq!(code, expected, "{way}: {report}");
         }
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_time_limit_ends_a_first_start() {
+        let (code, report) =
+            hanging_verdict("plain", ["end = len(text)", "time.sleep(3600)"], |_| true);
+        let reason = report["reason"].as_str().unwrap_or_default();
+        assert!(
+            code == 2 && reason.contains("all crash points are untried; try --for "),
+            "{report}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_time_limit_ends_a_recovery_and_counts_the_crash_points() {
+        let hang = ["end = len(text)", "time.sleep(0 if is_new else 3600)"];
+        let is_recorded = |report: &Value| report["untried"]["crash_points"].is_u64();
+        let (code, report) = hanging_verdict("plain", hang, is_recorded);
+
+        let points = report["untried"]["crash_points"].as_u64().unwrap();
+        let expected = format!("the time was up with {points} crash points untried; try --for ");
+        let reason = report["reason"].as_str().unwrap_or_default();
+        assert!(
+            code == 2 && points >= 3 && reason.starts_with(&expected),
+            "{report}"
+        );
+        assert!(report["untried"]["seconds_needed"].as_f64() > report["seconds"].as_f64());
     }
 }

@@ -23,33 +23,6 @@ fn run_in(folder: &TestFolder, name: &str, arguments: &[&str]) -> (i32, Value, S
 }
 
 #[test]
-fn single_messages_are_lost_and_drawn() {
-    let folder = TestFolder::new();
-    let schedule = folder.path().join("loss.json");
-    let loss = r#"{"at": "100ms", "for": "600ms", "fault": "loss", "strength": "100%", "targets": ["n1"]}"#;
-    fs::write(&schedule, format!(r#"{{"faults": [{loss}]}}"#)).unwrap();
-    let schedule = schedule.to_str().unwrap();
-    let asked = [
-        "--workload",
-        "echo",
-        "--net",
-        "router",
-        "--schedule",
-        schedule,
-    ];
-    let (code, answer, stderr) = run_in(&folder, "node.py", &asked);
-    assert_eq!(code, 0, "{answer}: {stderr}");
-    assert_eq!(answer["faults"][0]["effective"], true, "{answer}");
-    let run = Path::new(answer["run"].as_str().unwrap());
-    let kept = fs::read_to_string(run.join("messages.jsonl")).unwrap();
-    let is_lost = |line: &&str| line.contains("\"arrived\":null");
-    let lost = kept.lines().filter(is_lost).count();
-    assert!(lost > 0 && lost < kept.lines().count(), "{kept}");
-    let page = fs::read_to_string(run.join("report.html")).unwrap();
-    assert!(page.contains("messages between nodes") && page.contains("gossip"));
-}
-
-#[test]
 fn output_that_is_no_message_is_named_with_its_line() {
     let (code, answer, stderr) = run("broken.py", &["--workload", "echo"]);
     assert_eq!(code, 254, "{answer}");
@@ -116,5 +89,37 @@ mod sweeps {
         let (code, answer, _) = run("hub.py", &["--node-count", "1", "--availability", "total"]);
         assert_eq!(code, 1, "{answer}");
         assert!(answer["checks"].to_string().contains("Only "), "{answer}");
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn single_messages_are_lost_and_drawn() {
+        let folder = TestFolder::new();
+        let schedule = folder.path().join("loss.json");
+        let loss = r#"{"at": "100ms", "for": "600ms", "fault": "loss", "strength": "100%", "targets": ["n1"]}"#;
+        fs::write(&schedule, format!(r#"{{"faults": [{loss}]}}"#)).unwrap();
+        let schedule = schedule.to_str().unwrap();
+        let asked = [
+            "--workload",
+            "echo",
+            "--net",
+            "router",
+            "--schedule",
+            schedule,
+        ];
+        let (code, answer, stderr) = run_in(&folder, "node.py", &asked);
+        assert_eq!(code, 0, "{answer}: {stderr}");
+        assert_eq!(answer["faults"][0]["effective"], true, "{answer}");
+        let run = Path::new(answer["run"].as_str().unwrap());
+        let kept = fs::read_to_string(run.join("messages.jsonl")).unwrap();
+        let is_lost = |line: &&str| line.contains("\"arrived\":null");
+        let lost = kept.lines().filter(is_lost).count();
+        assert!(lost > 0 && lost < kept.lines().count(), "{kept}");
+        let page = fs::read_to_string(run.join("report.html")).unwrap();
+        assert!(page.contains("messages between nodes") && page.contains("gossip"));
     }
 }

@@ -54,23 +54,29 @@ fn a_replica_has_time_to_catch_up_and_complaints_do_not_count() {
     assert_eq!((code, &check["verdict"]), (0, &json!("valid")), "{check}");
 }
 
-#[test]
-fn a_replica_that_stays_different_is_named_with_its_first_wrong_line() {
-    take_whole_host();
-    let (code, check) = run_with("echo a=1; [ $1 = n1 ] || echo b=2", "100ms");
+mod core_sweeps {
+    use super::*;
 
-    assert_eq!(code, 1, "{check}");
-    let witness = &check["witness"];
-    assert_eq!(witness["nodes"], json!(["n1", "n2"]));
-    assert_eq!(witness["line"], 2);
-    assert_eq!(witness["texts"], json!([null, "b=2"]));
-}
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_replica_that_stays_different_is_named_with_its_first_wrong_line() {
+        take_whole_host();
+        let (code, check) = run_with("echo a=1; [ $1 = n1 ] || echo b=2", "100ms");
 
-#[test]
-fn states_that_cannot_be_compared_leave_no_run_valid() {
-    let (code, check) = run_with("[ $1 != n3 ] || { echo busy >&2; exit 3; }", "100ms");
+        assert_eq!(code, 1, "{check}");
+        let witness = &check["witness"];
+        assert_eq!(witness["nodes"], json!(["n1", "n2"]));
+        assert_eq!(witness["line"], 2);
+        assert_eq!(witness["texts"], json!([null, "b=2"]));
+    }
 
-    assert_eq!(code, 2, "{check}");
-    let reason = "of n3 ended with exit status 3, and printed: busy";
-    assert!(check.to_string().contains(reason), "{check}");
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn states_that_cannot_be_compared_leave_no_run_valid() {
+        let (code, check) = run_with("[ $1 != n3 ] || { echo busy >&2; exit 3; }", "100ms");
+
+        assert_eq!(code, 2, "{check}");
+        let reason = "of n3 ended with exit status 3, and printed: busy";
+        assert!(check.to_string().contains(reason), "{check}");
+    }
 }

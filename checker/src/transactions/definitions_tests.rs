@@ -420,6 +420,6 @@ fn no_level_holds_where_a_weaker_one_fails(part: u32) {
 }
 
 swept! {
-    no_level_holds_where_a_weaker_one_fails: 1 in 100;
+    no_level_holds_where_a_weaker_one_fails: 1 in 100 as sweeps;
     levels_are_what_their_definitions_say: 1 in 60 as sweeps;
 }

@@ -320,33 +320,6 @@ swept! {
     searches_on_registers_agree_with_brute_force: 1 in 40;
 }
 
-/// How many of many random histories are wrong, and of those how many the
-/// checker finds so: if either were few, the properties above would say little.
-#[test]
-fn many_random_histories_are_wrong_and_most_of_those_are_found() {
-    for (object, found_least) in [(Object::Lists, 100), (Object::Registers, 90)] {
-        let mut runner = TestRunner::deterministic();
-        let strategy = histories(object);
-        let (mut wrong, mut found) = (0, 0);
-        for _ in 0..2000 {
-            let history = strategy.new_tree(&mut runner).expect("a history").current();
-            if !brute_force(&history, Level::StrictSerializable) {
-                wrong += 1;
-                found += u32::from(!is_valid(&history, Level::StrictSerializable));
-            }
-        }
-        println!("{object:?}: {found} of {wrong} found");
-        assert!(
-            (100..1600).contains(&wrong),
-            "{object:?}: {wrong} of 2000 are wrong"
-        );
-        assert!(
-            100 * found >= found_least * wrong,
-            "{object:?}: {found} of {wrong} found"
-        );
-    }
-}
-
 mod long_sweeps {
     use super::*;
 
@@ -412,5 +385,37 @@ mod long_sweeps {
             Isolation::StrictSerializable,
             "strong-session-serializable"
         ));
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    /// How many of many random histories are wrong, and of those how many the
+    /// checker finds so: if either were few, the properties above would say little.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn many_random_histories_are_wrong_and_most_of_those_are_found() {
+        for (object, found_least) in [(Object::Lists, 100), (Object::Registers, 90)] {
+            let mut runner = TestRunner::deterministic();
+            let strategy = histories(object);
+            let (mut wrong, mut found) = (0, 0);
+            for _ in 0..2000 {
+                let history = strategy.new_tree(&mut runner).expect("a history").current();
+                if !brute_force(&history, Level::StrictSerializable) {
+                    wrong += 1;
+                    found += u32::from(!is_valid(&history, Level::StrictSerializable));
+                }
+            }
+            println!("{object:?}: {found} of {wrong} found");
+            assert!(
+                (100..1600).contains(&wrong),
+                "{object:?}: {wrong} of 2000 are wrong"
+            );
+            assert!(
+                100 * found >= found_least * wrong,
+                "{object:?}: {found} of {wrong} found"
+            );
+        }
     }
 }

@@ -126,18 +126,6 @@ fn a_pattern_in_logs_names_files_for_forbidden_lines_and_for_a_failed_start() {
     assert_says(&report["error"], &["PANIC: no disk"]);
 }
 
-#[test]
-fn a_log_that_is_truncated_is_unknown_unless_its_node_was_restarted() {
-    let rest = format!("logs = ['app.log']\nlog-never = ['^PANIC']\n{TEST}");
-    let (code, report) = Scripted::new("echo $starts >app.log", &rest).run(&[KILL], &["-n1"]);
-    assert_eq!(code, 0, "{report}");
-
-    let truncates = "for line in $(seq 1000); do echo $line >app.log; sleep 0.05; done &";
-    let (code, report) = Scripted::new(truncates, &rest).run(&[], &["-n1"]);
-    assert_eq!(code, 2, "{report}");
-    assert_says(&report["reason"], &["a log of n1 was truncated"]);
-}
-
 mod sweeps {
     use super::*;
 
@@ -174,5 +162,22 @@ mod sweeps {
             report["reason"],
             "no run met the sometimes `a log is compacted`"
         );
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_log_that_is_truncated_is_unknown_unless_its_node_was_restarted() {
+        let rest = format!("logs = ['app.log']\nlog-never = ['^PANIC']\n{TEST}");
+        let (code, report) = Scripted::new("echo $starts >app.log", &rest).run(&[KILL], &["-n1"]);
+        assert_eq!(code, 0, "{report}");
+
+        let truncates = "for line in $(seq 1000); do echo $line >app.log; sleep 0.05; done &";
+        let (code, report) = Scripted::new(truncates, &rest).run(&[], &["-n1"]);
+        assert_eq!(code, 2, "{report}");
+        assert_says(&report["reason"], &["a log of n1 was truncated"]);
     }
 }

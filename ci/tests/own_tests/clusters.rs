@@ -35,38 +35,6 @@ fn prepare_runs_before_the_first_start_and_setup_after_it() {
 }
 
 #[test]
-fn a_node_keeps_its_version_and_returns_only_if_it_may() {
-    let run = |rollback: bool| {
-        let rest = format!(
-            "environment = {{ VERSION = '{{set:version}}' }}\n{TEST}\n[settings]\nversion = 'A'\n\
-             [upgrade]\nto = {{ version = 'B' }}\nrollback = {rollback}"
-        );
-        let system = Scripted::new("printf $VERSION >>versions", &rest);
-        let after = |turn: u32, kind| fault(kind, 300 * turn, "n1");
-        let (code, report) = system.run(
-            &[
-                &after(0, "upgrade"),
-                &after(1, "kill"),
-                &after(2, "upgrade"),
-            ],
-            &["-n1"],
-        );
-        assert_eq!(code, 0, "{report}");
-        (system.read("runs/latest/nodes/1/versions"), report)
-    };
-
-    let (versions, report) = run(true);
-    assert_eq!(versions, "ABBA");
-    let spans = report["versions"].as_array().unwrap().iter();
-    let spans: Vec<&Value> = spans.map(|span| &span["version"]).collect();
-    assert_eq!(spans, ["version=A", "version=B", "version=A"]);
-
-    let (versions, report) = run(false);
-    assert_eq!(versions, "ABB");
-    assert_says(&report["faults"][2]["reason"], &["allows no `rollback`"]);
-}
-
-#[test]
 fn an_upgrade_waits_for_the_node_before_it() {
     let script = "[ $starts = 1 ] || { mkdir ../../down || exit 1; sleep 0.3; rmdir ../../down; }";
     let rest = format!(
@@ -90,37 +58,6 @@ fn a_fault_of_ones_own_keeps_the_name_upgrade() {
     let (code, report) = system.run(&[&fault("upgrade", 0, "n1")], &[]);
     assert_eq!(code, 0, "{report}");
     assert_eq!(system.read("runs/latest/nodes/1/new"), "");
-}
-
-#[test]
-fn a_removed_node_may_exit_and_returns_as_a_new_one() {
-    let script = "ulimit -c 0; echo start $MODE $starts >>order; echo $$ >pid";
-    let rest = format!(
-        "environment = {{ MODE = '{{set:mode}}' }}\nprepare = ['sh', '-c', 'echo prepare >>order']\n{TEST}\n\
-         [settings]\nmode = 'new'\n[membership]\njoin = {{ mode = 'join' }}\n\
-         remove = ['sh', '-c', 'echo remove >>{{folder}}/order; kill $(cat {{folder}}/pid)']\n\
-         add = ['sh', '-c', 'cd {{folder}}; echo add >>order; [ {{member}} = {{n3}} ]']"
-    );
-    let system = Scripted::new(script, &rest);
-    let (code, report) = system.run(&[&fault("membership", 0, "n2")], &[]);
-    assert_eq!(code, 0, "{report}");
-    let order = system.read("runs/latest/nodes/2/order").replace('\n', ", ");
-    assert_eq!(
-        order,
-        "prepare, start new 1, remove, prepare, add, add, start join 1, "
-    );
-
-    let manifest = system.read("system.toml");
-    system.write(
-        "system.toml",
-        &manifest.replace("kill $(", "kill -s SEGV $("),
-    );
-    let (code, report) = system.run(&[&fault("membership", 0, "n2")], &[]);
-    assert_eq!(code, 1, "{report}");
-    assert_says(
-        &check(&report, "crash")["says"],
-        &["n2 was killed by SIGSEGV"],
-    );
 }
 
 mod sweeps {
@@ -249,6 +186,75 @@ mod needs_servers {
         assert_eq!(
             check(&report, "log-lines")["about"],
             "2 patterns: 1 met, 1 held"
+        );
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_node_keeps_its_version_and_returns_only_if_it_may() {
+        let run = |rollback: bool| {
+            let rest = format!(
+                "environment = {{ VERSION = '{{set:version}}' }}\n{TEST}\n[settings]\nversion = 'A'\n\
+             [upgrade]\nto = {{ version = 'B' }}\nrollback = {rollback}"
+            );
+            let system = Scripted::new("printf $VERSION >>versions", &rest);
+            let after = |turn: u32, kind| fault(kind, 300 * turn, "n1");
+            let (code, report) = system.run(
+                &[
+                    &after(0, "upgrade"),
+                    &after(1, "kill"),
+                    &after(2, "upgrade"),
+                ],
+                &["-n1"],
+            );
+            assert_eq!(code, 0, "{report}");
+            (system.read("runs/latest/nodes/1/versions"), report)
+        };
+
+        let (versions, report) = run(true);
+        assert_eq!(versions, "ABBA");
+        let spans = report["versions"].as_array().unwrap().iter();
+        let spans: Vec<&Value> = spans.map(|span| &span["version"]).collect();
+        assert_eq!(spans, ["version=A", "version=B", "version=A"]);
+
+        let (versions, report) = run(false);
+        assert_eq!(versions, "ABB");
+        assert_says(&report["faults"][2]["reason"], &["allows no `rollback`"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_removed_node_may_exit_and_returns_as_a_new_one() {
+        let script = "ulimit -c 0; echo start $MODE $starts >>order; echo $$ >pid";
+        let rest = format!(
+            "environment = {{ MODE = '{{set:mode}}' }}\nprepare = ['sh', '-c', 'echo prepare >>order']\n{TEST}\n\
+         [settings]\nmode = 'new'\n[membership]\njoin = {{ mode = 'join' }}\n\
+         remove = ['sh', '-c', 'echo remove >>{{folder}}/order; kill $(cat {{folder}}/pid)']\n\
+         add = ['sh', '-c', 'cd {{folder}}; echo add >>order; [ {{member}} = {{n3}} ]']"
+        );
+        let system = Scripted::new(script, &rest);
+        let (code, report) = system.run(&[&fault("membership", 0, "n2")], &[]);
+        assert_eq!(code, 0, "{report}");
+        let order = system.read("runs/latest/nodes/2/order").replace('\n', ", ");
+        assert_eq!(
+            order,
+            "prepare, start new 1, remove, prepare, add, add, start join 1, "
+        );
+
+        let manifest = system.read("system.toml");
+        system.write(
+            "system.toml",
+            &manifest.replace("kill $(", "kill -s SEGV $("),
+        );
+        let (code, report) = system.run(&[&fault("membership", 0, "n2")], &[]);
+        assert_eq!(code, 1, "{report}");
+        assert_says(
+            &check(&report, "crash")["says"],
+            &["n2 was killed by SIGSEGV"],
         );
     }
 }

@@ -32,30 +32,6 @@ fn a_test_that_fails_under_a_fault_is_a_violation_with_its_output() {
 }
 
 #[test]
-fn after_the_heal_the_test_needs_a_result_at_every_node() {
-    let system = Scripted::new("", "[settings]\nwedged = 'n3'");
-    let gives_up = "grep -qs kill {run}/history.jsonl && [ {node} = {set:wedged} ] && exit 75; :";
-    let deadline = short_deadline(&system.0, "300ms");
-    let (code, report) = system.run(
-        &[KILL],
-        &[
-            &deadline,
-            "--no-result=75",
-            "--rate=5",
-            "--",
-            "sh",
-            "-c",
-            gives_up,
-        ],
-    );
-    assert_eq!(code, 2, "{report}");
-    assert_says(
-        &check(&report, "tests")["reason"],
-        &["`test` at n3 had no result after the heal"],
-    );
-}
-
-#[test]
 fn executions_without_a_result_prove_nothing() {
     let command =
         format!("{AWAITS_RESTART}; [ -e {{run}}/met ] || {{ touch {{run}}/met; exit 75; }}");
@@ -133,33 +109,6 @@ fn a_template_runs_in_the_order_of_its_prefixes() {
         count("anytime") + count("parallel") + count("serial"),
         under_faults.len()
     );
-}
-
-#[test]
-fn a_driver_that_hangs_must_end_after_the_heal_and_leaves_no_finally() {
-    let run = |until: &str| {
-        let system = Scripted::new(
-            "",
-            "[test]\nfolder = 'template'\nparallel = 1\ntimeout = '1s'",
-        );
-        let hangs = format!(
-            "#!/bin/sh\ngrep -qs invoke ../../history.jsonl && ! {until} && exec sleep 1000; :"
-        );
-        system.write("template/parallel_driver_a", &hangs);
-        system.write("template/finally_b", "#!/bin/sh");
-        system.run(&[KILL], &[])
-    };
-
-    let (code, report) = run("false");
-    assert_eq!(code, 1, "{report}");
-    assert_says(
-        &check(&report, "tests")["says"],
-        &["did not end within 1.0 s after the heal"],
-    );
-
-    let (code, report) = run("grep -qs 'did not end' ../../history.jsonl");
-    assert_eq!(code, 2, "{report}");
-    assert_says(&report["reason"], &["no finally_ command ran"]);
 }
 
 #[test]
@@ -307,5 +256,63 @@ mod sweeps {
         let processes = fs::read_dir("/proc").unwrap().flatten();
         let mut lines = processes.flat_map(|it| fs::read_to_string(it.path().join("cmdline")));
         assert_eq!(lines.find(|line| line.contains(&marker)), None);
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_driver_that_hangs_must_end_after_the_heal_and_leaves_no_finally() {
+        let run = |until: &str| {
+            let system = Scripted::new(
+                "",
+                "[test]\nfolder = 'template'\nparallel = 1\ntimeout = '1s'",
+            );
+            let hangs = format!(
+                "#!/bin/sh\ngrep -qs invoke ../../history.jsonl && ! {until} && exec sleep 1000; :"
+            );
+            system.write("template/parallel_driver_a", &hangs);
+            system.write("template/finally_b", "#!/bin/sh");
+            system.run(&[KILL], &[])
+        };
+
+        let (code, report) = run("false");
+        assert_eq!(code, 1, "{report}");
+        assert_says(
+            &check(&report, "tests")["says"],
+            &["did not end within 1.0 s after the heal"],
+        );
+
+        let (code, report) = run("grep -qs 'did not end' ../../history.jsonl");
+        assert_eq!(code, 2, "{report}");
+        assert_says(&report["reason"], &["no finally_ command ran"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn after_the_heal_the_test_needs_a_result_at_every_node() {
+        let system = Scripted::new("", "[settings]\nwedged = 'n3'");
+        let gives_up =
+            "grep -qs kill {run}/history.jsonl && [ {node} = {set:wedged} ] && exit 75; :";
+        let deadline = short_deadline(&system.0, "300ms");
+        let (code, report) = system.run(
+            &[KILL],
+            &[
+                &deadline,
+                "--no-result=75",
+                "--rate=5",
+                "--",
+                "sh",
+                "-c",
+                gives_up,
+            ],
+        );
+        assert_eq!(code, 2, "{report}");
+        assert_says(
+            &check(&report, "tests")["reason"],
+            &["`test` at n3 had no result after the heal"],
+        );
     }
 }

@@ -28,28 +28,6 @@ fn a_last_command_may_shut_a_node_down() {
 }
 
 #[test]
-fn a_quiet_period_heals_faults_and_keeps_them_off() {
-    let faults = [
-        r#"{"at": "100ms", "for": "2s", "fault": "kill", "targets": ["n1"]}"#,
-        r#"{"at": "2200ms", "for": "100ms", "fault": "pause", "targets": ["n1"]}"#,
-    ];
-    let asks = "until grep -qs kill ../../history.jsonl; do sleep 0.01; done
-                $ANTITHESIS_STOP_FAULTS soon && exit 1
-                $ANTITHESIS_STOP_FAULTS 60 && $ANTITHESIS_STOP_FAULTS 0 || exit 1
-                until [ $(wc -l <../../nodes/1/data/starts) = 2 ]; do sleep 0.01; done";
-    let node = "[ -x $ANTITHESIS_STOP_FAULTS ] || exit 1";
-    let system = with_template(node, "", &[("singleton_driver_a", asks)]);
-
-    let (code, report) = system.run_for("2300ms", &faults, &["-n1"]);
-    assert_eq!(code, 2, "{report}");
-    assert_says(&report["reason"], &["no pause took effect", "quiet period"]);
-    assert_says(
-        &notes(&report),
-        &["2 quiet periods", "1 healed early and 1 skipped"],
-    );
-}
-
-#[test]
 fn faults_resume_after_a_quiet_period() {
     let commands = [
         ("first_a", "$ANTITHESIS_STOP_FAULTS 0.1"),
@@ -88,5 +66,32 @@ mod needs_switch {
             let (code, report) = system.run(&[KILL], &["-n1", "--net=switch"]);
             assert_eq!(code, expected, "{report}");
         }
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_quiet_period_heals_faults_and_keeps_them_off() {
+        let faults = [
+            r#"{"at": "100ms", "for": "2s", "fault": "kill", "targets": ["n1"]}"#,
+            r#"{"at": "2200ms", "for": "100ms", "fault": "pause", "targets": ["n1"]}"#,
+        ];
+        let asks = "until grep -qs kill ../../history.jsonl; do sleep 0.01; done
+                $ANTITHESIS_STOP_FAULTS soon && exit 1
+                $ANTITHESIS_STOP_FAULTS 60 && $ANTITHESIS_STOP_FAULTS 0 || exit 1
+                until [ $(wc -l <../../nodes/1/data/starts) = 2 ]; do sleep 0.01; done";
+        let node = "[ -x $ANTITHESIS_STOP_FAULTS ] || exit 1";
+        let system = with_template(node, "", &[("singleton_driver_a", asks)]);
+
+        let (code, report) = system.run_for("2300ms", &faults, &["-n1"]);
+        assert_eq!(code, 2, "{report}");
+        assert_says(&report["reason"], &["no pause took effect", "quiet period"]);
+        assert_says(
+            &notes(&report),
+            &["2 quiet periods", "1 healed early and 1 skipped"],
+        );
     }
 }

@@ -54,43 +54,6 @@ fn play(keys: &str, steps: &[&str]) -> (TestFolder, i32, Value) {
 }
 
 #[test]
-fn a_setting_stays_with_its_node_and_an_argument_does_not() {
-    let steps = [
-        "start n2 --set mode=joins -- {node}",
-        "await log started at n2",
-        "kill n2 --for 0s",
-        "expect n2 '^joins n2;joins;$' -- cat {data}/starts",
-        "kill all",
-        "start n1 --empty",
-        "expect n1 '^plain;$' -- cat {data}/starts",
-    ];
-    let (_folder, code, report) = play("down = ['n2']\nrounds = 2", &steps);
-    assert_eq!(
-        (code, &report["scenarios"][0]["times"]),
-        (0, &2.into()),
-        "{report}"
-    );
-}
-
-#[test]
-fn a_wrong_output_is_shown_and_comes_back_in_a_replay() {
-    let (folder, code, report) = play("", &["expect n1 absent -- grep ^name system.toml"]);
-    assert_eq!(
-        (code, &report["failed_in"]["step"]),
-        (1, &1.into()),
-        "{report}"
-    );
-
-    let (code, report) = run_in(&folder, "replay tribunal-runs/latest");
-    let lines = &report["checks"][1]["witness"]["lines"];
-    assert_eq!(
-        (code, &lines[1]),
-        (1, &r#"name = "notes""#.into()),
-        "{report}"
-    );
-}
-
-#[test]
 fn a_step_that_cannot_work_is_the_mistake_of_its_line() {
     for (step, why) in [
         ("expect n1 v -- no-such-program", "was not found"),
@@ -102,6 +65,49 @@ fn a_step_that_cannot_work_is_the_mistake_of_its_line() {
         let error = report["error"].as_str().unwrap_or_default();
         assert!(
             code == 254 && error.contains("mine.toml:8:") && error.contains(why),
+            "{report}"
+        );
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_setting_stays_with_its_node_and_an_argument_does_not() {
+        let steps = [
+            "start n2 --set mode=joins -- {node}",
+            "await log started at n2",
+            "kill n2 --for 0s",
+            "expect n2 '^joins n2;joins;$' -- cat {data}/starts",
+            "kill all",
+            "start n1 --empty",
+            "expect n1 '^plain;$' -- cat {data}/starts",
+        ];
+        let (_folder, code, report) = play("down = ['n2']\nrounds = 2", &steps);
+        assert_eq!(
+            (code, &report["scenarios"][0]["times"]),
+            (0, &2.into()),
+            "{report}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_wrong_output_is_shown_and_comes_back_in_a_replay() {
+        let (folder, code, report) = play("", &["expect n1 absent -- grep ^name system.toml"]);
+        assert_eq!(
+            (code, &report["failed_in"]["step"]),
+            (1, &1.into()),
+            "{report}"
+        );
+
+        let (code, report) = run_in(&folder, "replay tribunal-runs/latest");
+        let lines = &report["checks"][1]["witness"]["lines"];
+        assert_eq!(
+            (code, &lines[1]),
+            (1, &r#"name = "notes""#.into()),
             "{report}"
         );
     }

@@ -119,21 +119,6 @@ fn a_commit_needs_a_majority_also_where_the_members_may_change() {
     );
 }
 
-/// The fourth node is no member, so it need not catch up.
-#[test]
-fn a_spare_node_keeps_no_client_waiting() {
-    let bounds = Bounds::of(4)
-        .with(Limit::Operations, 1)
-        .with(Limit::Changes, 2);
-    let report = checked(&CheckOptions {
-        granularity: Granularity::Atomic,
-        from: Some("shrunk".to_owned()),
-        property: Some("Whoever Asks Is Answered".to_owned()),
-        ..CheckOptions::new(with::<RaftSystem>(bounds, "spares", 1))
-    });
-    assert_eq!(report.verdict, Verdict::Valid);
-}
-
 #[test]
 fn a_cluster_of_one_is_valid_though_nobody_hears_it() {
     let mut bounds = RaftSystem::default_bounds()
@@ -148,34 +133,6 @@ fn a_cluster_of_one_is_valid_though_nobody_hears_it() {
         });
         assert_eq!(report.verdict, Verdict::Valid);
     }
-}
-
-/// What the shipped bounds leave out: a server's settings.
-#[test]
-fn pre_votes_and_quorum_checks_have_this_many_states() {
-    let as_in_a_server = |bounds: Bounds| {
-        ["pre-vote", "check-quorum"]
-            .iter()
-            .fold(bounds, |bounds, name| with::<RaftSystem>(bounds, name, 1))
-    };
-    let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
-    let configurations = [
-        as_in_a_server(elections(3, 1).with(Limit::Timers, 2)),
-        as_in_a_server(
-            elections(2, 2)
-                .with(Limit::Timers, 2)
-                .with(Limit::Operations, 1),
-        ),
-    ];
-    let counts = configurations.map(|bounds| {
-        let report = checked(&CheckOptions {
-            granularity: Granularity::Atomic,
-            ..CheckOptions::new(bounds)
-        });
-        assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
-        report.states_unique
-    });
-    assert_eq!(counts, [33_011, 11_495]);
 }
 
 #[test]
@@ -330,5 +287,54 @@ mod sweeps {
             report.states_unique
         });
         assert_eq!(counts, [19_153, 19_731]);
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    /// The fourth node is no member, so it need not catch up.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_spare_node_keeps_no_client_waiting() {
+        let bounds = Bounds::of(4)
+            .with(Limit::Operations, 1)
+            .with(Limit::Changes, 2);
+        let report = checked(&CheckOptions {
+            granularity: Granularity::Atomic,
+            from: Some("shrunk".to_owned()),
+            property: Some("Whoever Asks Is Answered".to_owned()),
+            ..CheckOptions::new(with::<RaftSystem>(bounds, "spares", 1))
+        });
+        assert_eq!(report.verdict, Verdict::Valid);
+    }
+
+    /// What the shipped bounds leave out: a server's settings.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn pre_votes_and_quorum_checks_have_this_many_states() {
+        let as_in_a_server = |bounds: Bounds| {
+            ["pre-vote", "check-quorum"]
+                .iter()
+                .fold(bounds, |bounds, name| with::<RaftSystem>(bounds, name, 1))
+        };
+        let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
+        let configurations = [
+            as_in_a_server(elections(3, 1).with(Limit::Timers, 2)),
+            as_in_a_server(
+                elections(2, 2)
+                    .with(Limit::Timers, 2)
+                    .with(Limit::Operations, 1),
+            ),
+        ];
+        let counts = configurations.map(|bounds| {
+            let report = checked(&CheckOptions {
+                granularity: Granularity::Atomic,
+                ..CheckOptions::new(bounds)
+            });
+            assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
+            report.states_unique
+        });
+        assert_eq!(counts, [33_011, 11_495]);
     }
 }

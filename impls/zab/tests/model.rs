@@ -7,11 +7,6 @@ use tribunal_search::{Bounds, CheckOptions, Limit};
 use tribunal_zab::model::ZabSystem;
 
 #[test]
-fn every_wrong_version_breaks_its_property() {
-    catalogue::every_wrong_version_breaks_its_property::<ZabSystem>();
-}
-
-#[test]
 fn each_property_is_broken_by_a_wrong_version() {
     catalogue::each_property_is_broken_by_a_wrong_version::<ZabSystem>(&[
         ("Counted Copies Exist", "ack-before-log-sync"),
@@ -116,5 +111,15 @@ mod sweeps {
             [12_555, 33_565],
         ];
         assert_eq!(found, expected);
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_wrong_version_breaks_its_property() {
+        catalogue::every_wrong_version_breaks_its_property::<ZabSystem>();
     }
 }

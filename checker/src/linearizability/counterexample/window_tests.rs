@@ -126,23 +126,6 @@ fn a_stale_read_amid_busy_clients_has_a_small_counterexample() {
 }
 
 #[test]
-fn the_prefix_ends_when_the_write_that_would_explain_the_read_fails() {
-    let mut register = BusyRegister::new();
-    register.record(WRITER, Kind::Invoke, "write", RARE.into());
-    let read = register.read_stale_value();
-    register.work(20);
-    let failure = register.record(WRITER, Kind::Fail, "write", RARE.into());
-    let witness = counterexample(&register.finish());
-
-    assert_eq!(
-        (witness.prefix.last, witness.prefix.shortest),
-        (failure, true)
-    );
-    assert_eq!(witness.refuted.and_then(|it| it.completed), Some(read));
-    assert_eq!(witness.rechecked, Some(true));
-}
-
-#[test]
 fn a_refuted_key_stays_invalid_if_a_limit_cuts_its_counterexample_short() {
     let mut register = BusyRegister::new();
     let read = register.read_stale_value();
@@ -177,5 +160,27 @@ fn a_refuted_key_stays_invalid_if_a_limit_cuts_its_counterexample_short() {
                 "{limits:?}"
             );
         }
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_prefix_ends_when_the_write_that_would_explain_the_read_fails() {
+        let mut register = BusyRegister::new();
+        register.record(WRITER, Kind::Invoke, "write", RARE.into());
+        let read = register.read_stale_value();
+        register.work(20);
+        let failure = register.record(WRITER, Kind::Fail, "write", RARE.into());
+        let witness = counterexample(&register.finish());
+
+        assert_eq!(
+            (witness.prefix.last, witness.prefix.shortest),
+            (failure, true)
+        );
+        assert_eq!(witness.refuted.and_then(|it| it.completed), Some(read));
+        assert_eq!(witness.rechecked, Some(true));
     }
 }

@@ -241,7 +241,7 @@ fn one_history_in_eight_of_four_calls_on_two_values_is_judged_right(part: usize)
 }
 
 swept! {
-    every_history_of_three_calls_is_judged_right: 1 in 40;
+    every_history_of_three_calls_is_judged_right: 1 in 40 as sweeps;
     one_history_in_eight_of_four_calls_on_two_values_is_judged_right: 1 in 50 as sweeps;
 }
 

@@ -98,5 +98,5 @@ mod long_sweeps {
 
 swept! {
     the_engines_agree_on_larger_registers: 1 in 20;
-    the_engines_agree_on_larger_lists: 1 in 20;
+    the_engines_agree_on_larger_lists: 1 in 20 as sweeps;
 }

@@ -131,5 +131,5 @@ fn growing_windows_refute_only_invalid_histories(part: usize) {
 
 swept! {
     a_window_is_refuted_exactly_if_it_has_no_order: 1 in 10;
-    growing_windows_refute_only_invalid_histories: 1 in 50;
+    growing_windows_refute_only_invalid_histories: 1 in 50 as sweeps;
 }

@@ -192,26 +192,31 @@ proptest! {
     }
 }
 
-#[test]
-fn three_of_four_losses_are_called_so_where_nodes_are_named() {
-    for flaw in [Flaw::DroppedWrite, Flaw::Rollback] {
-        for has_few_values in [false, true] {
-            let found = Vec::from_iter(
-                (0..40).filter_map(|seed| headline(flaw, seed, has_few_values, true)),
-            );
-            let named = found
-                .iter()
-                .filter(|it| it.kind == FailureKind::Anomaly(Anomaly::LostWrite))
-                .count();
+mod core_sweeps {
+    use super::*;
 
-            let counts = format!(
-                "{flaw:?}, few values: {has_few_values}: {named} of {}",
-                found.len()
-            );
-            assert!(
-                found.len() >= 30 && 4 * named >= 3 * found.len(),
-                "{counts}"
-            );
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn three_of_four_losses_are_called_so_where_nodes_are_named() {
+        for flaw in [Flaw::DroppedWrite, Flaw::Rollback] {
+            for has_few_values in [false, true] {
+                let found = Vec::from_iter(
+                    (0..40).filter_map(|seed| headline(flaw, seed, has_few_values, true)),
+                );
+                let named = found
+                    .iter()
+                    .filter(|it| it.kind == FailureKind::Anomaly(Anomaly::LostWrite))
+                    .count();
+
+                let counts = format!(
+                    "{flaw:?}, few values: {has_few_values}: {named} of {}",
+                    found.len()
+                );
+                assert!(
+                    found.len() >= 30 && 4 * named >= 3 * found.len(),
+                    "{counts}"
+                );
+            }
         }
     }
 }

@@ -254,32 +254,37 @@ fn an_append_is_lost_only_if_the_last_read_is_no_old_copy() {
     assert_eq!(kinds("[5]"), [""; 0]);
 }
 
-/// Tries all sequences of four of these operations, of which one may overlap the next.
-#[test]
-fn no_linearizable_history_has_a_finding() {
-    let operations = [
-        "n1 write 1",
-        "n1 write 2 info",
-        "n2 cas [1,2]",
-        "n1 read 1",
-        "n2 read 2",
-        "n2 read null",
-    ];
-    let mut linearizable = 0;
-    for number in 0..4 * 6_usize.pow(4) {
-        let lines = (0..4).map(|place| {
-            let length = if number % 4 == place { 3 } else { 0 };
-            let operation = operations[number / 4 / 6_usize.pow(place as u32) % 6];
-            format!("{}..{} {operation}", 2 * place, 2 * place + length)
-        });
-        let text = Vec::from_iter(lines).join(";");
+mod core_sweeps {
+    use super::*;
 
-        let history = history(&text);
-        if check(&history).verdict == Conclusion::Valid {
-            linearizable += 1;
-            let scene = Scene::new(&history, Context::NONE);
-            assert!(kinds::find(&scene, &[None].into()).is_empty(), "{text}");
+    /// Tries all sequences of four of these operations, of which one may overlap the next.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn no_linearizable_history_has_a_finding() {
+        let operations = [
+            "n1 write 1",
+            "n1 write 2 info",
+            "n2 cas [1,2]",
+            "n1 read 1",
+            "n2 read 2",
+            "n2 read null",
+        ];
+        let mut linearizable = 0;
+        for number in 0..4 * 6_usize.pow(4) {
+            let lines = (0..4).map(|place| {
+                let length = if number % 4 == place { 3 } else { 0 };
+                let operation = operations[number / 4 / 6_usize.pow(place as u32) % 6];
+                format!("{}..{} {operation}", 2 * place, 2 * place + length)
+            });
+            let text = Vec::from_iter(lines).join(";");
+
+            let history = history(&text);
+            if check(&history).verdict == Conclusion::Valid {
+                linearizable += 1;
+                let scene = Scene::new(&history, Context::NONE);
+                assert!(kinds::find(&scene, &[None].into()).is_empty(), "{text}");
+            }
         }
+        assert!(linearizable > 500, "{linearizable}");
     }
-    assert!(linearizable > 500, "{linearizable}");
 }

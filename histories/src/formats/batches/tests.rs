@@ -210,7 +210,7 @@ fn a_field_that_differs_only_between_batches_is_asked_about() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
     fn batches_change_no_history_wherever_a_line_is_lost_or_added(seed: u32, at: prop::sample::Index, choice in 0..16_usize) {

@@ -295,21 +295,6 @@ fn seeds_that_do_not_judge_a_property_are_counted_with_a_reason() {
 }
 
 #[test]
-fn only_a_system_that_promises_it_must_survive_a_partial_partition() {
-    let writes = |check_quorum| {
-        let settings = [("lease", 4), ("check-quorum", check_quorum)];
-        let report = with_settings("paxos", &settings, 18..=32);
-        assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
-        tally(&report, TAKES_WRITES)
-    };
-    assert!(writes(1).judged > 0);
-
-    let exempt = writes(0);
-    assert_eq!(exempt.judged, 0);
-    assert!(exempt.exemption.unwrap().contains("no check-quorum"));
-}
-
-#[test]
 fn a_recovery_may_wait_for_a_long_lease() {
     let report = with_settings("paxos", &[("lease", 25)], 300_057..=300_057);
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
@@ -390,5 +375,25 @@ mod sweeps {
     fn an_object_may_grow_and_keep_its_clients_waiting() {
         let report = simulated(&*erased::<Model<Replicated<Stack>>>(), None, 1..=33);
         assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn only_a_system_that_promises_it_must_survive_a_partial_partition() {
+        let writes = |check_quorum| {
+            let settings = [("lease", 4), ("check-quorum", check_quorum)];
+            let report = with_settings("paxos", &settings, 18..=32);
+            assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+            tally(&report, TAKES_WRITES)
+        };
+        assert!(writes(1).judged > 0);
+
+        let exempt = writes(0);
+        assert_eq!(exempt.judged, 0);
+        assert!(exempt.exemption.unwrap().contains("no check-quorum"));
     }
 }

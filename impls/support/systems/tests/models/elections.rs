@@ -7,20 +7,6 @@ use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 use tribunal_zab::model::ZabElectionSystem;
 
-/// Every property is broken by some wrong version.
-#[test]
-fn each_property_is_broken_by_a_wrong_version() {
-    catalogue::each_property_is_broken_by_a_wrong_version::<RaftElectionSystem>(&[
-        ("Counted Votes Are True", "vote-not-persisted"),
-        ("Known Leaders Are True", "stale-vote-reply-counted"),
-    ]);
-    catalogue::each_property_is_broken_by_a_wrong_version::<ZabElectionSystem>(&[
-        ("Counted Promises Were Made", "epoch-from-log-files-only"),
-        ("Counted Quorums Exist", "epoch-from-log-files-only"),
-        ("Counted Votes Were Cast", "epoch-from-log-files-only"),
-    ]);
-}
-
 /// How many states there are, from each of which there is a way.
 fn always<S: ModelSystem>(bounds: Bounds) -> u64 {
     let report = catalogue::checked::<S>(&CheckOptions {
@@ -97,5 +83,24 @@ mod sweeps {
     fn wrong_versions_break_their_properties() {
         catalogue::every_wrong_version_breaks_its_property::<RaftElectionSystem>();
         catalogue::every_wrong_version_breaks_its_property::<ZabElectionSystem>();
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    /// Every property is broken by some wrong version.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn each_property_is_broken_by_a_wrong_version() {
+        catalogue::each_property_is_broken_by_a_wrong_version::<RaftElectionSystem>(&[
+            ("Counted Votes Are True", "vote-not-persisted"),
+            ("Known Leaders Are True", "stale-vote-reply-counted"),
+        ]);
+        catalogue::each_property_is_broken_by_a_wrong_version::<ZabElectionSystem>(&[
+            ("Counted Promises Were Made", "epoch-from-log-files-only"),
+            ("Counted Quorums Exist", "epoch-from-log-files-only"),
+            ("Counted Votes Were Cast", "epoch-from-log-files-only"),
+        ]);
     }
 }

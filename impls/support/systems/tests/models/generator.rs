@@ -43,22 +43,6 @@ fn never_occurred(change: fn(&mut GeneratedSearch), spoil: fn(&mut SearchOutcome
 }
 
 #[test]
-fn a_feature_counts_only_where_it_occurs_in_a_complete_search() {
-    let changes = Limit::Changes.name().to_owned();
-    assert!(!never_occurred(|_| {}, |_| {}).contains(&changes));
-
-    let cut = |outcome: &mut SearchOutcome| outcome.report.is_cut_short = true;
-    assert!(never_occurred(|_| {}, cut).contains(&changes));
-
-    // The bounds still allow a change, but no leader could accept one.
-    let leaderless = |search: &mut GeneratedSearch| {
-        search.profile.bounds = search.profile.bounds.with(Limit::Elections, 0);
-        search.profile.from = None;
-    };
-    assert!(never_occurred(leaderless, |_| {}).contains(&changes));
-}
-
-#[test]
 fn a_written_search_gets_its_neighbours() {
     let raft = named("raft");
     let written = raft
@@ -144,4 +128,25 @@ fn costly_recoveries_count_towards_the_limit_on_states() {
         .unwrap();
     assert!(outcome.is_too_large);
     assert!(outcome.report.states_unique < 5_000, "{:?}", outcome.report);
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_feature_counts_only_where_it_occurs_in_a_complete_search() {
+        let changes = Limit::Changes.name().to_owned();
+        assert!(!never_occurred(|_| {}, |_| {}).contains(&changes));
+
+        let cut = |outcome: &mut SearchOutcome| outcome.report.is_cut_short = true;
+        assert!(never_occurred(|_| {}, cut).contains(&changes));
+
+        // The bounds still allow a change, but no leader could accept one.
+        let leaderless = |search: &mut GeneratedSearch| {
+            search.profile.bounds = search.profile.bounds.with(Limit::Elections, 0);
+            search.profile.from = None;
+        };
+        assert!(never_occurred(leaderless, |_| {}).contains(&changes));
+    }
 }

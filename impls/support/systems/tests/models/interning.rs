@@ -63,20 +63,6 @@ pub fn both(system: &dyn System, bounds: Bounds) {
 }
 
 #[test]
-fn raft_is_the_same_in_both_forms() {
-    let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
-    both(&*named("raft"), elections(3, 1).with(Limit::Crashes, 2));
-    both(
-        &*named("raft"),
-        elections(2, 1)
-            .with(Limit::Operations, 1)
-            .with(Limit::Retries, 1)
-            .with(Limit::Duplicates, 1)
-            .with(Limit::InFlight, 4),
-    );
-}
-
-#[test]
 fn a_violation_is_the_same_in_both_forms() {
     let usual = CheckOptions {
         bug: Some("vote-not-persisted".to_owned()),
@@ -132,5 +118,24 @@ mod sweeps {
     fn the_coordinator_is_the_same_in_both_forms() {
         let bounds = Commitment::default_bounds();
         both(&*erased::<Commitment>(), bounds.with(Limit::Breaks, 1));
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn raft_is_the_same_in_both_forms() {
+        let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
+        both(&*named("raft"), elections(3, 1).with(Limit::Crashes, 2));
+        both(
+            &*named("raft"),
+            elections(2, 1)
+                .with(Limit::Operations, 1)
+                .with(Limit::Retries, 1)
+                .with(Limit::Duplicates, 1)
+                .with(Limit::InFlight, 4),
+        );
     }
 }
