@@ -459,12 +459,15 @@ mod sweeps {
             line.find(" states")
         });
         kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
-        let answer = said(&mut stderr, |line| line.find("interrupted: "));
+        let answer = said(&mut stderr, |line| {
+            line.starts_with("interrupted: ").then_some(line.len())
+        });
         let done = done(&child.wait_with_output().unwrap());
 
         assert!(progress.is_some());
         assert_eq!(has_advice, env!("TRIBUNAL_OPT_LEVEL") == "0");
-        assert_eq!((answer, done.code), (Some(0), 2));
+        assert!(answer.is_some_and(|length| length <= 80), "{answer:?}");
+        assert_eq!(done.code, 2);
         assert!(done.stdout.contains(" not begun\n"), "{}", done.stdout);
     }
 }

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use super::output::{Screen, plain, wrap_beside};
+use super::output::{Screen, plain, summary_width, wrap_beside};
 
 /// How often progress is shown, on a terminal and elsewhere.
 pub fn period(terminal: bool) -> Duration {
@@ -24,7 +24,7 @@ pub fn redraw(text: &str) -> io::Result<()> {
 /// Prints a message at any moment. On a terminal, it takes the place of the updated line.
 pub(crate) fn interject(label: &str, text: &str) {
     let Some(screen) = Screen::of_stderr() else {
-        eprintln!("{label}{text}");
+        eprintln!("{}", wrap_beside(label, text, summary_width()).join("\n"));
         return;
     };
 
