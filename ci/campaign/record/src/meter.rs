@@ -150,6 +150,9 @@ impl LoadMeter {
 
     fn record_service(&mut self, sample: &OpSample<'_>) {
         let asked = sample.at.saturating_sub(sample.latency);
+        if sample.phase != Phase::FinalReads {
+            self.outages.record_wait(asked);
+        }
         if let Completion::Ok(_) = sample.completion {
             self.first_ok.get_or_insert(sample.at);
             self.outages.record_ok(asked, sample.at);
@@ -379,6 +382,9 @@ mod tests {
                 completion,
             });
             assert_eq!(meter.write_outages.longest().as_millis(), longest_ms);
+            if phase == Phase::Load {
+                assert_eq!(meter.longest_without_ok().as_millis(), longest_ms);
+            }
         }
     }
 
