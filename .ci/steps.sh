@@ -3,7 +3,7 @@
 
 tribunal=target/debug/tribunal
 profile=(--config .ci/quick-models.toml)
-export PROPTEST_CASES=32
+export PROPTEST_CASES=${PROPTEST_CASES:-32}
 
 suite() { # suite FILE ARGUMENTS…
     "$tribunal" suite "ci/suites/$1.toml" --out "$runs/runs" "${@:2}"
@@ -156,8 +156,10 @@ step_unprivileged() {
         return
     fi
     # The limit holds within the outer namespace, and the inner one uses it up.
-    PROPTEST_CASES=256 .ci/bare unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
-        exec unshare --map-user 1000 --map-group 1000 cargo test --no-fail-fast'
+    local as_user=(.ci/bare unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
+        exec unshare --map-user 1000 --map-group 1000 "$@"' sh)
+    PROPTEST_CASES=256 "${as_user[@]}" cargo test "${profile[@]}" --no-fail-fast
+    "${as_user[@]}" cargo test "${profile[@]}" --no-fail-fast -- --ignored core_sweeps::
 }
 
 # The public items of the libraries, compared with the latest release.

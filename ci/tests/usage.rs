@@ -441,9 +441,13 @@ mod sweeps {
         assert!(answer["states"]["unique"].as_u64() > Some(0), "{answer}");
         assert_eq!(answer["properties"][0]["result"], "unknown");
     }
+}
+
+mod core_sweeps {
+    use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run all"]
+    #[ignore = "a sweep: run by .ci/run"]
     fn a_whole_check_says_how_to_be_quicker_and_after_ctrl_c_what_has_not_begun() {
         let mut check = command(&["check", "raft", "--seeds", "0"]);
         let mut child = check

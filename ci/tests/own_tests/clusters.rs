@@ -199,7 +199,7 @@ mod core_sweeps {
         let run = |rollback: bool| {
             let rest = format!(
                 "environment = {{ VERSION = '{{set:version}}' }}\n{TEST}\n[settings]\nversion = 'A'\n\
-             [upgrade]\nto = {{ version = 'B' }}\nrollback = {rollback}"
+                 [upgrade]\nto = {{ version = 'B' }}\nrollback = {rollback}"
             );
             let system = Scripted::new("printf $VERSION >>versions", &rest);
             let after = |turn: u32, kind| fault(kind, 300 * turn, "n1");
@@ -232,9 +232,9 @@ mod core_sweeps {
         let script = "ulimit -c 0; echo start $MODE $starts >>order; echo $$ >pid";
         let rest = format!(
             "environment = {{ MODE = '{{set:mode}}' }}\nprepare = ['sh', '-c', 'echo prepare >>order']\n{TEST}\n\
-         [settings]\nmode = 'new'\n[membership]\njoin = {{ mode = 'join' }}\n\
-         remove = ['sh', '-c', 'echo remove >>{{folder}}/order; kill $(cat {{folder}}/pid)']\n\
-         add = ['sh', '-c', 'cd {{folder}}; echo add >>order; [ {{member}} = {{n3}} ]']"
+             [settings]\nmode = 'new'\n[membership]\njoin = {{ mode = 'join' }}\n\
+             remove = ['sh', '-c', 'echo remove >>{{folder}}/order; kill $(cat {{folder}}/pid)']\n\
+             add = ['sh', '-c', 'cd {{folder}}; echo add >>order; [ {{member}} = {{n3}} ]']"
         );
         let system = Scripted::new(script, &rest);
         let (code, report) = system.run(&[&fault("membership", 0, "n2")], &[]);

@@ -80,9 +80,9 @@ mod core_sweeps {
             r#"{"at": "2200ms", "for": "100ms", "fault": "pause", "targets": ["n1"]}"#,
         ];
         let asks = "until grep -qs kill ../../history.jsonl; do sleep 0.01; done
-                $ANTITHESIS_STOP_FAULTS soon && exit 1
-                $ANTITHESIS_STOP_FAULTS 60 && $ANTITHESIS_STOP_FAULTS 0 || exit 1
-                until [ $(wc -l <../../nodes/1/data/starts) = 2 ]; do sleep 0.01; done";
+                    $ANTITHESIS_STOP_FAULTS soon && exit 1
+                    $ANTITHESIS_STOP_FAULTS 60 && $ANTITHESIS_STOP_FAULTS 0 || exit 1
+                    until [ $(wc -l <../../nodes/1/data/starts) = 2 ]; do sleep 0.01; done";
         let node = "[ -x $ANTITHESIS_STOP_FAULTS ] || exit 1";
         let system = with_template(node, "", &[("singleton_driver_a", asks)]);
 
