@@ -344,9 +344,12 @@ mod sweeps {
 
             if is_signalled {
                 kill(Pid::from_raw(raft.process.0.id() as i32), Signal::SIGINT).unwrap();
-            } else {
-                drop(raft.process.0.stdin.take());
+
+                // The input closes while the run is judged, which is no second Ctrl-C.
+                let have_nodes_ended = || node_processes(raft.folder.path()).is_empty();
+                assert!(support::until(Duration::from_secs(60), have_nodes_ended));
             }
+            drop(raft.process.0.stdin.take());
 
             // `up` has no planned end, so nothing was cut short.
             let (code, report) = raft.await_end();

@@ -48,7 +48,8 @@ pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     block_on(async {
         let interrupt = Interrupt::listen("healing, checking and stopping", "")?;
         if args.until_eof {
-            thread::spawn(terminate_at_eof);
+            let interrupt = interrupt.clone();
+            thread::spawn(move || terminate_at_eof(&interrupt));
         }
 
         let (faults, progress) = (FaultSource::User(&announce), RunProgress::new(began, None));
@@ -59,10 +60,14 @@ pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
 }
 
 /// A signal ends every phase of a run in an orderly way, also its start.
-fn terminate_at_eof() {
+fn terminate_at_eof(interrupt: &Interrupt) {
     // An error means as well that nobody is there any more.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
-    let _ = kill(Pid::this(), Signal::SIGTERM);
+
+    // A caller often closes the pipe after its own signal. A second one would quit without a verdict.
+    if !interrupt.is_signalled() {
+        let _ = kill(Pid::this(), Signal::SIGTERM);
+    }
 }
 
 fn show(outline: &SystemOutline, out: &Path) -> String {
