@@ -148,3 +148,27 @@ impl<'a> CheckSeeds<'a> {
         self.runs.retain(|run| run.objection().is_none());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seed with which `--for` goes on.
+    fn first_further_seed(salt: u64) -> u64 {
+        let system = tribunal_catalog::model("two-phase").unwrap();
+        let mut args = CheckArgs::plain("two-phase");
+        args.salt = salt;
+
+        let mut seeds = CheckSeeds::new(&args, &*system, Instant::now());
+        let limit = Duration::from_millis(1);
+        seeds.run_until(limit, limit).unwrap();
+        seeds.main_run().unwrap().report.seeds.first
+    }
+
+    #[test]
+    fn each_salt_has_further_seeds_of_its_own_that_json_can_hold() {
+        assert_eq!(first_further_seed(0), 1);
+        assert_eq!(first_further_seed(1), 1 + SEEDS_OF_A_SALT);
+        assert!(first_further_seed(u64::MAX) + ENDLESS_SEEDS < 1 << 53);
+    }
+}
