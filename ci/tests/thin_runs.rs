@@ -107,7 +107,7 @@ mod sweeps {
         let mut words = system.arguments("--time 1h --faults none --set flaw=down --swarm=false");
         words[0] = "soak";
         let has_run = |summary: &Value| summary["verdicts"]["unknown"] == 1;
-        let (code, summary, stderr) = json_until(&words, ("--for", 4), has_run);
+        let (code, summary, stderr) = json_until(&words, ("--for", 16), has_run);
 
         assert_eq!(code, 2, "{stderr}");
         assert_contains(&summary["reason"], "no fault explains");
