@@ -5,6 +5,8 @@
 //! that the configuration already has, `compact_keep`. No log has 2⁶³ entries, so a marked count is
 //! never a real one.
 
+use std::hash::{Hash, Hasher};
+
 use crate::bugs::{Bug, check_catalogue};
 
 /// The upper half of a marked count, without the bits of its bugs.
@@ -65,6 +67,19 @@ pub fn unmarked(count: u64) -> u64 {
         return count & u64::from(u32::MAX);
     }
     count
+}
+
+/// A field whose default value has no hash. Traces have hashes of nodes, and those of releases
+/// without the field must still match.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HashedIfSet<T>(pub T);
+
+impl<T: Default + Eq + Hash> Hash for HashedIfSet<T> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if self.0 != T::default() {
+            self.0.hash(state);
+        }
+    }
 }
 
 /// Like [`check_catalogue`], for one that also lists these later bugs.

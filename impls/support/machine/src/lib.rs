@@ -33,6 +33,8 @@
 
 pub mod activity;
 pub mod bugs;
+#[doc(hidden)] // for the built-in protocols
+pub mod compaction;
 pub mod examples;
 pub mod fingerprint;
 pub mod golden_output;
@@ -44,6 +46,8 @@ pub mod quorum;
 pub mod snapshot;
 pub mod sorted;
 pub mod transition;
+#[doc(hidden)] // for the built-in protocols
+pub mod weight;
 
 pub use activity::ActivityTracker;
 pub use machine::{

@@ -192,11 +192,25 @@ impl Store {
     /// All parts of the store, in an order that depends only on its content.
     pub fn parts(&self) -> Vec<Part> {
         let values = self.values.iter();
-        let sessions = self.sessions.iter();
         values
             .map(|(key, value)| Part::Value(*key, *value))
-            .chain(sessions.map(|(id, session)| Part::Session(*id, session.clone())))
+            .chain(self.session_parts())
             .collect()
+    }
+
+    pub(crate) fn part_count(&self) -> usize {
+        self.values.len() + self.sessions.len()
+    }
+
+    pub(crate) fn session_parts(&self) -> impl Iterator<Item = Part> {
+        let sessions = self.sessions.iter();
+        sessions.map(|(id, session)| Part::Session(*id, session.clone()))
+    }
+
+    /// The keys from `first` on, in order, with their values.
+    pub(crate) fn values_from(&self, first: Key) -> impl Iterator<Item = (Key, Value)> {
+        let values = self.values.range(first..);
+        values.map(|(key, value)| (*key, *value))
     }
 
     /// The value of a key.

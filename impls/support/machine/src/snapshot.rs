@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::object::{Part, Store};
+use crate::weight::count_within;
 
 /// The object after some decision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -58,6 +59,13 @@ impl<H: Clone> Snapshot<H> {
             parts: parts.to_vec(),
             is_last: parts.len() == rest.len(),
         }
+    }
+
+    /// Like [`Snapshot::chunk`], with no more parts than weigh `weight_max`, or with a single one.
+    #[doc(hidden)] // for the built-in protocols
+    pub fn chunk_within(&self, offset: u64, most: usize, weight_max: u64) -> Chunk<H> {
+        let rest = self.parts.get(offset as usize..).unwrap_or_default();
+        self.chunk(offset, count_within(rest.iter().take(most), weight_max))
     }
 }
 

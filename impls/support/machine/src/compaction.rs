@@ -1,0 +1,218 @@
+//! Snapshots of a large store, without a pause.
+//!
+//! A small store is copied and written in one step. With a million keys, that would stop every node
+//! for longer than an election timeout, again and again. Three things prevent it:
+//!
+//! - A snapshot is due only when the entries since the previous one outweigh it (Ongaro's
+//!   dissertation, §5.1.2). So its cost for each entry does not depend on the size of the store.
+//! - A [`Compactor`] copies a few keys in each step, while commands go on (§5.1.1).
+//! - The journal gets only a [`recipe`]: the previous snapshot and the log already say what the new
+//!   one contains. Whoever folds the records works it out with [`resolve`]. A server does that on
+//!   the thread that writes its checkpoints, and at a start.
+
+use std::collections::BTreeMap;
+
+use crate::later_bugs::HashedIfSet;
+use crate::object::{Call, Key, Operation, Part, Store, Value};
+use crate::snapshot::Snapshot;
+use crate::weight::{ENTRY_WEIGHT, MESSAGE_WEIGHT_MAX, PART_WEIGHT};
+
+/// A step copies so many keys, which takes less than a millisecond.
+const KEYS_PER_STEP: usize = 16_384;
+
+/// For a node that is catching up, a log keeps up to this many times the weight of the snapshot.
+/// Beyond that, the node is slower than the writes, or gone.
+pub const KEPT_PER_SNAPSHOT: u64 = 4;
+
+/// The beginning of the only part of a recipe.
+const RECIPE: &[u8] = b"\0tribunal: apply the log\0";
+
+/// Whether a snapshot of the store takes more than one message.
+pub fn is_large(store: &Store) -> bool {
+    store.part_count() as u64 * PART_WEIGHT > MESSAGE_WEIGHT_MAX
+}
+
+/// The number of entries that weigh as much as a snapshot of a store.
+pub fn weight_in_entries<H>(snapshot: &Snapshot<H>) -> u64 {
+    snapshot.parts.len() as u64 * PART_WEIGHT / ENTRY_WEIGHT
+}
+
+/// Takes snapshots of a store that goes on changing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Compactor<H: Eq>(HashedIfSet<Option<Box<Draft<H>>>>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Draft<H> {
+    /// The snapshot so far, with the keys before `next`.
+    snapshot: Snapshot<H>,
+    next: Key,
+    /// The values of later keys at the beginning, if a command has come for them since.
+    earlier: BTreeMap<Key, Option<Value>>,
+    /// The sessions at the beginning.
+    sessions: Vec<Part>,
+}
+
+impl<H: Eq> Compactor<H> {
+    /// Whether a snapshot was begun, and is not complete yet.
+    pub fn is_busy(&self) -> bool {
+        self.0.0.is_some()
+    }
+
+    /// Begins a snapshot of the store as it is now.
+    pub fn begin(&mut self, head: H, store: &Store) {
+        let parts = Vec::with_capacity(store.part_count());
+        self.0.0 = Some(Box::new(Draft {
+            snapshot: Snapshot { head, parts },
+            next: 0,
+            earlier: BTreeMap::new(),
+            sessions: store.session_parts().collect(),
+        }));
+    }
+
+    /// Must be called before the store executes a command.
+    pub fn before_call(&mut self, store: &Store, call: &Call) {
+        if let Some(draft) = &mut self.0.0
+            && let Call::Execute { operation, .. } = call
+            && let Operation::Write { key, .. } | Operation::Cas { key, .. } = *operation
+            && key >= draft.next
+        {
+            draft.earlier.entry(key).or_insert_with(|| store.read(key));
+        }
+    }
+
+    /// Copies some more keys, and returns the snapshot once it is complete.
+    pub fn advance(&mut self, store: &Store) -> Option<Snapshot<H>> {
+        let draft = self.0.0.as_mut()?;
+
+        // No key is ever deleted, so the store still has all that the snapshot needs.
+        let mut values = store.values_from(draft.next);
+        for (key, value) in values.by_ref().take(KEYS_PER_STEP) {
+            if let Some(value) = draft.earlier.remove(&key).unwrap_or(Some(value)) {
+                draft.snapshot.parts.push(Part::Value(key, value));
+            }
+        }
+        if let Some((next, _)) = values.next() {
+            draft.next = next;
+            return None;
+        }
+
+        let mut draft = self.0.0.take()?;
+        draft.snapshot.parts.append(&mut draft.sessions);
+        Some(draft.snapshot)
+    }
+
+    /// Gives up the snapshot, because another one has overtaken it.
+    pub fn cancel(&mut self) {
+        self.0.0 = None;
+    }
+}
+
+/// What a record contains in place of a snapshot of the store after `head`. The log must have all
+/// entries since the previous snapshot. The limits of sessions are those of the store.
+pub fn recipe<H>(head: H, sessions_founding: u64, sessions_max: usize) -> Snapshot<H> {
+    let limits = [sessions_founding, sessions_max as u64].map(u64::to_le_bytes);
+    let parts = vec![Part::Other([RECIPE, limits.as_flattened()].concat())];
+    Snapshot { head, parts }
+}
+
+/// The snapshot that a record stands for: the recorded one, unless that is a [`recipe`]. `calls` are
+/// the commands between `previous` and it, with their positions.
+pub fn resolve<'a, H: Clone + Default + PartialEq>(
+    recorded: &Snapshot<H>,
+    previous: &Snapshot<H>,
+    calls: impl Iterator<Item = (u64, &'a Call)>,
+) -> Snapshot<H> {
+    let Some((sessions_founding, sessions_max)) = limits_in(&recorded.parts) else {
+        return recorded.clone();
+    };
+
+    let mut store = if previous.head == H::default() {
+        Store::new(sessions_founding)
+    } else {
+        Store::from_parts(sessions_founding, &previous.parts)
+    };
+    for (position, call) in calls {
+        store.call(call, position, sessions_max);
+    }
+    Snapshot::of(recorded.head.clone(), &store, false)
+}
+
+/// The limits of sessions, if these parts are those of a recipe.
+fn limits_in(parts: &[Part]) -> Option<(u64, usize)> {
+    let [Part::Other(bytes)] = parts else {
+        return None;
+    };
+    let (&[founding, most], []) = bytes.strip_prefix(RECIPE)?.as_chunks() else {
+        return None;
+    };
+    let most = usize::try_from(u64::from_le_bytes(most)).unwrap_or(usize::MAX);
+    Some((u64::from_le_bytes(founding), most))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::object::{SessionId, Ticket};
+
+    fn write(key: Key, value: Value) -> Call {
+        let ticket = Ticket {
+            session: SessionId(1),
+            serial: value as u64,
+        };
+        Call::Execute {
+            ticket: Some(ticket),
+            operation: Operation::Write { key, value },
+        }
+    }
+
+    #[test]
+    fn a_snapshot_shows_the_store_at_its_beginning_whatever_is_written_meanwhile() {
+        let keys = 3 * KEYS_PER_STEP as u64;
+        let even = (0..keys).map(|half| Part::Value(2 * half, 0));
+        let mut parts = Store::new(1).parts();
+        parts.extend(even.chain([Part::Value(Key::MAX, 0)]));
+        let mut store = Store::from_parts(1, &parts);
+        let expected = Snapshot::of(7, &store, false);
+
+        let mut compactor = Compactor::default();
+        compactor.begin(7, &store);
+        let (mut steps, mut serial) = (0, 0);
+        let snapshot = loop {
+            // Old keys and new ones, before the copied range ends and after it.
+            for key in (0..2 * keys).step_by(1001).chain([Key::MAX]) {
+                serial += 1;
+                compactor.before_call(&store, &write(key, serial));
+                store.call(&write(key, serial), 8, 10);
+            }
+            steps += 1;
+            if let Some(snapshot) = compactor.advance(&store) {
+                break snapshot;
+            }
+        };
+
+        assert_eq!(steps, 4);
+        assert!(snapshot == expected);
+        assert!(!compactor.is_busy());
+    }
+
+    #[test]
+    fn a_recipe_gives_the_snapshot_that_the_store_had() {
+        let calls = [write(1, 1), Call::Register, write(2, 2), Call::Register];
+        let mut store = Store::new(1);
+        let mut previous = Snapshot::default();
+        for (position, call) in (1..).zip(&calls) {
+            store.call(call, position, 2);
+            let since = [(position, call)].into_iter();
+            previous = resolve(&recipe(position, 1, 2), &previous, since);
+            assert_eq!(previous, Snapshot::of(position, &store, false));
+        }
+    }
+
+    #[test]
+    fn any_other_snapshot_stands_for_itself() {
+        let parts = vec![Part::Other(RECIPE.to_vec())];
+        let recorded = Snapshot { head: 3, parts };
+        let since = [(1, &Call::Register)].into_iter();
+        assert_eq!(resolve(&recorded, &Snapshot::default(), since), recorded);
+    }
+}
