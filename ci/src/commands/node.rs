@@ -50,6 +50,10 @@ pub struct NodeOptions {
     #[arg(long = "peer", value_name = "N=ADDR", value_parser = parse_peer)]
     pub peers: Vec<(u8, SocketAddr)>,
 
+    /// Start as a new node of an existing cluster, which its leader must add (raft only)
+    #[arg(long)]
+    pub join: bool,
+
     /// Data folder; created if it does not exist
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
@@ -87,8 +91,8 @@ pub struct NodeOptions {
     #[arg(long, value_name = "BYTES", default_value_t = CHECKPOINT_BYTES)]
     pub checkpoint_bytes: u64,
 
-    /// Number of committed entries after which the node compacts its log
-    /// [default: the system's]
+    /// Number of committed entries after which the node compacts its log; with many keys, not
+    /// before they outweigh the previous snapshot [default: the system's]
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub compact_after: Option<u64>,
 
@@ -162,17 +166,21 @@ fn start(options: &NodeOptions) -> anyhow::Result<u8> {
     if let Some(bug) = options.bug.as_deref() {
         lookup::bug(system.name, system.bugs, bug)?;
     }
-    serve(system, runtime_options, options.exit_with_parent)
+    serve(system, runtime_options, options)
 }
 
 #[cfg(unix)]
-fn serve(system: &BuiltIn, options: Options, exit_with_parent: bool) -> anyhow::Result<u8> {
-    let served = system.serve(options, exit_with_parent);
+fn serve(system: &BuiltIn, options: Options, flags: &NodeOptions) -> anyhow::Result<u8> {
+    let served = if flags.join {
+        system.join(options, flags.exit_with_parent)
+    } else {
+        system.serve(options, flags.exit_with_parent)
+    };
     served.map_err(|error| usage(error.to_string()))
 }
 
 #[cfg(windows)]
-fn serve(_: &BuiltIn, _: Options, _: bool) -> anyhow::Result<u8> {
+fn serve(_: &BuiltIn, _: Options, _: &NodeOptions) -> anyhow::Result<u8> {
     tribunal_campaign::check_platform().map(|()| tribunal_runtime::options::EXIT_REFUSED)
 }
 

@@ -24,7 +24,7 @@ use super::crash::{CrashAfter, CrashPoint};
 use super::event::{ClientCall, HostEvent};
 use super::outbox::{Outbox, WhenFull};
 use crate::service::{Body, Code, Refusal, one_field};
-use crate::untyped::{MachineType, ServiceType};
+use crate::untyped::{BoxValue, MachineType, ServiceType};
 
 const LINE_MAX: u64 = 1 << 20;
 
@@ -214,8 +214,28 @@ fn parse_call(
             }
             ClientCall::CrashAt(point)
         }
-        kind => ClientCall::Request((server.served.request)(kind, &body)?),
+        kind => machine_call((server.served.request)(kind, &body)?, kind, &body)?,
     }))
+}
+
+/// The machine knows no addresses, so the host must see that of a new node.
+fn machine_call(request: BoxValue, kind: &str, body: &Body) -> Result<ClientCall, Refusal> {
+    let text = |field| body.get(field).and_then(Json::as_str);
+    let adds = kind == "reconfigure" && text("change") == Some("add-learner");
+    let Some(node) = text("node").and_then(NodeId::named).filter(|_| adds) else {
+        return Ok(ClientCall::Request(request));
+    };
+
+    let parse = |_| {
+        let address = text("address").and_then(|address| address.parse().ok());
+        address.ok_or_else(|| Refusal::malformed("an address such as 127.0.0.1:7004", "address"))
+    };
+    let address = body.get("address").map(parse).transpose()?;
+    Ok(ClientCall::Add {
+        request,
+        node,
+        address,
+    })
 }
 
 /// The place where the node should crash: `after` which output, `of` which kind if given, and its

@@ -1,3 +1,5 @@
+use std::net::SocketAddr;
+
 use tribunal_machine::NodeId;
 
 use super::client_server::ReplyTo;
@@ -16,6 +18,12 @@ pub(super) enum HostEvent {
 pub(super) enum ClientCall {
     /// A request to the machine.
     Request(BoxValue),
+    /// A request to the machine that adds a node, perhaps with its address.
+    Add {
+        request: BoxValue,
+        node: NodeId,
+        address: Option<SocketAddr>,
+    },
     /// A request for the node's status.
     Status,
     /// A harness sets the place where the node should crash, or removes it.

@@ -9,13 +9,16 @@
 //!    ─> the machine is told; outputs that waited for it leave, in order
 //! ```
 //!
-//! This task never waits for a peer, a client or the disk: a full queue drops an output.
+//! This task never waits for a peer or a client: a full queue drops an output. It waits for the disk
+//! only if far too much is pending (`backlog.rs`).
 
+mod backlog;
 mod claim_log;
 mod dispatch;
 pub(super) mod scripted;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -23,6 +26,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 use tribunal_machine::{NodeId, RequestId, View};
 
+use self::backlog::Backlog;
 use self::claim_log::ClaimLog;
 use self::dispatch::{Outgoing, PendingCrash};
 use self::scripted::SentOutput;
@@ -36,14 +40,14 @@ use super::peers::PeerLinks;
 use super::timers::TimerQueue;
 use super::writer::JournalWriter;
 use super::{Mutant, NodeError, Options};
-use crate::service::Body;
-use crate::trace::Recorder;
-use crate::untyped::{BoxValue, DynConfig, DynInput, DynMachine, DynOutput, DynTimer, ServiceType};
+use crate::service::{Body, Code, Refusal};
+use crate::trace::{NodeConfig, Recorder};
+use crate::untyped::{
+    BoxValue, DynConfig, DynDurable, DynInput, DynMachine, DynOutput, DynTimer, ServiceType,
+};
 
 /// The maximum number of steps before their outputs leave.
 const INPUTS_MAX: usize = 256;
-
-const FRAME_PERSISTS_MAX: usize = 4096;
 
 /// The minimum interval between checks whether the machine leads. A check after every step would
 /// cost a busy node 5 % of its throughput.
@@ -58,12 +62,21 @@ struct StatusRequest {
     repairs: bool,
 }
 
+/// What a machine starts from.
+pub(super) struct Recovered {
+    pub journal: DynJournal,
+    pub memory: Box<dyn DynDurable>,
+    pub role: NodeConfig,
+    pub config: DynConfig,
+}
+
 pub(super) struct MachineHost {
     node: NodeId,
     served: &'static ServiceType,
     incarnation: u64,
     machine: Box<dyn DynMachine>,
     gate: OutputGate<BoxValue, Outgoing>,
+    backlog: Backlog,
     timers: TimerQueue<Box<dyn DynTimer>>,
     clock: NodeClock,
     writer: JournalWriter,
@@ -96,21 +109,27 @@ impl MachineHost {
     pub(super) fn start(
         options: &Options,
         served: &'static ServiceType,
-        config: DynConfig,
-        journal: DynJournal,
+        recovered: Recovered,
         clock: NodeClock,
         peers: PeerLinks,
         recorder: Recorder,
     ) -> std::io::Result<Self> {
+        let Recovered {
+            journal,
+            memory,
+            role,
+            config,
+        } = recovered;
         let incarnation = journal.recovery.incarnation;
-        let start = (&recorder, &options.node_config(), incarnation);
+        let start = (&recorder, &role, incarnation);
         let seed = mix_seed(options.seed, options.node, incarnation);
         let mut host = MachineHost {
             node: options.node,
             served,
             incarnation,
-            machine: journal.memory.recover(config, clock.read(), start),
+            machine: memory.recover(config, clock.read(), start),
             gate: OutputGate::new(options.mutant),
+            backlog: Backlog::default(),
             timers: TimerQueue::new(options.spans, seed),
             clock,
             writer: JournalWriter::start(journal, options.disk, seed, recorder.clone())?,
@@ -151,7 +170,7 @@ impl MachineHost {
                 self.crash_now(crash).await;
             }
             let is_single = self.crash.as_ref().is_some_and(CrashPoint::is_persist);
-            let persists_max = if is_single { 1 } else { FRAME_PERSISTS_MAX };
+            let persists_max = if is_single { 1 } else { usize::MAX };
             if let Some(frame) = self.gate.take_frame(persists_max) {
                 self.writes_kind = self.is_of_kind(&frame);
                 if self.writes_kind && self.count_output(CrashAfter::PersistAsked, false, None) {
@@ -160,7 +179,12 @@ impl MachineHost {
                 self.claims.on_write(&frame);
                 self.writer.write(frame);
             }
-            let deadline = self.timers.next();
+            if self.gate.waiting() == 0 {
+                self.backlog.clear();
+            }
+
+            let takes_inputs = !self.backlog.stalls_node();
+            let deadline = self.timers.next().filter(|_| takes_inputs);
             if let Some(deadline) = deadline
                 && deadline != alarm.deadline()
             {
@@ -178,13 +202,14 @@ impl MachineHost {
                     }
                     self.step(DynInput::Persisted(count));
                 }
-                _ = events.recv_many(&mut batch, INPUTS_MAX) => {}
+                _ = events.recv_many(&mut batch, INPUTS_MAX), if takes_inputs => {}
                 () = &mut alarm, if deadline.is_some() => {}
             }
             for event in batch.drain(..) {
                 self.on_event(event);
             }
-            while let Some(timer) = self.timers.pop(Instant::now()) {
+            // After a stall, the messages that have waited come first: they may restart the timers.
+            while takes_inputs && let Some(timer) = self.timers.pop(Instant::now()) {
                 self.step(DynInput::Timer(timer));
             }
             self.claims.after_steps(&*self.machine);
@@ -210,12 +235,15 @@ impl MachineHost {
 
     fn on_call(&mut self, origin: ReplyTo, call: ClientCall) {
         match call {
-            ClientCall::Request(request) => {
-                let id = request_id(self.node, self.incarnation, self.request_next);
-                self.request_next += 1;
-                self.waiting.insert(id, origin);
-                self.step(DynInput::Request { id, request });
-            }
+            ClientCall::Request(request) => self.on_request(origin, request),
+            ClientCall::Add {
+                request,
+                node,
+                address,
+            } => match self.introduce(node, address) {
+                Ok(()) => self.on_request(origin, request),
+                Err(refusal) => origin.reply(Err(refusal)),
+            },
             ClientCall::Status => self.status_queue.push_back(StatusRequest {
                 after: self.gate.mark(),
                 origin,
@@ -230,6 +258,32 @@ impl MachineHost {
                 origin.reply(Ok(Body::new()));
             }
         }
+    }
+
+    fn on_request(&mut self, origin: ReplyTo, request: BoxValue) {
+        if self.backlog.refuses_clients() {
+            let why = "too much is waiting for the disk";
+            return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
+        }
+
+        let id = request_id(self.node, self.incarnation, self.request_next);
+        self.request_next += 1;
+        self.waiting.insert(id, origin);
+        self.step(DynInput::Request { id, request });
+    }
+
+    /// Makes sure that a node can be reached, if the machine is about to add it. Otherwise the
+    /// machine will refuse, and no address of a member may change.
+    fn introduce(&self, node: NodeId, address: Option<SocketAddr>) -> Result<(), Refusal> {
+        let view = self.machine.view();
+        let is_new = view.members.is_some_and(|members| {
+            let is_member = members.voters.contains(&node) || members.learners.contains(&node);
+            !is_member && !members.is_changing
+        });
+        if !view.leads || !is_new {
+            return Ok(());
+        }
+        self.peers.introduce(node, address)
     }
 
     fn step(&mut self, input: DynInput) {
@@ -265,7 +319,10 @@ impl MachineHost {
     fn take_outputs(&mut self) {
         for output in self.machine.take() {
             match output {
-                DynOutput::Persist(records) => self.gate.persist(records),
+                DynOutput::Persist(records) => {
+                    self.backlog.add(&*records);
+                    self.gate.persist(records);
+                }
                 DynOutput::Send { to, message, gate } => {
                     let session = self.sessions.get(&to).copied();
                     let send = Outgoing::Send {

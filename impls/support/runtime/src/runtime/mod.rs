@@ -13,6 +13,7 @@ mod accept;
 mod client_server;
 mod clock;
 mod crash;
+mod directory;
 mod event;
 mod framing;
 mod gate;
@@ -23,6 +24,7 @@ mod node;
 mod outbox;
 mod peers;
 mod process;
+mod roster;
 mod sessions;
 mod timers;
 mod wire;
@@ -39,8 +41,10 @@ pub use self::journal::{
     Disk, DiskFile, FileSystem, Identity, Journal, JournalError, JournalSettings, Recovery,
 };
 use self::node::ServerNode;
+pub(crate) use self::node::{Founding, Setup};
 pub use self::process::serve;
 pub(crate) use self::process::{run_node, run_script};
+pub(crate) use self::roster::Claimed;
 pub use crate::kinds::kinds;
 pub use crate::options::{
     CHECKPOINT_BYTES, ClockOptions, EXIT_CRASH_AT, EXIT_DISK, EXIT_PANIC, EXIT_REFUSED, Mutant,
@@ -107,7 +111,7 @@ pub async fn run<M: Service>(
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
     let service = untyped::service_type::<M>();
-    let node = ServerNode::start(options, service, Box::new(config), None).await?;
+    let node = ServerNode::start(options, service, Setup::Fixed(Box::new(config)), None).await?;
     ready(&node.ready);
     node.run(stop).await
 }

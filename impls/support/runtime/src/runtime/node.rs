@@ -1,5 +1,6 @@
 //! A node from its start to its end.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,17 +13,53 @@ use tribunal_machine::{Clock, NodeId};
 use super::client_server::{self, ClientServer};
 use super::clock::NodeClock;
 use super::event::HostEvent;
-use super::host::MachineHost;
 use super::host::scripted::ScriptedInput;
+use super::host::{MachineHost, Recovered};
 use super::journal::{DynJournal, FileSystem, Identity, JournalSettings};
-use super::peers::PeerLinks;
+use super::peers::{LinkSettings, PeerLinks};
+use super::roster::{Claimed, Roster};
 use super::wire::PeerIdentity;
 use super::{NodeError, Options, ReadyNode};
-use crate::trace::Recorder;
+use crate::trace::{NodeConfig, Recorder};
 use crate::untyped::{DynConfig, DynDurable, ServiceType};
 
 /// The maximum number of inputs that wait for the machine. Then, their senders wait.
 const EVENTS_MAX: usize = 1024;
+
+/// Where the configuration of a node's machine comes from.
+pub(crate) enum Setup {
+    /// The caller has made it, and answers for the members in it.
+    Fixed(DynConfig),
+    /// It depends on the founders, which the node stores.
+    Founded(Founding),
+}
+
+pub(crate) struct Founding {
+    pub claimed: Claimed,
+    pub configure: Box<Configure>,
+}
+
+/// Makes the role and the configuration of a node with these founders.
+type Configure = dyn FnOnce(&BTreeSet<NodeId>) -> Result<(NodeConfig, DynConfig), String> + Send;
+
+impl Setup {
+    /// The role, the configuration, and the roster if the members can change.
+    fn resolve(
+        self,
+        options: &Options,
+        journal: &DynJournal,
+    ) -> Result<(NodeConfig, DynConfig, Option<Roster>), NodeError> {
+        let Founding { claimed, configure } = match self {
+            Setup::Fixed(config) => return Ok((options.node_config(), config, None)),
+            Setup::Founded(founding) => founding,
+        };
+
+        let (node, roster) = (options.node, Roster::open(journal, &claimed)?);
+        let configured = configure(&roster.members().founders);
+        let (role, config) = configured.map_err(|why| NodeError::Options { node, why })?;
+        Ok((role, config, claimed.can_change.then_some(roster)))
+    }
+}
 
 pub(super) struct ServerNode {
     pub(super) ready: ReadyNode,
@@ -40,7 +77,7 @@ impl ServerNode {
     pub(super) async fn start(
         options: Options,
         served: &'static ServiceType,
-        config: DynConfig,
+        setup: Setup,
         script: Option<&ScriptedInput>,
     ) -> Result<ServerNode, NodeError> {
         check_options(&options)?;
@@ -52,9 +89,10 @@ impl ServerNode {
             checkpoint_bytes: options.checkpoint_bytes,
             mutant: options.mutant,
         };
-        let (disk, memory) = (Arc::new(FileSystem), (machine.new_memory)());
-        let opened = DynJournal::open(disk, &options.data, &identity, settings, memory);
-        let journal = opened.map_err(NodeError::Recover)?;
+        let disk = Arc::new(FileSystem);
+        let opened = DynJournal::open(disk, &options.data, &identity, settings, machine);
+        let (journal, memory) = opened.map_err(NodeError::Recover)?;
+        let (role, config, roster) = setup.resolve(&options, &journal)?;
         let ready = ReadyNode {
             peers: peer_listener.local_addr()?,
             clients: client_listener.local_addr()?,
@@ -71,16 +109,21 @@ impl ServerNode {
         };
         let mut disk = script.map(|_| (machine.new_memory)());
         if let Some(copy) = &mut disk {
-            let bytes = journal.memory.durable().write(Vec::new());
+            let bytes = memory.durable().write(Vec::new());
             let read = bytes.and_then(|bytes| copy.read_durable(&bytes));
             read.map_err(std::io::Error::other)?;
         }
         let (events, inbox) = mpsc::channel(EVENTS_MAX);
         let own = PeerIdentity::new(machine, &options.cluster, node, ready.recovery.incarnation);
-        let addresses = options.peers.clone();
-        let peers = PeerLinks::start(machine, own, addresses, peer_listener, events.clone());
-        let trace = recorder.clone();
-        let host = MachineHost::start(&options, served, config, journal, clock, peers, trace)?;
+        let links = LinkSettings::new(&options, roster);
+        let peers = PeerLinks::start(machine, own, links, peer_listener, events.clone());
+        let recovered = Recovered {
+            journal,
+            memory,
+            role,
+            config,
+        };
+        let host = MachineHost::start(&options, served, recovered, clock, peers, recorder.clone())?;
         let server = ClientServer {
             node,
             served,

@@ -4,32 +4,36 @@
 //! queue of limited size, and are lost beyond it or if the connection breaks. This is all that
 //! [`Channel::Unordered`] promises; `sessions.rs` builds [`Channel::Fifo`] on it.
 //!
-//! A silent connection is kept, because a fault may only delay it, and its messages then arrive
-//! sooner than on a new one. Keepalive probes of the kernel detect a peer that has disappeared
-//! without notice.
+//! A connection whose packets are not acknowledged is given up. TCP would keep it, and double the
+//! pause between its attempts: after a cut of 30 s, it can stay silent for as long again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tribunal_machine::{Channel, NodeId};
 
+use super::Options;
 use super::accept::{self, BoxTask};
+use super::directory::{Directory, PeerQueues};
 use super::event::HostEvent;
 use super::framing::{self, FrameError};
 use super::incarnations::PeerIncarnations;
 use super::outbox::{Outbox, WhenFull};
+use super::roster::Roster;
 use super::sessions::{self, SessionOffer};
-use super::wire::{HelloReply, PeerHello, PeerIdentity, SessionName};
+use super::wire::{Greeting, HelloReply, PeerIdentity, SessionName};
+use crate::service::Refusal;
 use crate::untyped::MachineType;
 
 /// The pause before connecting again. A healed link counts only from its first message.
@@ -38,27 +42,75 @@ pub(super) const REDIAL: Duration = Duration::from_millis(25);
 /// The pause after a refusal, whose reason does not disappear by itself.
 pub(super) const REDIAL_REFUSED: Duration = Duration::from_secs(2);
 
-/// The interval of keepalive probes, and their maximum number.
+/// The interval of keepalive probes, by which an idle connection is found to be silent.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-const KEEPALIVE_RETRIES: u32 = 127;
+
+/// A connection is given up after so many election timeouts of silence, but not before TCP has had
+/// time for a few attempts of its own.
+const SILENT_ELECTIONS: u32 = 4;
+const SILENCE_MIN: Duration = Duration::from_secs(2);
+
+pub(super) struct LinkSettings {
+    addresses: BTreeMap<NodeId, SocketAddr>,
+    roster: Option<Roster>,
+    silence_max: Duration,
+}
+
+impl LinkSettings {
+    pub(super) fn new(options: &Options, roster: Option<Roster>) -> Self {
+        let silence = options.spans.election.saturating_mul(SILENT_ELECTIONS);
+        LinkSettings {
+            addresses: options.peers.clone(),
+            roster,
+            silence_max: silence.max(SILENCE_MIN),
+        }
+    }
+}
 
 pub(super) struct PeerHub {
     pub(super) identity: PeerIdentity,
     pub(super) events: mpsc::Sender<HostEvent>,
     machine: &'static MachineType,
-    pub(super) peers: BTreeMap<NodeId, PeerQueues>,
+    directory: Directory,
+    silence_max: Duration,
     incarnations: PeerIncarnations,
+    /// The queue for the tasks of links that have not been started yet.
+    new_links: mpsc::UnboundedSender<BoxTask>,
 }
 
-pub(super) struct PeerQueues {
-    pub(super) outbox: Arc<Outbox>,
-    /// The queue for its incoming connections; `None` without sessions.
-    offers: Option<mpsc::Sender<SessionOffer>>,
+impl PeerHub {
+    /// Gives each peer that has an address a link, unless it has one.
+    fn link_new_peers(self: &Arc<Self>) {
+        for (peer, address) in self.directory.addresses() {
+            if self.directory.queues(peer).is_some() {
+                continue;
+            }
+
+            let hub = Arc::clone(self);
+            let (queues, task): (PeerQueues, BoxTask) = if self.machine.channel == Channel::Fifo {
+                let outbox = Arc::new(Outbox::new(WhenFull::Breaks));
+                let (offer, offers) = mpsc::channel(8);
+                let task = sessions::keep_sessions(hub, peer, address, outbox.clone(), offers);
+                let offers = Some(offer);
+                (PeerQueues { outbox, offers }, Box::pin(task))
+            } else {
+                let outbox = Arc::new(Outbox::new(WhenFull::DropsOldest));
+                let task = dial_forever(hub, peer, outbox.clone());
+                let offers = None;
+                (PeerQueues { outbox, offers }, Box::pin(task))
+            };
+            self.directory.add_queues(peer, queues);
+            // An error means that the node is ending.
+            let _ = self.new_links.send(task);
+        }
+    }
 }
 
 /// The links of a node, which end when this is dropped.
 pub(super) struct PeerLinks {
     hub: Arc<PeerHub>,
+    /// The nodes without an address that were reported.
+    strangers: Mutex<BTreeSet<NodeId>>,
     _tasks: JoinSet<()>,
 }
 
@@ -66,74 +118,95 @@ impl PeerLinks {
     pub(super) fn start(
         machine: &'static MachineType,
         identity: PeerIdentity,
-        addresses: BTreeMap<NodeId, SocketAddr>,
+        settings: LinkSettings,
         listener: TcpListener,
         events: mpsc::Sender<HostEvent>,
     ) -> PeerLinks {
-        let fifo = machine.channel == Channel::Fifo;
-        let mut peers = BTreeMap::new();
-        let mut inboxes = Vec::new();
-        for peer in addresses.keys() {
-            let (offer, inbox) = mpsc::channel(8);
-            inboxes.push(inbox);
-            let full = match fifo {
-                true => WhenFull::Breaks,
-                false => WhenFull::DropsOldest,
-            };
-            let outbox = Arc::new(Outbox::new(full));
-            let offers = fifo.then_some(offer);
-            peers.insert(*peer, PeerQueues { outbox, offers });
-        }
+        let (new_links, mut unstarted) = mpsc::unbounded_channel();
         let hub = Arc::new(PeerHub {
+            directory: Directory::new(identity.node, settings.addresses, settings.roster),
             identity,
             events,
             machine,
-            peers,
+            silence_max: settings.silence_max,
             incarnations: PeerIncarnations::default(),
+            new_links,
         });
+        hub.link_new_peers();
+
         let mut tasks = JoinSet::new();
-        for ((peer, address), inbox) in addresses.into_iter().zip(inboxes) {
-            let keep: BoxTask = match fifo {
-                true => Box::pin(sessions::keep_sessions(hub.clone(), peer, address, inbox)),
-                false => Box::pin(dial_forever(hub.clone(), peer, address)),
-            };
-            tasks.spawn(keep);
-        }
+        let run_links: BoxTask = Box::pin(async move {
+            let mut links = JoinSet::new();
+            while let Some(link) = unstarted.recv().await {
+                links.spawn(link);
+            }
+        });
+        tasks.spawn(run_links);
+
         let welcoming = hub.clone();
         let serve = move |stream| -> BoxTask { Box::pin(serve_peer(welcoming.clone(), stream)) };
         let accept: BoxTask = Box::pin(accept::serve_all(listener, "peer", Box::new(serve)));
         tasks.spawn(accept);
-        PeerLinks { hub, _tasks: tasks }
+        PeerLinks {
+            hub,
+            strangers: Mutex::default(),
+            _tasks: tasks,
+        }
+    }
+
+    /// Makes sure that there is a link to a node that is to be added.
+    pub(super) fn introduce(
+        &self,
+        node: NodeId,
+        address: Option<SocketAddr>,
+    ) -> Result<(), Refusal> {
+        self.hub.directory.introduce(node, address)?;
+        self.hub.link_new_peers();
+        Ok(())
     }
 
     /// Waits until the kernel has all messages to all peers.
     pub(super) async fn drained(&self) {
-        for peer in self.hub.peers.values() {
+        for peer in self.hub.directory.all_queues() {
             peer.outbox.drained().await;
         }
     }
 
     /// Sends a frame. With sessions, a message from outside any session is lost.
     pub(super) fn send(&self, to: NodeId, session: Option<u64>, frame: Vec<u8>) {
-        match self.hub.peers.get(&to) {
+        match self.hub.directory.queues(to) {
             Some(peer) if peer.offers.is_some() && session.is_none() => {}
             Some(peer) => peer.outbox.push(session, frame),
-            None => tracing::error!(%to, "the state machine sends to a node that is no peer"),
+            None if self.strangers.lock().insert(to) => {
+                tracing::error!(%to, "the state machine sends to a node that is no peer");
+            }
+            None => {}
         }
     }
 }
 
-async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, address: SocketAddr) {
+async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
+    let mut news = hub.directory.news();
+    let mut address = hub.directory.addresses()[&peer];
     loop {
-        match dial(&hub.identity, peer, address, None).await {
-            Ok(mut link) => {
-                tracing::info!(%peer, "link up");
-                let why = link.send_all(&hub.peers[&peer].outbox).await;
-                tracing::info!(%peer, %why, "link lost");
-                sleep(REDIAL).await;
-            }
-            Err(error) => error.back_off(peer).await,
+        // The peer must hear of a new address before any further message, so it is greeted again.
+        tokio::select! {
+            biased;
+            _ = news.changed() => address = hub.directory.addresses()[&peer],
+            () = use_one_connection(&hub, peer, address, &outbox) => {}
         }
+    }
+}
+
+async fn use_one_connection(hub: &PeerHub, peer: NodeId, address: SocketAddr, outbox: &Outbox) {
+    match dial(hub, peer, address, None).await {
+        Ok(mut link) => {
+            tracing::info!(%peer, "link up");
+            let why = link.send_all(outbox).await;
+            tracing::info!(%peer, %why, "link lost");
+            sleep(REDIAL).await;
+        }
+        Err(error) => error.back_off(peer).await,
     }
 }
 
@@ -184,16 +257,21 @@ impl DialError {
 
 /// Connects to a peer, and waits for its welcome.
 pub(super) async fn dial(
-    identity: &PeerIdentity,
+    hub: &PeerHub,
     peer: NodeId,
     address: SocketAddr,
     session: Option<SessionName>,
 ) -> Result<OutLink, DialError> {
-    let stream = TcpStream::connect(address).await?;
-    configure(&stream)?;
+    let connected = timeout(hub.silence_max, TcpStream::connect(address)).await;
+    let stream = connected.map_err(io::Error::from)??;
+    configure(&stream, hub.silence_max)?;
+
+    let greeting = Greeting {
+        hello: hub.identity.hello(peer, session),
+        members: hub.directory.members(),
+    };
     let (mut reader, mut writer) = stream.into_split();
-    let hello = framing::encode(&identity.hello(peer, session))?;
-    writer.write_all(&hello).await?;
+    writer.write_all(&greeting.encode()?).await?;
     match framing::read(&mut reader).await? {
         Some(HelloReply::Welcome) => Ok(OutLink { writer, reader }),
         Some(HelloReply::Refused(why)) => Err(DialError::Refused(why)),
@@ -201,13 +279,22 @@ pub(super) async fn dial(
     }
 }
 
-fn configure(stream: &TcpStream) -> io::Result<()> {
+fn configure(stream: &TcpStream, silence_max: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
+    let socket = SockRef::from(stream);
+
+    // Keepalive probes are sent only while nothing else is. For unacknowledged data, only Linux has
+    // a limit: see TCP_USER_TIMEOUT in tcp(7).
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_user_timeout(Some(silence_max.min(Duration::from_secs(3600))))?;
+
+    // Linux accepts no more than 127.
+    let probes = silence_max.div_duration_f32(KEEPALIVE_INTERVAL).min(127.0);
     let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE_INTERVAL)
         .with_interval(KEEPALIVE_INTERVAL)
-        .with_retries(KEEPALIVE_RETRIES);
-    SockRef::from(stream).set_tcp_keepalive(&keepalive)
+        .with_retries(probes as u32);
+    socket.set_tcp_keepalive(&keepalive)
 }
 
 pub(super) struct InLink {
@@ -241,26 +328,29 @@ async fn serve_peer(hub: Arc<PeerHub>, stream: TcpStream) {
     }
 }
 
-async fn handshake(hub: &PeerHub, stream: TcpStream) -> Result<(), FrameError> {
-    configure(&stream)?;
+async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameError> {
+    configure(&stream, hub.silence_max)?;
     let (reader, writer) = stream.into_split();
     let mut incoming = InLink {
         reader: BufReader::with_capacity(64 << 10, reader),
         writer,
     };
-    let Some(hello) = framing::read::<PeerHello>(&mut incoming.reader).await? else {
+    let mut payload = Vec::new();
+    if !framing::read_payload(&mut incoming.reader, &mut payload).await? {
         return Ok(());
-    };
-    let from = hello.from;
-    // The card is checked first, so that a stranger cannot change the known incarnation.
-    let peer = hub.peers.get(&from);
-    let stranger = hub.identity.refusal(&hello, peer.is_some());
-    let over = || hub.incarnations.refusal(from, hello.incarnation);
-    if let Some(why) = stranger.or_else(over) {
-        tracing::error!(%from, why, "refused a peer");
-        return incoming.reply(&HelloReply::Refused(why)).await;
     }
-    if let Some(offers) = peer.and_then(|peer| peer.offers.as_ref()) {
+    let greeting = Greeting::decode(&payload)?;
+    let from = greeting.hello.from;
+    let peer = match admit(hub, &greeting) {
+        Ok(peer) => peer,
+        Err(why) => {
+            tracing::error!(%from, why, "refused a peer");
+            return incoming.reply(&HelloReply::Refused(why)).await;
+        }
+    };
+
+    let hello = greeting.hello;
+    if let Some(offers) = peer.offers {
         let _ = offers.send(SessionOffer { hello, incoming }).await;
         return Ok(());
     }
@@ -271,6 +361,26 @@ async fn handshake(hub: &PeerHub, stream: TcpStream) -> Result<(), FrameError> {
         Ok(()) => tracing::info!(peer = %from, "peer's connection closed"),
     }
     Ok(())
+}
+
+/// The queues of the peer that has sent this greeting, or the reason to refuse it.
+fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, String> {
+    // The card is checked first, so that a stranger changes neither addresses nor incarnations.
+    let Greeting { hello, members } = greeting;
+    hub.identity.refusal(hello).map_or(Ok(()), Err)?;
+
+    // A node that was added while this one was down brings its own address.
+    if let Some(members) = members {
+        hub.directory.learn(members)?;
+        hub.link_new_peers();
+    }
+
+    let (from, own) = (hello.from, hub.identity.node);
+    let peer = hub.directory.queues(from);
+    let peer = peer.ok_or_else(|| format!("{from} is not a peer of {own}"))?;
+    hub.incarnations
+        .refusal(from, hello.incarnation)
+        .map_or(Ok(peer), Err)
 }
 
 #[cfg(test)]
@@ -284,22 +394,34 @@ mod tests {
     /// What a node of such a machine answers to peers with these incarnations,
     /// one after the other.
     async fn answers(machine: &'static MachineType, incarnations: &[u64]) -> Vec<Option<String>> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
+        let (one, two) = (NodeId(1), NodeId(2));
         let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (events, _inbox) = mpsc::channel(8);
-        let (one, two) = (NodeId(1), NodeId(2));
-        let peers = BTreeMap::from([(one, nobody.local_addr().unwrap())]);
-        let card = PeerIdentity::new(machine, "blue", two, 1);
-        let _links = PeerLinks::start(machine, card, peers, listener, events);
+        let start = async |node, incarnation, peers: &[NodeId]| {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap();
+            let unreachable = |peer: &NodeId| (*peer, nobody.local_addr().unwrap());
+            let settings = LinkSettings {
+                addresses: peers.iter().map(unreachable).collect(),
+                roster: None,
+                silence_max: SILENCE_MIN,
+            };
+            let card = PeerIdentity::new(machine, "blue", node, incarnation);
+            (
+                PeerLinks::start(machine, card, settings, listener, events.clone()),
+                address,
+            )
+        };
+
+        let (_links, address) = start(two, 1, &[one]).await;
         let mut said = Vec::new();
         for (number, incarnation) in (1..).zip(incarnations.iter().copied()) {
             let session = (machine.channel == Channel::Fifo).then_some(SessionName {
                 incarnation,
                 number,
             });
-            let card = PeerIdentity::new(machine, "blue", one, incarnation);
-            said.push(match dial(&card, two, address, session).await {
+            let (caller, _) = start(one, incarnation, &[]).await;
+            said.push(match dial(&caller.hub, two, address, session).await {
                 Ok(_) => None,
                 Err(DialError::Refused(why)) => Some(why),
                 Err(error) => panic!("{error}"),

@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tribunal_histories::escape::error_chain;
 
 use super::host::scripted;
-use super::node::ServerNode;
+use super::node::{ServerNode, Setup};
 use super::{EXIT_CRASH_AT, EXIT_DISK, EXIT_PANIC, EXIT_REFUSED, NodeError, Options, ReadyNode};
 use crate::service::Service;
 use crate::untyped::{self, DynConfig, ServiceType};
@@ -27,13 +27,18 @@ use crate::untyped::{self, DynConfig, ServiceType};
 /// because it sets the panic hook.
 pub fn serve<M: Service>(options: Options, config: M::Config, exit_with_parent: bool) -> u8 {
     let machine = untyped::service_type::<M>();
-    run_node(options, machine, Box::new(config), exit_with_parent)
+    run_node(
+        options,
+        machine,
+        Setup::Fixed(Box::new(config)),
+        exit_with_parent,
+    )
 }
 
 pub(crate) fn run_node(
     options: Options,
     machine: &'static ServiceType,
-    config: DynConfig,
+    setup: Setup,
     exit_with_parent: bool,
 ) -> u8 {
     exit_on_panic();
@@ -57,7 +62,7 @@ pub(crate) fn run_node(
     let ended = block_on(Box::pin(async {
         let stop = stop_requested()?;
         let stop = async { stopped_by.set(stop.await) };
-        let node = ServerNode::start(options, machine, config, None).await?;
+        let node = ServerNode::start(options, machine, setup, None).await?;
         announce(&node.ready);
         node.run(stop).await
     }));
@@ -78,7 +83,7 @@ pub(crate) fn run_script(options: Options, machine: &'static ServiceType, config
         let Some(first) = scripted::read_input()? else {
             return Ok(());
         };
-        let node = ServerNode::start(options, machine, config, Some(&first)).await?;
+        let node = ServerNode::start(options, machine, Setup::Fixed(config), Some(&first)).await?;
         node.follow(first).await
     }));
     ended.map_or_else(|error| report_error(&error), |()| 0)

@@ -29,6 +29,7 @@ use tokio::time::sleep;
 use tribunal_machine::NodeId;
 
 use super::event::HostEvent;
+use super::outbox::Outbox;
 use super::peers::{DialError, InLink, OutLink, PeerHub, REDIAL, broken, dial};
 use super::wire::{HelloReply, PeerHello, SessionName};
 
@@ -42,12 +43,14 @@ pub(super) async fn keep_sessions(
     hub: Arc<PeerHub>,
     peer: NodeId,
     address: SocketAddr,
+    outbox: Arc<Outbox>,
     offers: mpsc::Receiver<SessionOffer>,
 ) {
     let mut manager = SessionManager {
         hub,
         peer,
         address,
+        outbox,
         offers,
         next: None,
     };
@@ -66,6 +69,7 @@ struct SessionManager {
     hub: Arc<PeerHub>,
     peer: NodeId,
     address: SocketAddr,
+    outbox: Arc<Outbox>,
     offers: mpsc::Receiver<SessionOffer>,
     /// The offer that ended the previous session.
     next: Option<SessionOffer>,
@@ -78,7 +82,7 @@ impl SessionManager {
             incarnation: self.hub.identity.incarnation,
             number,
         };
-        let mut link = dial(&self.hub.identity, self.peer, self.address, Some(name)).await?;
+        let mut link = dial(&self.hub, self.peer, self.address, Some(name)).await?;
         let mut incoming = loop {
             let offer = tokio::select! {
                 offer = self.offers.recv() => offer,
@@ -132,7 +136,7 @@ impl SessionManager {
         number: u64,
     ) {
         let (peer, hub) = (self.peer, Arc::clone(&self.hub));
-        let outbox = &hub.peers[&peer].outbox;
+        let outbox = &Arc::clone(&self.outbox);
         let report = |session| hub.events.send(HostEvent::Link { peer, session });
         outbox.open(number);
         if report(Some(number)).await.is_err() {
@@ -182,7 +186,7 @@ async fn dial_back(
     name: SessionName,
 ) -> Result<OutLink, DialError> {
     loop {
-        match dial(&hub.identity, peer, address, Some(name)).await {
+        match dial(hub, peer, address, Some(name)).await {
             Ok(link) => return Ok(link),
             // The session is over. The peer will begin another one.
             Err(DialError::Refused(why)) => return Err(std::io::Error::other(why).into()),

@@ -13,6 +13,8 @@
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
 
+use super::framing::{self, FrameError};
+use super::roster::Members;
 use crate::untyped::MachineType;
 
 const VERSION: u32 = 1;
@@ -31,6 +33,30 @@ pub(super) struct PeerHello {
     pub(super) incarnation: u64,
     /// The session of the connection; `None` for unordered links.
     pub(super) session: Option<SessionName>,
+}
+
+/// The first frame of a connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Greeting {
+    pub(super) hello: PeerHello,
+    /// Only if they can change. They follow the hello, where earlier releases read no further.
+    pub(super) members: Option<Members>,
+}
+
+impl Greeting {
+    pub(super) fn encode(&self) -> Result<Vec<u8>, FrameError> {
+        match &self.members {
+            Some(members) => framing::encode(&(&self.hello, members)),
+            None => framing::encode(&self.hello),
+        }
+    }
+
+    pub(super) fn decode(payload: &[u8]) -> Result<Greeting, FrameError> {
+        let (hello, rest) = postcard::take_from_bytes(payload)?;
+        let members = (!rest.is_empty()).then(|| postcard::from_bytes(rest));
+        let members = members.transpose()?;
+        Ok(Greeting { hello, members })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +107,7 @@ impl PeerIdentity {
         }
     }
 
-    pub(super) fn refusal(&self, hello: &PeerHello, is_peer: bool) -> Option<String> {
+    pub(super) fn refusal(&self, hello: &PeerHello) -> Option<String> {
         let expected = self.hello(self.node, None);
         if (hello.magic, hello.version) != (expected.magic, expected.version) {
             return Some(format!("peer protocol {}, not {VERSION}", hello.version));
@@ -98,14 +124,13 @@ impl PeerIdentity {
         if hello.to != self.node {
             return Some(format!("it called {}, but this is {}", hello.to, self.node));
         }
-        (!is_peer).then(|| format!("{} is not a peer of {}", hello.from, self.node))
+        None
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::framing;
 
     fn card() -> PeerIdentity {
         PeerIdentity {
@@ -132,12 +157,23 @@ mod tests {
     }
 
     #[test]
+    fn the_members_in_a_greeting_do_not_disturb_an_earlier_version() {
+        for members in [None, Some(Members::default())] {
+            let hello = card().hello(NodeId(2), None);
+            let greeting = Greeting { hello, members };
+            let payload = &greeting.encode().unwrap()[8..];
+            assert_eq!(Greeting::decode(payload).unwrap(), greeting);
+            assert_eq!(postcard::from_bytes(payload), Ok(greeting.hello));
+        }
+    }
+
+    #[test]
     fn a_peer_is_welcome() {
         let two = PeerIdentity {
             node: NodeId(2),
             ..card()
         };
-        assert_eq!(card().refusal(&two.hello(NodeId(1), None), true), None);
+        assert_eq!(card().refusal(&two.hello(NodeId(1), None)), None);
     }
 
     #[test]
@@ -179,10 +215,8 @@ mod tests {
             ),
         ];
         for (hello, reason) in cases {
-            let refusal = card().refusal(&hello, true).unwrap();
+            let refusal = card().refusal(&hello).unwrap();
             assert!(refusal.contains(reason), "{refusal}");
         }
-        let refusal = card().refusal(&hello(two), false).unwrap();
-        assert_eq!(refusal, "n2 is not a peer of n1");
     }
 }

@@ -1,7 +1,9 @@
 //! The writer: a separate thread that writes and syncs frames, one at a time.
 //!
-//! A blocked write or sync must not delay answers that need no disk.
+//! A blocked write or sync must not delay answers that need no disk. Nor must a checkpoint delay the
+//! frames, so each gets a further thread.
 
+use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
@@ -10,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::mpsc as async_mpsc;
 
-use super::journal::DynJournal;
+use super::journal::{DynJournal, JournalError};
 use super::{NodeError, SlowDisk};
 use crate::trace::Recorder;
 use crate::untyped::{AnyValue, BoxValue};
@@ -40,6 +42,7 @@ impl JournalWriter {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let confirmations = outbox.clone();
         let write_frames = move || -> Result<(), NodeError> {
+            let mut checkpointer = Checkpointer::default();
             for frame in inbox {
                 recorder.handed(frame.len())?;
                 thread::sleep(slow.delay + slow.jitter.mul_f64(random.random_range(0.0..1.0)));
@@ -52,9 +55,7 @@ impl JournalWriter {
                 if is_halted.load(Ordering::SeqCst) || confirmations.send(Ok(())).is_err() {
                     break;
                 }
-                if journal.checkpoint_is_due() {
-                    journal.checkpoint().map_err(NodeError::Disk)?;
-                }
+                checkpointer.tend(&mut journal)?;
             }
             Ok(())
         };
@@ -95,5 +96,36 @@ impl JournalWriter {
     pub(super) fn stop(self) {
         drop(self.frames);
         let _ = self.thread.join();
+    }
+}
+
+/// The thread that writes a checkpoint, while there is one.
+#[derive(Default)]
+struct Checkpointer(Option<JoinHandle<Result<u64, JournalError>>>);
+
+impl Checkpointer {
+    /// Takes the result of a finished checkpoint, and begins the next one when it is due.
+    fn tend(&mut self, journal: &mut DynJournal) -> Result<(), NodeError> {
+        if let Some(thread) = self.0.take_if(|thread| thread.is_finished()) {
+            let written = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+            journal.end_checkpoint(written.map_err(NodeError::Disk)?);
+        }
+
+        if journal.checkpoint_is_due() {
+            let checkpoint = journal.begin_checkpoint().map_err(NodeError::Disk)?;
+            let builder = thread::Builder::new().name("checkpoint".into());
+            self.0 = Some(builder.spawn(|| checkpoint.write())?);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Checkpointer {
+    /// The folder stays locked until the thread has ended. A failure now loses nothing, because the
+    /// files that the checkpoint should replace are still there.
+    fn drop(&mut self) {
+        if let Some(thread) = self.0.take() {
+            let _ = thread.join();
+        }
     }
 }

@@ -8,7 +8,7 @@ mod local;
 pub mod store;
 mod traces;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::adapter::{
 };
 use crate::options::TimerConfig;
 #[cfg(unix)]
-use crate::runtime::{self, Options};
+use crate::runtime::{self, Claimed, Founding, Options, Setup};
 use crate::service::Service;
 use crate::settings::{ChosenSettings, Setting};
 use crate::trace::{Fix, NodeConfig};
@@ -81,6 +81,7 @@ impl BuiltIn {
                 let config = M::config(role)?;
                 Ok(MachineSetup {
                     silence: M::silence(&config),
+                    observers: M::observers(&config),
                     has_wall_clock: M::is_misled(&config),
                     config: Box::new(config),
                 })
@@ -131,7 +132,34 @@ impl BuiltIn {
     /// Runs a node in this process until it is stopped, and returns the exit code. See
     /// [`runtime::serve`](crate::runtime::serve).
     #[cfg(unix)]
-    pub fn serve(&self, mut options: Options, exit_with_parent: bool) -> Result<u8, ConfigError> {
+    pub fn serve(&self, options: Options, exit_with_parent: bool) -> Result<u8, ConfigError> {
+        self.serve_as(options, false, exit_with_parent)
+    }
+
+    /// Like [`BuiltIn::serve`], for a node that is no member until a leader adds it.
+    #[cfg(unix)]
+    pub fn join(&self, options: Options, exit_with_parent: bool) -> Result<u8, ConfigError> {
+        if !self.capabilities.contains(&Capability::Membership) {
+            let why = format!(
+                "the members of {} cannot change, so no node can join",
+                self.name
+            );
+            return Err(ConfigError::Setting(why));
+        }
+        if options.peers.is_empty() {
+            let why = "a node that joins needs a --peer for each member of the cluster";
+            return Err(ConfigError::Setting(why.to_owned()));
+        }
+        self.serve_as(options, true, exit_with_parent)
+    }
+
+    #[cfg(unix)]
+    fn serve_as(
+        &self,
+        mut options: Options,
+        joins: bool,
+        exit_with_parent: bool,
+    ) -> Result<u8, ConfigError> {
         let compacts = self.capabilities.contains(&Capability::Compaction);
         if !options.compaction.is_usual() && !compacts {
             return Err(ConfigError::NoCompaction(self.name));
@@ -140,13 +168,47 @@ impl BuiltIn {
             return Err(ConfigError::Compaction(options.compaction));
         }
         self.check_names(&options.settings)?;
-        let configured = (self.configure)(&options.node_config())?;
+        let role = options.node_config();
+        let configured = (self.configure)(&role)?;
         options.clock.can_be_set |= configured.has_wall_clock;
         if let Some(silence) = configured.silence {
             silence.check(options.spans)?;
         }
-        let code = runtime::run_node(options, self.machine, configured.config, exit_with_parent);
-        Ok(code)
+
+        let founds = |node: &NodeId| !joins && !configured.observers.contains(node);
+        let claimed = Claimed {
+            node: role.node,
+            founders: all_nodes(&role).filter(founds).collect(),
+            can_change: self.capabilities.contains(&Capability::Membership),
+        };
+        let setup = self.founded_setup(role, claimed);
+        Ok(runtime::run_node(
+            options,
+            self.machine,
+            setup,
+            exit_with_parent,
+        ))
+    }
+
+    /// If the members can change, the peers of the command line need not be the founders.
+    #[cfg(unix)]
+    fn founded_setup(&self, mut role: NodeConfig, claimed: Claimed) -> Setup {
+        let (configure, can_change) = (self.configure, claimed.can_change);
+        let configure = Box::new(move |founders: &BTreeSet<NodeId>| {
+            if can_change {
+                role = role.with_founders(founders);
+            }
+            let configured = configure(&role).map_err(|error| error.to_string())?;
+            Ok((role, configured.config))
+        });
+        Setup::Founded(Founding { claimed, configure })
+    }
+
+    /// Adds fixes that traces of earlier releases lack.
+    #[doc(hidden)]
+    pub fn with_fixes(mut self, more: &[Fix]) -> BuiltIn {
+        self.fixes = [self.fixes, more].concat().leak();
+        self
     }
 
     /// Runs a node whose every input comes from a harness on standard input, as a
@@ -166,6 +228,8 @@ struct MachineSetup {
     config: DynConfig,
     /// `None` if nodes suspect none.
     silence: Option<SuspicionTimeout>,
+    #[cfg_attr(windows, allow(dead_code))]
+    observers: BTreeSet<NodeId>,
     /// Whether its clock can be set, as in a wrong version.
     #[cfg_attr(windows, allow(dead_code))]
     has_wall_clock: bool,
@@ -232,6 +296,12 @@ pub trait ServerMachine: Service {
     /// The configuration; an error for an unknown wrong version.
     fn config(role: &NodeConfig) -> Result<Self::Config, ConfigError>;
 
+    /// The nodes that count in no quorum, so that a later command line may add or drop them.
+    fn observers(config: &Self::Config) -> BTreeSet<NodeId> {
+        let _ = config;
+        BTreeSet::new()
+    }
+
     /// The time until a silent node is suspected, without heartbeat delays; `None` for never.
     fn silence(config: &Self::Config) -> Option<SuspicionTimeout> {
         let _ = config;
@@ -256,10 +326,12 @@ pub fn client_ports(plans: &[NodePlan]) -> BTreeMap<NodeNumber, SocketAddr> {
     ports.collect()
 }
 
-/// A node and its peers.
+/// A node and its peers: the founders of the cluster. None, if the node has joined it later.
 pub fn all_nodes(role: &NodeConfig) -> impl Iterator<Item = NodeId> + use<> {
     let peers = role.peers.clone();
-    peers.into_iter().chain([role.node])
+    peers
+        .into_iter()
+        .chain((!role.has_joined()).then_some(role.node))
 }
 
 /// The rule that a node breaks, if it runs a wrong version of the catalogue.

@@ -16,8 +16,8 @@ pub(crate) use tribunal_machine::fingerprint::{answer_to, message_to};
 
 /// The version of these lines, and of the built-in protocols' rules. Later versions are refused.
 ///
-/// Releases up to 0.4.0 wrote version 1, which has the same lines.
-pub const VERSION: u32 = 2;
+/// Releases up to 0.4.0 wrote version 1, and 0.5.0 wrote version 2. All have the same lines.
+pub const VERSION: u32 = 3;
 
 /// The role of a node, which determines the configuration of its machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,30 @@ pub struct NodeConfig {
     /// The settings.
     #[serde(skip_serializing_if = "ChosenSettings::is_empty", default)]
     pub settings: ChosenSettings,
+}
+
+/// The setting that marks a node that has joined. No user can choose it, because no system lists it.
+const JOINED: &str = "(joined)";
+
+impl NodeConfig {
+    /// The same role in a cluster with these founders; none for a node that has joined it.
+    #[cfg(unix)]
+    pub(crate) fn with_founders(self, founders: &std::collections::BTreeSet<NodeId>) -> NodeConfig {
+        let joined = founders.is_empty().then_some((JOINED, "1"));
+        let settings = self.settings.iter().chain(joined);
+        let peers = founders.iter().filter(|node| **node != self.node);
+        NodeConfig {
+            peers: peers.copied().collect(),
+            settings: settings
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
+            ..self
+        }
+    }
+
+    pub(crate) fn has_joined(&self) -> bool {
+        self.peers.is_empty() && self.settings.get(JOINED).is_some()
+    }
 }
 
 /// One event.

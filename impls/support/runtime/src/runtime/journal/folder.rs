@@ -2,8 +2,9 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{self, Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::{Machine, NodeId};
 
@@ -13,8 +14,16 @@ use super::frames::{self, FrameRead};
 use crate::runtime::Mutant;
 use crate::untyped::{self, MachineType};
 
-/// The version of the file formats. Other versions are refused.
-const LAYOUT: u32 = 1;
+/// The version of the file formats. Later versions are refused.
+///
+/// In layout 1, a checkpoint had the number of the only journal after it, and no snapshot was a
+/// recipe. That is a special case of layout 2, and is read in the same way.
+const LAYOUT: u32 = 2;
+
+/// A long file is synced in pieces of this size. All at once, it would hold up the syncs of the
+/// journal, which share the disk and the file system's own journal with it.
+const PIECE_BYTES: usize = 1 << 20;
+
 const MAGIC: [u8; 8] = *b"TRIBUNAL";
 
 /// The owner of a data folder.
@@ -54,14 +63,15 @@ impl std::fmt::Display for Identity {
 }
 
 /// An open data folder, locked until it is dropped.
-pub(super) struct DataFolder {
+pub(in crate::runtime) struct DataFolder {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     identity: Identity,
     /// The folders in which subfolders were created for this one.
     created_in: Vec<PathBuf>,
     mutant: Option<Mutant>,
-    _lock: FolderLock,
+    /// The mutex only lets threads share the folder.
+    _lock: Mutex<FolderLock>,
 }
 
 impl DataFolder {
@@ -83,11 +93,11 @@ impl DataFolder {
             identity: identity.clone(),
             created_in,
             mutant,
-            _lock: lock,
+            _lock: Mutex::new(lock),
         })
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub(in crate::runtime) fn path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
@@ -116,8 +126,8 @@ impl DataFolder {
             return Err(damaged(0, "the file does not begin like a file of a node"));
         }
         let layout = u32::from_le_bytes(*layout);
-        if layout != LAYOUT {
-            let found = format!("files of layout {layout}, not {LAYOUT}");
+        if !(1..=LAYOUT).contains(&layout) {
+            let found = format!("files of layout {layout}, not 1 to {LAYOUT}");
             return Err(JournalError::foreign(&path, found));
         }
         let preamble = MAGIC.len() + 4;
@@ -156,14 +166,44 @@ impl DataFolder {
         let temporary = self.path(&format!("{name}{TEMPORARY}"));
         let failed = JournalError::io("write", &temporary);
         let mut file = self.disk.create(&temporary).map_err(&failed)?;
-        file.write(bytes).map_err(&failed)?;
-        file.sync().map_err(JournalError::io("sync", &temporary))?;
+        for piece in bytes.chunks(PIECE_BYTES) {
+            file.write(piece).map_err(&failed)?;
+            file.sync().map_err(JournalError::io("sync", &temporary))?;
+        }
         let renamed = self.disk.rename(&temporary, &path);
         renamed.map_err(JournalError::io("rename", &temporary))?;
         if self.mutant == Some(Mutant::FolderNotSynced) {
             return Ok(());
         }
         self.sync()
+    }
+
+    /// The value in a small file of its own; `None` if there is no such file.
+    pub(in crate::runtime) fn load<T: DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<Option<T>, JournalError> {
+        if !self.names()?.iter().any(|found| found == name) {
+            return Ok(None);
+        }
+        let file = self.read_checked(name, name)?;
+        let value = postcard::from_bytes(file.only_frame()?);
+        value
+            .map_err(|_| file.damaged("its content is unknown"))
+            .map(Some)
+    }
+
+    /// Replaces such a file atomically.
+    pub(in crate::runtime) fn store(
+        &self,
+        name: &str,
+        value: &impl Serialize,
+    ) -> Result<(), JournalError> {
+        let payload = postcard::to_allocvec(value).expect("it is plain data");
+        self.replace(
+            name,
+            &[self.preamble(name, 1), frames::encode(1, &payload)].concat(),
+        )
     }
 
     /// Removes files. This is durable only after the next [`DataFolder::sync`], but the files are
@@ -237,6 +277,15 @@ pub(super) struct CheckedFile {
 }
 
 impl CheckedFile {
+    /// The payload of a file with one frame. It was complete before it was renamed, so it cannot be
+    /// torn.
+    pub(super) fn only_frame(&self) -> Result<&[u8], JournalError> {
+        match frames::read_at(&self.bytes, self.start, self.number) {
+            FrameRead::Frame { payload, end } if end == self.bytes.len() => Ok(payload),
+            _ => Err(self.damaged("the file is broken")),
+        }
+    }
+
     /// The error for damage right after the preamble.
     pub(super) fn damaged(&self, why: &str) -> JournalError {
         JournalError::damaged(&self.path, self.start, why)

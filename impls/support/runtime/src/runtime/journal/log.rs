@@ -4,43 +4,44 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::checkpoint::Checkpoint;
 use super::disk::{Disk, DiskFile};
 use super::folder::{DataFolder, Identity};
-use super::recovery::{FolderListing, read_generation};
+use super::recovery::{FolderListing, read_folder};
 use super::side_file::SideFile;
 use super::{
     CHECKPOINT, INCARNATION, JOURNAL, JournalError, JournalSettings, Recovery, file_name, frames,
 };
 use crate::options::Mutant;
-use crate::side_file::{read_bulk, write_bulk};
-use crate::untyped::{AnyValue, DynDurable};
+use crate::side_file::write_bulk;
+use crate::untyped::{AnyValue, DynDurable, MachineType};
 
 pub(in crate::runtime) struct DynJournal {
-    folder: DataFolder,
+    pub folder: Arc<DataFolder>,
+    kind: &'static MachineType,
     generation: u64,
     sequence: u64,
     file: Box<dyn DiskFile>,
     path: PathBuf,
     side_file: SideFile,
-    /// The number of bytes in the journal, and in the file beside it.
+    /// The number of bytes since the latest checkpoint began, with those in the file beside it.
     bytes: u64,
-    /// The maximum before the next generation.
-    bytes_max: u64,
+    /// The maximum before the next one; `None` while one is being written.
+    bytes_max: Option<u64>,
     settings: JournalSettings,
-    pub memory: Box<dyn DynDurable>,
     pub recovery: Recovery,
 }
 
 impl DynJournal {
-    /// Opens a data folder like [`Journal::open_on`](super::Journal::open_on), and reads it into
-    /// the empty memory of a machine.
+    /// Opens a data folder like [`Journal::open_on`](super::Journal::open_on). Also returns the fold
+    /// of its records.
     pub fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
         identity: &Identity,
         settings: JournalSettings,
-        mut memory: Box<dyn DynDurable>,
-    ) -> Result<Self, JournalError> {
+        kind: &'static MachineType,
+    ) -> Result<(Self, Box<dyn DynDurable>), JournalError> {
         let folder = DataFolder::open(disk, path, identity, settings.mutant)?;
         let mut listing = FolderListing::list(&folder, path)?;
         let incarnation = listing.read_incarnation(&folder)?;
@@ -52,58 +53,63 @@ impl DynJournal {
             folder.replace(&file_name(JOURNAL, 0), &folder.preamble(JOURNAL, 1))?;
             listing = FolderListing::list(&folder, path)?;
         }
-        let generation = listing.newest();
-        let (side_file, bytes) = SideFile::open(&folder, &listing)?;
-        let read = read_bulk(bytes, || read_generation(&folder, generation, &mut *memory))?;
-        let name = file_name(JOURNAL, generation);
-        let path = folder.path(&name);
-        listing.check_unfinished(&folder)?;
-        if incarnation.is_none() && (generation > 0 || read.frames > 0) {
+
+        let mut memory = (kind.new_memory)();
+        let scan = read_folder(&folder, &listing, &mut *memory)?;
+        let last = scan.last;
+        if incarnation.is_none() && (last.generation > 0 || scan.frames > 0) {
             let why = "the node has written data before, but the number of its starts is missing";
             return Err(JournalError::damaged(&folder.path(INCARNATION), 0, why));
         }
 
         // Nothing was changed before this line. From here on, the folder belongs to this node.
+        let name = file_name(JOURNAL, last.generation);
+        let path = folder.path(&name);
         let mut file = folder.append(&name)?;
         let keeps = settings.mutant == Some(Mutant::TornTailKept);
-        if read.torn_bytes > 0 && !keeps {
-            file.cut(read.end).map_err(JournalError::io("cut", &path))?;
+        if last.torn_bytes > 0 && !keeps {
+            file.cut(last.end).map_err(JournalError::io("cut", &path))?;
         }
         // If its sync failed earlier, its pages are clean, but not on the disk. Without another
         // write, the next sync would do nothing.
-        let again = file.rewrite(read.end - read.last_frame.len() as u64, &read.last_frame);
+        let again = file.rewrite(last.end - last.last_frame.len() as u64, &last.last_frame);
         again.map_err(JournalError::io("write", &path))?;
+
         let mut journal = DynJournal {
-            folder,
-            generation,
-            sequence: read.sequence,
+            side_file: SideFile::open(&folder, last.generation, last.bulk_length)?,
+            folder: Arc::new(folder),
+            kind,
+            generation: last.generation,
+            sequence: scan.sequence,
             file,
             path,
-            bytes: read.end - read.start + side_file.length.saturating_sub(read.checkpoint_bulk),
-            bytes_max: (settings.checkpoint_bytes)
-                .max(read.checkpoint_length + read.checkpoint_bulk),
-            side_file,
+            bytes: scan.journals_length,
+            bytes_max: Some(settings.checkpoint_bytes.max(scan.checkpoint_length)),
             settings,
-            memory,
             recovery: Recovery {
                 incarnation: match (incarnation, settings.mutant) {
                     (Some(same), Some(Mutant::IncarnationNotRaised)) => same,
                     (before, _) => before.unwrap_or(0) + 1,
                 },
-                frames: read.frames,
-                torn_bytes: read.torn_bytes,
+                frames: scan.frames,
+                torn_bytes: last.torn_bytes,
             },
         };
         journal.finish_recovery(&listing)?;
-        Ok(journal)
+        Ok((journal, memory))
+    }
+
+    /// Whether the node has never written a record.
+    pub fn is_empty(&self) -> bool {
+        self.sequence == 1
     }
 
     /// Syncs the data that recovery trusted, deletes unused files, and counts the start.
     fn finish_recovery(&mut self, listing: &FolderListing) -> Result<(), JournalError> {
         let synced = self.file.sync();
         synced.map_err(JournalError::io("sync", &self.path))?;
-        if self.generation > 0 {
-            let checkpoint = file_name(CHECKPOINT, self.generation);
+        if listing.newest_checkpoint() > 0 {
+            let checkpoint = file_name(CHECKPOINT, listing.newest_checkpoint());
             let path = self.folder.path(&checkpoint);
             let synced = self.folder.append(&checkpoint)?.sync();
             synced.map_err(JournalError::io("sync", &path))?;
@@ -142,47 +148,44 @@ impl DynJournal {
         synced.map_err(JournalError::io("sync", &self.path))?;
         self.sequence += 1;
         self.bytes += (frame.len() + bulk.len()) as u64;
-        for persist in persists {
-            self.memory.apply(*persist);
-        }
         Ok(())
     }
 
     pub fn checkpoint_is_due(&self) -> bool {
-        self.bytes > self.bytes_max
+        self.bytes_max.is_some_and(|most| self.bytes > most)
     }
 
-    pub fn checkpoint(&mut self) -> Result<(), JournalError> {
-        let next = self.generation + 1;
+    /// Goes on in a new journal, and returns the checkpoint that is to replace all earlier files.
+    pub fn begin_checkpoint(&mut self) -> Result<Checkpoint, JournalError> {
         let folder = &self.folder;
-        let [journal_name, checkpoint_name] = [JOURNAL, CHECKPOINT].map(|it| file_name(it, next));
-        folder.replace(&journal_name, &folder.preamble(JOURNAL, self.sequence))?;
-        let mut checkpoint = folder.preamble(CHECKPOINT, self.sequence);
-        let path = folder.path(&checkpoint_name);
-        let write = || check_size(&path, self.memory.durable().write(Vec::new()));
-        let (durable, bulk) = write_bulk(0, write);
-        let durable = durable?;
-        let mut side_file = SideFile::empty(next);
-        side_file.append(folder, &bulk)?;
-        checkpoint.extend(frames::encode(self.sequence, &durable));
-        folder.replace(&checkpoint_name, &checkpoint)?;
+        let checkpoint = Checkpoint {
+            folder: Arc::clone(folder),
+            kind: self.kind,
+            closed: FolderListing::list(folder, &folder.path(""))?,
+            generation: self.generation + 1,
+            sequence: self.sequence,
+        };
 
-        self.file = folder.append(&journal_name)?;
-        self.path = folder.path(&journal_name);
-        folder.remove(&file_name(JOURNAL, self.generation))?;
-        if self.generation > 0 {
-            folder.remove(&file_name(CHECKPOINT, self.generation))?;
-        }
-        std::mem::replace(&mut self.side_file, side_file).remove(folder)?;
-        self.generation = next;
-        self.bytes = 0;
-        let written = checkpoint.len() as u64 + self.side_file.length;
-        self.bytes_max = self.settings.checkpoint_bytes.max(written);
-        Ok(())
+        self.generation += 2;
+        let name = file_name(JOURNAL, self.generation);
+        folder.replace(&name, &folder.preamble(JOURNAL, self.sequence))?;
+        self.file = folder.append(&name)?;
+        self.path = folder.path(&name);
+        self.side_file = SideFile::empty(self.generation);
+        (self.bytes, self.bytes_max) = (0, None);
+        Ok(checkpoint)
+    }
+
+    /// The checkpoint was written, with this length.
+    pub fn end_checkpoint(&mut self, length: u64) {
+        self.bytes_max = Some(self.settings.checkpoint_bytes.max(length));
     }
 }
 
-fn check_size(path: &Path, bytes: postcard::Result<Vec<u8>>) -> Result<Vec<u8>, JournalError> {
+pub(super) fn check_size(
+    path: &Path,
+    bytes: postcard::Result<Vec<u8>>,
+) -> Result<Vec<u8>, JournalError> {
     let failed = JournalError::io("encode for", path);
     let bytes = bytes.map_err(io::Error::other).map_err(&failed)?;
     if u32::try_from(bytes.len()).is_err() {

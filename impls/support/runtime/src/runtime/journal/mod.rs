@@ -1,19 +1,21 @@
-//! The journal: all data that a node remembers. Only the writer thread uses it.
+//! The journal: all data that a node remembers.
 //!
 //! ```text
-//!   checkpoint-0007   the fold of everything before journal-0007
-//!   journal-0007      preamble, then one frame for each group commit
-//!   bulk-0007         bytes that both leave out, since they may be damaged
+//!   checkpoint-0007   the fold of all earlier files
+//!   journal-0008      preamble, then one frame for each group commit
+//!   bulk-0007, -0008  bytes that the file with this number leaves out, since they may be damaged
 //!   incarnation       how often the node was started
+//!   members           the nodes that founded the cluster, and the addresses of later ones
 //! ```
 //!
 //! A frame contains the persists of one group commit, in order, under one checksum and one sequence
 //! number. It counts completely or not at all, so a crash keeps a prefix of the persists, each
 //! complete.
 //!
-//! A journal that exceeds its size is followed by the next generation: first its empty journal,
-//! then its checkpoint, both written under temporary names and renamed. The checkpoint's rename
-//! decides which generation is valid. Only then are the old files deleted.
+//! A journal that exceeds its size is closed, and followed by an empty one. Another thread then
+//! folds the closed files into a checkpoint, which gets the number in between, while writes go on.
+//! Both are written under temporary names and renamed. Only then are the closed files deleted. So a
+//! start reads the newest checkpoint, and all journals from its number on.
 //!
 //! If the previous process was killed before a sync, its data may be only in the page cache. So
 //! recovery syncs every file that it trusted, and the folders with their names, before the node
@@ -25,6 +27,7 @@
 //! ATC 2020). Only one frame is in flight at a time, so the node writes the last one again before
 //! it syncs and trusts it.
 
+mod checkpoint;
 mod disk;
 mod folder;
 mod frames;
@@ -41,11 +44,12 @@ use std::sync::Arc;
 use tribunal_machine::Machine;
 
 pub use self::disk::{Disk, DiskFile, FileSystem};
+pub(super) use self::folder::DataFolder;
 pub use self::folder::Identity;
 pub(super) use self::log::DynJournal;
 use crate::options::Mutant;
 use crate::side_file::BULK;
-use crate::untyped::{self, AnyValue};
+use crate::untyped::{self, AnyValue, DynDurable};
 
 /// The reason why the journal cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -133,6 +137,7 @@ pub struct JournalSettings {
 }
 
 const INCARNATION: &str = "incarnation";
+pub(super) const MEMBERS: &str = "members";
 const JOURNAL: &str = "journal";
 const CHECKPOINT: &str = "checkpoint";
 
@@ -143,6 +148,7 @@ fn file_name(kind: &str, generation: u64) -> String {
 /// An open journal of machine `M`.
 pub struct Journal<M: Machine> {
     log: DynJournal,
+    memory: Box<dyn DynDurable>,
     machine: PhantomData<M>,
 }
 
@@ -168,16 +174,18 @@ impl<M: Machine> Journal<M> {
         identity: &Identity,
         settings: JournalSettings,
     ) -> Result<Self, JournalError> {
-        let memory = (untyped::machine_type::<M>().new_memory)();
+        let kind = untyped::machine_type::<M>();
+        let (log, memory) = DynJournal::open(disk, path, identity, settings, kind)?;
         Ok(Journal {
-            log: DynJournal::open(disk, path, identity, settings, memory)?,
+            log,
+            memory,
             machine: PhantomData,
         })
     }
 
     /// The fold of all records so far.
     pub fn durable(&self) -> &M::Durable {
-        let durable: &dyn Any = self.log.memory.durable();
+        let durable: &dyn Any = self.memory.durable();
         durable.downcast_ref().expect("it is that of the machine")
     }
 
@@ -189,7 +197,12 @@ impl<M: Machine> Journal<M> {
     /// Makes persists durable, all or none. After an error, the journal must not be used again.
     pub fn append(&mut self, persists: &[Vec<M::Record>]) -> Result<(), JournalError> {
         let persists = persists.iter().map(|records| records as &dyn AnyValue);
-        self.log.append(&persists.collect::<Vec<_>>())
+        let persists: Vec<&dyn AnyValue> = persists.collect();
+        self.log.append(&persists)?;
+        for persist in persists {
+            self.memory.apply(persist);
+        }
+        Ok(())
     }
 
     /// Whether the journal exceeds its size.
@@ -200,7 +213,9 @@ impl<M: Machine> Journal<M> {
     /// Begins the next generation with a checkpoint of all records so far. After an error, the
     /// journal must not be used again.
     pub fn checkpoint(&mut self) -> Result<(), JournalError> {
-        self.log.checkpoint()
+        let length = self.log.begin_checkpoint()?.write()?;
+        self.log.end_checkpoint(length);
+        Ok(())
     }
 }
 

@@ -1,75 +1,139 @@
-//! Reads a data folder at a start, without changing it.
+//! Reads a data folder without changing it: at a start, and for a checkpoint.
 
 use std::path::Path;
 
 use super::folder::{DataFolder, TEMPORARY};
 use super::frames::{self, FrameRead};
-use super::{BULK, CHECKPOINT, INCARNATION, JOURNAL, JournalError, file_name};
-use crate::side_file::bulk_position;
+use super::side_file::SideFile;
+use super::{BULK, CHECKPOINT, INCARNATION, JOURNAL, JournalError, MEMBERS, file_name};
+use crate::side_file::{bulk_position, read_bulk};
 use crate::untyped::DynDurable;
 
-/// The findings in the checkpoint and the journal of one generation.
+/// The findings in the newest checkpoint and the journals after it.
 #[derive(Default)]
-pub(super) struct GenerationScan {
+pub(super) struct FolderScan {
+    /// The bytes of the checkpoint, and those of the journals. Both include their bulk data.
     pub(super) checkpoint_length: u64,
-    /// The length of the checkpoint's data in the file beside the journal.
-    pub(super) checkpoint_bulk: u64,
+    pub(super) journals_length: u64,
+    /// The number of the next frame.
     pub(super) sequence: u64,
     pub(super) frames: u64,
-    /// The positions where the journal's frames begin and end.
-    pub(super) start: u64,
+    pub(super) last: JournalEnd,
+}
+
+/// The end of a journal.
+#[derive(Default)]
+pub(super) struct JournalEnd {
+    pub(super) generation: u64,
+    /// The position where its complete frames end.
     pub(super) end: u64,
     pub(super) torn_bytes: u64,
     pub(super) last_frame: Vec<u8>,
+    pub(super) bulk_length: u64,
 }
 
-/// Reads a generation into an empty state.
-pub(super) fn read_generation(
+/// Reads the files of a listing into an empty state.
+pub(super) fn read_folder(
+    folder: &DataFolder,
+    listing: &FolderListing,
+    memory: &mut dyn DynDurable,
+) -> Result<FolderScan, JournalError> {
+    let mut scan = FolderScan {
+        sequence: 1,
+        ..FolderScan::default()
+    };
+
+    let first = listing.newest_checkpoint();
+    let mut checkpoint_bulk = 0;
+    if first > 0 {
+        let bulk = SideFile::read(folder, listing, first)?;
+        checkpoint_bulk = read_bulk(bulk, || read_checkpoint(folder, first, memory, &mut scan))?;
+    }
+
+    let journals = listing.current_journals();
+    let Some(&last) = journals.last() else {
+        let path = folder.path(&file_name(JOURNAL, first + 1));
+        return Err(JournalError::damaged(
+            &path,
+            0,
+            "the journal after the checkpoint is missing",
+        ));
+    };
+    for generation in journals {
+        let bulk = SideFile::read(folder, listing, generation)?;
+        let bulk_length = bulk.len() as u64;
+        let end = read_bulk(bulk, || read_journal(folder, generation, memory, &mut scan))?;
+        if generation != last && end.torn_bytes > 0 {
+            let path = folder.path(&file_name(JOURNAL, generation));
+            let why = "its last frame is incomplete, but another journal follows";
+            return Err(JournalError::damaged(&path, end.end as usize, why));
+        }
+
+        // In layout 1, a checkpoint shares the file with its journal.
+        let shared = if generation == first {
+            checkpoint_bulk
+        } else {
+            0
+        };
+        scan.journals_length += bulk_length.saturating_sub(shared);
+        scan.last = JournalEnd { bulk_length, ..end };
+    }
+    Ok(scan)
+}
+
+/// Returns the length of its bulk data.
+fn read_checkpoint(
     folder: &DataFolder,
     generation: u64,
     memory: &mut dyn DynDurable,
-) -> Result<GenerationScan, JournalError> {
-    let mut read = GenerationScan {
-        sequence: 1,
-        ..GenerationScan::default()
-    };
-    if generation > 0 {
-        let file = folder.read_checked(CHECKPOINT, &file_name(CHECKPOINT, generation))?;
-        // It was complete before it was renamed, so it cannot be torn.
-        match frames::read_at(&file.bytes, file.start, file.number) {
-            FrameRead::Frame { payload, end } if end == file.bytes.len() => {
-                let known = memory.read_durable(payload);
-                known.map_err(|error| undecodable(&file.path, file.start, &error))?;
-            }
-            _ => return Err(file.damaged("the checkpoint is broken")),
-        }
-        read.sequence = file.number;
-        read.checkpoint_length = file.bytes.len() as u64;
-        read.checkpoint_bulk = bulk_position();
-    }
+    scan: &mut FolderScan,
+) -> Result<u64, JournalError> {
+    let file = folder.read_checked(CHECKPOINT, &file_name(CHECKPOINT, generation))?;
+    let known = memory.read_durable(file.only_frame()?);
+    known.map_err(|error| undecodable(&file.path, file.start, &error))?;
+
+    scan.sequence = file.number;
+    scan.checkpoint_length = file.bytes.len() as u64 + bulk_position();
+    Ok(bulk_position())
+}
+
+fn read_journal(
+    folder: &DataFolder,
+    generation: u64,
+    memory: &mut dyn DynDurable,
+    scan: &mut FolderScan,
+) -> Result<JournalEnd, JournalError> {
     let file = folder.read_checked(JOURNAL, &file_name(JOURNAL, generation))?;
-    let (found, expected) = (file.number, read.sequence);
+    let (found, expected) = (file.number, scan.sequence);
     if found != expected {
-        return Err(file.damaged(&format!("it begins at frame {found}, not at {expected}")));
+        let why =
+            format!("it begins at frame {found}, not at {expected}: the file before it is missing");
+        return Err(file.damaged(&why));
     }
+
     let (mut last, mut at) = (file.start, file.start);
     loop {
-        match frames::read_at(&file.bytes, at, read.sequence) {
+        match frames::read_at(&file.bytes, at, scan.sequence) {
             FrameRead::Frame { payload, end } => {
                 let known = memory.read_persists(payload);
                 known.map_err(|error| undecodable(&file.path, at, &error))?;
-                read.sequence += 1;
-                read.frames += 1;
+                scan.sequence += 1;
+                scan.frames += 1;
                 (last, at) = (at, end);
             }
             FrameRead::End | FrameRead::Torn => break,
             FrameRead::Damaged(why) => return Err(JournalError::damaged(&file.path, at, &why)),
         }
     }
-    (read.start, read.end) = (file.start as u64, at as u64);
-    read.torn_bytes = (file.bytes.len() - at) as u64;
-    read.last_frame = file.bytes[last..at].to_vec();
-    Ok(read)
+
+    scan.journals_length += (at - file.start) as u64;
+    Ok(JournalEnd {
+        generation,
+        end: at as u64,
+        torn_bytes: (file.bytes.len() - at) as u64,
+        last_frame: file.bytes[last..at].to_vec(),
+        bulk_length: 0,
+    })
 }
 
 #[derive(Debug, Default)]
@@ -93,14 +157,14 @@ impl FolderListing {
                 Some((kind, number.parse().ok()?))
             });
             match numbered {
-                None if whole != INCARNATION => {
+                None if whole != INCARNATION && whole != MEMBERS => {
                     let file = folder.path(&name);
                     let found = format!("`{}`, which is not a file of a node", file.display());
                     return Err(JournalError::foreign(path, found));
                 }
                 _ if whole != name => found.temporary.push(name),
                 Some(numbered) => found.numbered.push(numbered),
-                None => found.has_incarnation = true,
+                None => found.has_incarnation |= whole == INCARNATION,
             }
         }
         Ok(found)
@@ -111,25 +175,37 @@ impl FolderListing {
         files.map(|(_, generation)| *generation)
     }
 
-    /// The valid generation: that of the newest checkpoint, or the first.
-    pub(super) fn newest(&self) -> u64 {
+    pub(super) fn has(&self, kind: &'static str, generation: u64) -> bool {
+        self.numbered.contains(&(kind, generation))
+    }
+
+    /// The number of the newest checkpoint; 0 if there is none.
+    pub(super) fn newest_checkpoint(&self) -> u64 {
         self.generations(CHECKPOINT).max().unwrap_or(0)
     }
 
-    /// Journals without a checkpoint must be empty. Otherwise, their checkpoint was lost.
-    pub(super) fn check_unfinished(&self, folder: &DataFolder) -> Result<(), JournalError> {
-        for generation in self.generations(JOURNAL).filter(|g| *g > self.newest()) {
-            let file = folder.read_checked(JOURNAL, &file_name(JOURNAL, generation))?;
-            if file.start != file.bytes.len() {
-                return Err(file.damaged("the checkpoint that it continues is missing"));
-            }
-        }
-        Ok(())
+    /// The numbers of the journals after that checkpoint, in order.
+    fn current_journals(&self) -> Vec<u64> {
+        let first = self.newest_checkpoint();
+        let mut current = Vec::from_iter(self.generations(JOURNAL).filter(|it| *it >= first));
+        current.sort_unstable();
+        current
     }
 
+    /// The names of all complete files with a number.
+    pub(super) fn numbered_files(&self) -> impl Iterator<Item = String> {
+        let files = self.numbered.iter();
+        files.map(|(kind, generation)| file_name(kind, *generation))
+    }
+
+    /// The files that a checkpoint has replaced, and those of one that was never completed.
     pub(super) fn stale_files(&self) -> impl Iterator<Item = String> {
-        let others = self.numbered.iter().filter(|(_, g)| *g != self.newest());
-        let named = others.map(|(kind, g)| file_name(kind, *g));
+        let first = self.newest_checkpoint();
+        let is_stale = move |generation: u64| {
+            generation < first || (generation > first && !self.has(JOURNAL, generation))
+        };
+        let stale = self.numbered.iter().filter(move |file| is_stale(file.1));
+        let named = stale.map(|(kind, generation)| file_name(kind, *generation));
         named.chain(self.temporary.iter().cloned())
     }
 

@@ -1,7 +1,7 @@
 //! The file beside a journal, for [`Bulk`](crate::Bulk) data, which may be damaged.
 //!
-//! It begins with the data of the checkpoint, followed by that of each frame, which is durable
-//! before the frame is written. Only the journal knows its structure. A start accepts any content,
+//! It has the data of a checkpoint, or that of each frame of a journal, which is durable before the
+//! frame is written. Only they know its structure. A start accepts any content,
 //! and treats a missing file as an empty one.
 
 use super::disk::DiskFile;
@@ -25,20 +25,30 @@ impl SideFile {
         }
     }
 
-    /// Opens the existing file, and returns its content.
-    pub(super) fn open(
+    /// The content of the file with this number.
+    pub(super) fn read(
         folder: &DataFolder,
         listing: &FolderListing,
-    ) -> Result<(Self, Vec<u8>), JournalError> {
-        let generation = listing.newest();
-        let mut side = SideFile::empty(generation);
-        let mut bytes = Vec::new();
-        if listing.generations(BULK).any(|found| found == generation) {
-            bytes = folder.read(&side.name)?;
-            side.file = Some(folder.append(&side.name)?);
-            side.length = bytes.len() as u64;
+        generation: u64,
+    ) -> Result<Vec<u8>, JournalError> {
+        if !listing.has(BULK, generation) {
+            return Ok(Vec::new());
         }
-        Ok((side, bytes))
+        folder.read(&file_name(BULK, generation))
+    }
+
+    /// Opens the file with this number and length, to append to it.
+    pub(super) fn open(
+        folder: &DataFolder,
+        generation: u64,
+        length: u64,
+    ) -> Result<Self, JournalError> {
+        let mut side = SideFile::empty(generation);
+        if length > 0 {
+            side.file = Some(folder.append(&side.name)?);
+            side.length = length;
+        }
+        Ok(side)
     }
 
     /// Appends bytes, and syncs them.
@@ -60,9 +70,5 @@ impl SideFile {
         }
         self.length += bytes.len() as u64;
         Ok(())
-    }
-
-    pub(super) fn remove(self, folder: &DataFolder) -> Result<(), JournalError> {
-        self.file.map_or(Ok(()), |_| folder.remove(&self.name))
     }
 }

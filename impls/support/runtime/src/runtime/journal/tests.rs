@@ -229,7 +229,7 @@ fn a_lost_file_is_refused() {
         refuses(&write_contents(&files), &identity(), "is missing");
     }
     let (_, after) = around_a_checkpoint();
-    for lost in ["journal-0001", "checkpoint-0001"] {
+    for lost in ["journal-0002", "checkpoint-0001"] {
         let mut files = after.clone();
         files.remove(lost);
         let error = open(&write_contents(&files)).err().unwrap();
@@ -245,7 +245,7 @@ fn another_layout_is_refused_as_such() {
     refuses(
         &write_contents(&files),
         &identity(),
-        "files of layout 9, not 1",
+        "files of layout 9, not 1 to 2",
     );
 }
 
@@ -267,7 +267,7 @@ fn a_checkpoint_replaces_the_journal_and_is_continued() {
     append(&mut journal, &[vec![3]]);
     drop(journal);
     let names: Vec<String> = contents(folder.path()).into_keys().collect();
-    assert_eq!(names, ["checkpoint-0001", "incarnation", "journal-0001"]);
+    assert_eq!(names, ["checkpoint-0001", "incarnation", "journal-0002"]);
     let mut journal = open(&folder).unwrap();
     assert_eq!(journal.durable().0, [1, 2, 3]);
     assert_eq!(journal.recovery().frames, 1);
@@ -297,15 +297,15 @@ fn a_checkpoint_is_due_when_the_journal_outgrows_its_size_and_the_last_checkpoin
 #[test]
 fn a_crash_at_any_point_of_a_checkpoint_loses_nothing() {
     let (before, after) = around_a_checkpoint();
-    let (journal, checkpoint) = (&after["journal-0001"], &after["checkpoint-0001"]);
+    let (journal, checkpoint) = (&after["journal-0002"], &after["checkpoint-0001"]);
     let mut points = vec![before.clone()];
     let mut during = before.clone();
     for length in [0, 1, journal.len() / 2, journal.len()] {
-        during.insert("journal-0001.tmp".into(), journal[..length].to_vec());
+        during.insert("journal-0002.tmp".into(), journal[..length].to_vec());
         points.push(during.clone());
     }
-    during.remove("journal-0001.tmp");
-    during.insert("journal-0001".into(), journal.clone());
+    during.remove("journal-0002.tmp");
+    during.insert("journal-0002".into(), journal.clone());
     points.push(during.clone());
     for length in 0..=checkpoint.len() {
         during.insert("checkpoint-0001.tmp".into(), checkpoint[..length].to_vec());
@@ -333,21 +333,44 @@ fn a_crash_at_any_point_of_a_checkpoint_loses_nothing() {
 }
 
 #[test]
-fn a_journal_whose_checkpoint_is_gone_is_not_taken_for_an_unfinished_one() {
-    let folder = written(&[&[1], &[2]]);
-    let before = contents(folder.path());
+fn writes_go_on_during_a_checkpoint_and_survive_its_end_or_its_loss() {
+    for is_completed in [false, true] {
+        let folder = written(&[&[1], &[2]]);
+        let mut journal = open_with(&folder, &identity(), 1).unwrap();
+        let checkpoint = journal.log.begin_checkpoint().unwrap();
+        append(&mut journal, &[vec![3; 100]]);
+        assert!(!journal.checkpoint_is_due(), "one is being written");
+
+        if is_completed {
+            checkpoint.write().unwrap();
+        } else {
+            drop(checkpoint);
+        }
+        append(&mut journal, &[vec![4]]);
+        drop(journal);
+        assert_eq!(
+            numbers(&folder),
+            [vec![1, 2], vec![3; 100], vec![4]].concat()
+        );
+    }
+}
+
+#[test]
+fn a_closed_journal_that_is_cut_short_is_refused() {
+    let folder = written(&[&[1]]);
+    let one = contents(folder.path())["journal-0000"].len();
     let mut journal = open(&folder).unwrap();
-    journal.checkpoint().unwrap();
-    append(&mut journal, &[vec![3]]);
-    drop(journal);
-    let mut files = contents(folder.path());
-    files.remove("checkpoint-0001");
-    files.insert("journal-0000".into(), before["journal-0000"].clone());
-    refuses(
-        &write_contents(&files),
-        &identity(),
-        "the checkpoint that it continues is missing",
-    );
+    append(&mut journal, &[vec![2]]);
+    drop((journal.log.begin_checkpoint().unwrap(), journal));
+
+    for (length, reason) in [
+        (one, "the file before it is missing"),
+        (one + 1, "another journal follows"),
+    ] {
+        let mut files = contents(folder.path());
+        files.get_mut("journal-0000").unwrap().truncate(length);
+        refuses(&write_contents(&files), &identity(), reason);
+    }
 }
 
 #[test]

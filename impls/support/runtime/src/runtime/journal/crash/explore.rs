@@ -31,6 +31,8 @@ pub(super) enum Step {
     Commit(Vec<Persist>),
     /// The next generation.
     Checkpoint,
+    /// A checkpoint, with a group commit after its beginning.
+    CheckpointAround(Vec<Persist>),
     /// The process ends and starts again.
     Restart,
 }
@@ -156,6 +158,11 @@ impl Explorer {
             match step {
                 Step::Commit(persists) => self.commit(&mut journal, disk, &mut said, persists)?,
                 Step::Checkpoint => journal.checkpoint()?,
+                Step::CheckpointAround(persists) => {
+                    let checkpoint = journal.log.begin_checkpoint()?;
+                    self.commit(&mut journal, disk, &mut said, persists)?;
+                    journal.log.end_checkpoint(checkpoint.write()?);
+                }
                 Step::Restart => journal = self.start(disk, &mut said)?,
             }
         }

@@ -75,8 +75,7 @@ fn every_failure_keeps_the_word(script: &[Step]) {
 fn one_operation_of_all_fails() {
     every_failure_keeps_the_word(&[
         Step::Commit(vec![push([1, 2])]),
-        Step::Checkpoint,
-        Step::Commit(vec![push([3])]),
+        Step::CheckpointAround(vec![push([3])]),
         Step::Restart,
         Step::Commit(vec![push([4])]),
     ]);
@@ -133,8 +132,7 @@ mod sweeps {
             Step::Commit(vec![beside(1, 600), push([1])]),
             Step::Restart,
             Step::Commit(vec![beside(2, 3)]),
-            Step::Checkpoint,
-            Step::Commit(vec![push([3]), beside(4, 2)]),
+            Step::CheckpointAround(vec![push([3]), beside(4, 2)]),
         ]);
     }
 
@@ -145,8 +143,8 @@ mod sweeps {
             Step::Commit(vec![push([1, 2])]),
             Step::Checkpoint,
             Step::Commit(vec![push([3])]),
-            Step::Checkpoint,
-            Step::Commit(vec![push([4])]),
+            Step::CheckpointAround(vec![push([4])]),
+            Step::Commit(vec![push([5])]),
         ]);
     }
 

@@ -1,0 +1,74 @@
+//! The bytes that wait for the disk.
+//!
+//! Nothing else slows down a node whose disk is behind: its peers' disks can make a quorum without
+//! it, and outputs that wait for it pile up as well.
+
+use std::hash::Hasher;
+
+use crate::untyped::AnyValue;
+
+/// From so many bytes on, clients are refused.
+const BYTES_MAX: u64 = 16 << 20;
+
+/// What a persist costs besides its records: its boxes, and the outputs that wait for it.
+const PERSIST_BYTES: u64 = 256;
+
+/// The size of the persists that no frame has taken yet.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    bytes: u64,
+}
+
+impl Backlog {
+    pub(super) fn add(&mut self, persist: &dyn AnyValue) {
+        // A hash reads every byte of any type, and unlike an encoding, it copies none.
+        let mut counter = ByteCounter(PERSIST_BYTES);
+        persist.feed(&mut counter);
+        self.bytes += counter.finish();
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.bytes = 0;
+    }
+
+    pub(super) fn refuses_clients(&self) -> bool {
+        self.bytes >= BYTES_MAX
+    }
+
+    /// Whether peers have filled it further. Then the node takes no input until its disk moves on,
+    /// like a process that is paused.
+    pub(super) fn stalls_node(&self) -> bool {
+        self.bytes >= 2 * BYTES_MAX
+    }
+}
+
+struct ByteCounter(u64);
+
+impl Hasher for ByteCounter {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len() as u64;
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_large_persists_fill_it_like_many_small_ones() {
+        let fills_after = |persist: &dyn AnyValue| {
+            let mut backlog = Backlog::default();
+            let mut add = |_: &u32| {
+                backlog.add(persist);
+                backlog.refuses_clients()
+            };
+            (1..).find(&mut add).unwrap()
+        };
+        assert_eq!(fills_after(&"x".repeat(1 << 20)), 16);
+        assert_eq!(fills_after(&()), 65_536);
+    }
+}
