@@ -12,6 +12,14 @@ pub(crate) const REFUSAL_CONFIRMS: LaterBug = LaterBug::new(1, "refusal-confirms
 pub(crate) const NEVER_STANDS: LaterBug = LaterBug::new(2, "restarted-leaver-never-stands");
 pub(crate) const LATER_BUGS: &[LaterBug] = &[LEARNER_AHEAD, REFUSAL_CONFIRMS, NEVER_STANDS];
 
+// Only for old traces. They are no seeded bugs, because a model has neither sizes nor delays.
+pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
+pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
+pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");
+pub(crate) const IGNORES_SILENCE: LaterBug = LaterBug::new(6, "change-counts-silent-voters");
+pub(crate) const NEEDS_LEVEL: LaterBug = LaterBug::new(7, "promotion-needs-level-learner");
+pub(crate) const ORDERS_BLINDLY: LaterBug = LaterBug::new(8, "transfer-orders-silent-node");
+
 wrong_versions! {
     /// The catalogue, by name.
     pub const BUGS = [
@@ -306,7 +314,7 @@ wrong_versions! {
             about: "a node stands for election although it was removed, or is still a learner",
             source: "logcabin/logcabin#205; hashicorp/raft#483; redpanda-data/redpanda#8495",
             property: "Only Voters Stand",
-            check_args: "--profile members",
+            check_args: "--profile members --property 'Only Voters Stand'",
         }
         "replay-ignores-overwrite-below-snapshot" {
             about: "the replay of the log skips a truncation below the snapshot, so deleted entries return; not shown: the protocol code has no replay of its own",

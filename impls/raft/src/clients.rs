@@ -1,7 +1,7 @@
 //! Requests of clients. Only a leader accepts them. Other nodes name the leader, or report that the
 //! request will never take effect.
 
-use super::{Command, Config, Raft, Request, Step, Wrong};
+use super::{Command, Config, Raft, Request, Role, Step, Wrong};
 use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::Answer;
 
@@ -9,11 +9,17 @@ impl Raft {
     pub(super) fn on_request(&mut self, id: RequestId, request: Request, step: &mut Step<'_>) {
         match request {
             Request::Compact => self.on_compact(id, 0, Vec::new(), step),
-            Request::CompactInto { parts, keep } => self.on_compact(id, keep, parts, step),
+            Request::CompactInto { parts, keep } => {
+                let keep = keep.max(self.needed_by_followers(self.commit, &parts, step.config));
+                self.on_compact(id, keep, parts, step);
+            }
             Request::Read { key } if step.config.breaks(Wrong::LocalReadAtFollower) => {
                 self.read_locally(id, key, step);
             }
             _ if !self.leads() => step.answer(id, self.refusal(step.config)),
+            _ if step.config.is_overloaded(self.open_requests()) => {
+                step.answer(id, Outcome::Never("too many requests are waiting".into()));
+            }
             Request::Read { key } => self.on_read(id, key, step),
             _ if self.is_transferring() => {
                 step.answer(id, Outcome::Never("leadership is being transferred".into()));
@@ -21,6 +27,13 @@ impl Raft {
             Request::Call(call) => self.propose(Command::Call(call), Some(id), step),
             Request::Reconfigure(change) => self.on_reconfigure(id, change, step),
             Request::Transfer(to) => self.on_transfer(id, to, step),
+        }
+    }
+
+    fn open_requests(&self) -> usize {
+        match &self.role {
+            Role::Leader(leadership) => leadership.pending.len() + leadership.reads.len(),
+            _ => 0,
         }
     }
 
@@ -35,6 +48,7 @@ impl Raft {
         let Command::Call(call) = command else {
             return Answer::Done;
         };
+        self.compactor.before_call(&self.store, call);
 
         // The ticket lets the session recognize a retry, and repeat its answer (§8).
         if config.breaks(Wrong::RetryAppliedTwice) {

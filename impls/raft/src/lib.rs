@@ -36,6 +36,7 @@
 mod bugs;
 mod clients;
 mod election;
+mod flow;
 mod log;
 mod membership;
 mod message;
@@ -52,6 +53,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::bugs::{BUGS, ELECTION_BUGS, Wrong};
+use self::flow::LongMessage;
 pub use self::log::{Command, Entry, Log, Position};
 use self::membership::Memberships;
 pub use self::membership::{Change, Membership};
@@ -62,7 +64,8 @@ use self::snapshot::{Arriving, SnapshotSend};
 pub use self::snapshot::{Chunk, ChunkAck, Head, Snapshot};
 use self::transfer::Transfer;
 use tribunal_machine::ActivityTracker;
-use tribunal_machine::later_bugs::LaterBug;
+use tribunal_machine::compaction::{self, Compactor};
+use tribunal_machine::later_bugs::{HashedIfSet, LaterBug};
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     View,
@@ -81,11 +84,12 @@ pub struct Config {
     pub pre_vote: bool,
     /// Whether a leader steps down if no majority was heard for an election timeout (diss. §6.2).
     pub check_quorum: bool,
-    /// The maximum number of entries in an append.
+    /// The maximum number of entries in an append. Large ones fill it sooner.
     pub batch_max: usize,
     /// The maximum number of parts of a snapshot in a message.
     pub chunk_max: usize,
-    /// The number of committed entries after which a node compacts its log, if ever.
+    /// The number of committed entries after which a node compacts its log, if ever. With a large
+    /// store, it also waits until they outweigh the previous snapshot.
     pub compact_after: Option<u64>,
     /// The number of committed entries that it keeps then, for followers slightly behind.
     pub compact_keep: u64,
@@ -105,8 +109,8 @@ impl Config {
             voters: voters.into_iter().collect(),
             pre_vote: true,
             check_quorum: true,
-            batch_max: 512,
-            chunk_max: 512,
+            batch_max: 4096,
+            chunk_max: 4096,
             compact_after: Some(10_000),
             compact_keep: 1_000,
             sessions_max: 4096,
@@ -179,7 +183,7 @@ pub enum Record {
     /// A snapshot replaces the previous one. The log begins after `base`, which is the last entry
     /// of the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot.
+        /// The snapshot. That of a large store only refers to the log; [`Machine::apply`] fills it.
         snapshot: Snapshot,
         /// The last entry that is deleted.
         base: Position,
@@ -206,6 +210,7 @@ pub struct Raft {
     vote: Option<NodeId>,
     log: Log,
     snapshot: Arc<Snapshot>,
+    compactor: Compactor<Head>,
     memberships: Memberships,
     /// The snapshot that a leader is sending.
     arriving: Option<Arriving>,
@@ -263,6 +268,10 @@ struct PeerProgress {
     round: u64,
     /// The snapshot that is being sent to it instead of deleted entries.
     sending: Option<SnapshotSend>,
+    /// The message in flight, if it is too long to repeat on a mere suspicion.
+    long: HashedIfSet<Option<LongMessage>>,
+    /// The number of heartbeats since its last reply, up to [`membership::SILENCE_MAX`].
+    silence: HashedIfSet<u8>,
 }
 
 impl Raft {
@@ -492,7 +501,9 @@ impl Machine for Raft {
             Record::TruncateFrom(index) => durable.log.truncate_from(*index),
             Record::Append(entries) => durable.log.extend(entries),
             Record::Snapshot { snapshot, base } => {
-                durable.snapshot = snapshot.clone();
+                let (previous, last) = (&durable.snapshot, snapshot.head.last.index);
+                let calls = durable.log.calls_between(previous.head.last.index, last);
+                durable.snapshot = compaction::resolve(snapshot, previous, calls);
                 durable.log.begin_behind(*base);
             }
         }
@@ -509,6 +520,7 @@ impl Machine for Raft {
             vote: durable.vote,
             log: durable.log.clone(),
             snapshot: Arc::new(durable.snapshot.clone()),
+            compactor: Compactor::default(),
             memberships,
             arriving: None,
             outstanding: Vec::new(),

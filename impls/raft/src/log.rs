@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Membership;
 use tribunal_machine::object::Call;
+use tribunal_machine::weight::{ENTRY_WEIGHT, Weigh};
 
 /// The effect of an entry once it is committed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -23,6 +24,15 @@ pub struct Entry {
     pub term: u64,
     /// Its effect.
     pub command: Command,
+}
+
+impl Weigh for Entry {
+    fn weight(&self) -> u64 {
+        match &self.command {
+            Command::Call(call) => call.weight(),
+            Command::Noop | Command::Configure(_) => ENTRY_WEIGHT,
+        }
+    }
 }
 
 /// A position in a log, ordered as Raft compares logs: by term, then by index (§5.4.1).
@@ -104,6 +114,25 @@ impl Log {
         let first = self.base.index + 1;
         let places = self.entries.iter().enumerate();
         places.map(move |(place, entry)| (first + place as u64, entry))
+    }
+
+    /// The entries after the index `after`, up to `last`.
+    pub(crate) fn between(&self, after: u64, last: u64) -> &[Entry] {
+        let after = after.max(self.base.index);
+        self.slice(after + 1, last.saturating_sub(after) as usize)
+    }
+
+    /// The commands for the object among these entries, with their indices.
+    pub(crate) fn calls_between(
+        &self,
+        after: u64,
+        last: u64,
+    ) -> impl Iterator<Item = (u64, &Call)> {
+        let entries = (after.max(self.base.index) + 1..).zip(self.between(after, last));
+        entries.filter_map(|(index, entry)| match &entry.command {
+            Command::Call(call) => Some((index, call)),
+            Command::Noop | Command::Configure(_) => None,
+        })
     }
 
     /// The first index whose entry has the same term as the one at `index`.

@@ -8,6 +8,9 @@
 //! before it has committed an entry of its own term (Ongaro's correction of 2015 on the raft-dev
 //! list).
 //!
+//! A change is refused if a majority of the new voters does not answer: it could never be committed,
+//! nor undone. etcd calls this its strict reconfiguration check.
+//!
 //! A leader that removes itself leads until this is committed, but does not count (diss. §4.2.2).
 
 use std::collections::BTreeSet;
@@ -15,10 +18,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::bugs::{IGNORES_SILENCE, NEEDS_LEVEL};
 use super::{Command, Config, PeerProgress, Raft, Role, Step, Wrong};
 use tribunal_machine::machine::{Members, NodeId, Outcome, RequestId};
 use tribunal_machine::quorum::majority;
 use tribunal_machine::sorted::Map;
+
+/// A follower that has not answered so many heartbeats counts as down. With a server's default
+/// timers, that is an election timeout.
+pub(super) const SILENCE_MAX: u8 = 6;
 
 /// The members of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -126,6 +134,28 @@ impl Memberships {
     }
 }
 
+impl PeerProgress {
+    pub(super) fn count_silence(&mut self, config: &Config) {
+        if !config.has_bug(IGNORES_SILENCE) {
+            self.silence.0 = SILENCE_MAX.min(self.silence.0 + 1);
+        }
+    }
+
+    fn is_silent(&self) -> bool {
+        self.silence.0 == SILENCE_MAX
+    }
+
+    /// Under steady writes, a learner is always a little behind. It is close enough if one more
+    /// append brings it level, so that it would not hold up a commit for long (diss. §4.2.1).
+    fn has_caught_up(&self, commit: u64, config: &Config) -> bool {
+        let lag = commit.saturating_sub(self.matched);
+        if config.has_bug(NEEDS_LEVEL) {
+            return lag == 0;
+        }
+        lag == 0 || (self.matched > 0 && lag < config.batch_max as u64)
+    }
+}
+
 impl Raft {
     /// The membership that this node uses: the latest in its log.
     pub fn membership(&self) -> &Membership {
@@ -198,10 +228,20 @@ impl Raft {
 
         let next = self.membership().after(change)?;
         if let Change::Promote(node) = change {
-            let caught_up = |progress: &PeerProgress| progress.matched >= self.commit;
-            if !leadership.followers.get(&node).is_some_and(caught_up) {
+            let is_ready = |progress: &PeerProgress| {
+                progress.has_caught_up(self.commit, config) && !progress.is_silent()
+            };
+            if !leadership.followers.get(&node).is_some_and(is_ready) {
                 return Err("the learner has not caught up yet");
             }
+        }
+
+        let followers = leadership.followers.iter();
+        let answering = followers.filter(|(_, progress)| !progress.is_silent());
+        if !next.is_majority(answering.map(|(node, _)| *node).chain([config.id])) {
+            return Err(
+                "too few of the voters that would be left answer; remove a silent one first",
+            );
         }
         Ok(next)
     }

@@ -3,15 +3,17 @@
 //! The leader replicates while it writes: its appends do not wait for its own disk, but it counts
 //! itself only for durable entries (diss. §10.2.1). Each follower has at most one append with
 //! entries in flight. The next append carries all entries that have arrived since, up to a limit. A
-//! heartbeat reveals lost messages.
+//! heartbeat reveals lost messages (`flow.rs`).
 
-use super::bugs::LEARNER_AHEAD;
+use super::bugs::{LEARNER_AHEAD, ORDERS_BLINDLY};
+use super::flow::End;
 use super::{
     AppendResult, Command, Config, Entry, Leadership, Message, PeerProgress, Position, Raft,
     Record, Role, Step, Timer, Wrong,
 };
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::quorum::majority_position;
+use tribunal_machine::weight::Weigh;
 
 impl Raft {
     pub(super) fn has_committed_own_term(&self) -> bool {
@@ -82,18 +84,18 @@ impl Raft {
             return;
         }
 
-        progress.in_flight = true;
+        let config = step.config;
         if progress.next > base {
-            return self.send_append(to, step.config.batch_max, step);
+            let entries = config.one_append(self.log.slice(progress.next, config.batch_max));
+            let last = progress.next - 1 + entries.len() as u64;
+            progress.note_sent(End::Entry(last), entries.weight(), config);
+            return self.send_append(to, config.batch_max, step);
         }
 
-        let install = Message::Install {
-            term: self.term,
-            round: leadership.round,
-            chunk: progress.next_chunk(&self.snapshot, step.config.chunk_max),
-        };
-        // Its content is durable on a quorum, and need not wait for this node's disk.
-        step.outputs.send_gated(to, install, Gate::Now);
+        let chunk = progress.next_chunk(&self.snapshot, config);
+        let end = End::Parts(chunk.offset + chunk.parts.len() as u64);
+        progress.note_sent(end, chunk.parts.weight(), config);
+        self.send_chunk(to, chunk, step);
     }
 
     /// Sends an append of at most `count` entries, or a heartbeat without any. It always has the
@@ -103,14 +105,21 @@ impl Raft {
             return;
         };
 
+        // A heartbeat follows a long append, so that its reply tells whether that has arrived.
+        let progress = &leadership.followers[&to];
+        let next = match progress.long_end() {
+            Some(End::Entry(last)) if count == 0 => last + 1,
+            _ => progress.next,
+        };
+
         // If the follower needs deleted entries, the append begins where the log does.
-        let begin = self.log.base().index + 1;
-        let next = leadership.followers[&to].next.max(begin);
+        let next = next.max(self.log.base().index + 1);
         let previous = self.position_of(next - 1);
+        let entries = step.config.one_append(self.log.slice(next, count));
         let append = Message::Append {
             term: self.term,
             previous,
-            entries: self.log.slice(next, count).to_vec(),
+            entries: entries.to_vec(),
             commit: self.commit,
             round: leadership.round,
         };
@@ -131,15 +140,16 @@ impl Raft {
             return;
         };
 
-        // Appends without a reply may be lost. The follower's answer to the heartbeat repeats them.
         for progress in leadership.followers.values_mut() {
-            progress.in_flight = false;
+            progress.on_heartbeat();
+            progress.count_silence(step.config);
         }
         if let Some(transfer) = &mut leadership.transfer {
             transfer.is_told = false;
         }
 
         self.send_heartbeats(step);
+        self.probe_chunks(step);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
     }
 
@@ -389,30 +399,16 @@ impl Raft {
         };
 
         match result {
-            // Replies may overtake each other, so the index never goes back.
-            AppendResult::Matched(index) => {
-                progress.matched = progress.matched.max(index);
-                if index >= progress.next {
-                    progress.next = index + 1;
-                    progress.in_flight = false;
-                }
-                let sending = &mut progress.sending;
-                sending.take_if(|sending| sending.ends_at() <= index);
-            }
-            // Replies to earlier attempts, and late replies, must not change `next`.
-            AppendResult::Rejected { previous, next }
-                if previous + 1 == progress.next && previous > progress.matched =>
-            {
-                progress.next = next.clamp(progress.matched + 1, previous);
-                progress.in_flight = false;
-            }
-            AppendResult::Rejected { .. } => {}
+            AppendResult::Matched(index) => progress.on_matched(index),
+            AppendResult::Rejected { previous, next } => progress.on_rejected(previous, next),
         }
 
         self.advance_commit(step);
         self.send_missing(from, step);
         self.answer_reads(step);
-        self.hand_over_if_caught_up(step);
+        if self.is_transferring_to(from) || step.config.has_bug(ORDERS_BLINDLY) {
+            self.hand_over_if_caught_up(step);
+        }
     }
 
     /// Returns the sender's progress if the reply is for this leader's term.
@@ -435,6 +431,7 @@ impl Raft {
 
         let progress = leadership.followers.get_mut(&from)?;
         progress.round = progress.round.max(round);
+        progress.silence.0 = 0;
         if step.config.check_quorum {
             leadership.roll.hear(from);
         }

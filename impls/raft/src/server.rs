@@ -5,14 +5,17 @@
 //! | body | request |
 //! |---|---|
 //! | `compact` | this node replaces log entries with a snapshot |
-//! | `reconfigure`, `change` one of `add-learner`, `promote`, `remove`, `node` such as `n3` | the leader changes the members of the cluster |
+//! | `reconfigure`, `change` one of `add-learner`, `promote`, `remove`, `node` such as `n3` | the leader changes the members of the cluster; a new node needs its `address` |
 //! | `transfer`, `to` such as `n2` | the leader transfers its role to this node |
 //!
 //! The reply to the first two has no fields of its own. After a successful transfer, the old leader
 //! cannot confirm it, so the reply is that the outcome is unknown. The `status` of the nodes shows
 //! all outcomes.
 
-use crate::bugs::{LATER_BUGS, LEARNER_AHEAD, NEVER_STANDS, REFUSAL_CONFIRMS};
+use crate::bugs::{
+    COMPACTS_AT_ONCE, IGNORES_SILENCE, LATER_BUGS, LEARNER_AHEAD, NEEDS_LEVEL, NEVER_STANDS,
+    ORDERS_BLINDLY, REFUSAL_CONFIRMS, REPEATS_BLINDLY, UNBOUNDED,
+};
 use crate::{BUGS, Change, Config, Message, Raft, Request, Wrong};
 use serde_json::Value as Json;
 use tribunal_machine::later_bugs::LaterBug;
@@ -121,10 +124,43 @@ impl ServerMachine for Raft {
             since: 2,
             about: "a node used an outdated membership to decide whether it may stand",
         },
+        Fix {
+            bug: UNBOUNDED,
+            since: 3,
+            about: "a message had 512 entries or parts of any size, and no request was refused",
+        },
+        Fix {
+            bug: COMPACTS_AT_ONCE,
+            since: 3,
+            about: "a large store was compacted in one step, and without regard to followers",
+        },
+        Fix {
+            bug: REPEATS_BLINDLY,
+            since: 3,
+            about: "every heartbeat repeated a long message that was still on its way",
+        },
+        Fix {
+            bug: IGNORES_SILENCE,
+            since: 3,
+            about: "a leader did not count unanswered heartbeats before a change of members",
+        },
+        Fix {
+            bug: NEEDS_LEVEL,
+            since: 3,
+            about: "a learner was promoted only if it had every committed entry",
+        },
+        Fix {
+            bug: ORDERS_BLINDLY,
+            since: 3,
+            about: "the order to take over was sent to a node that might be down",
+        },
     ];
 
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
+        if bug == UNBOUNDED {
+            (config.batch_max, config.chunk_max) = (512, 512);
+        }
     }
 
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {

@@ -7,19 +7,27 @@
 //!
 //! A snapshot contains only committed entries. So it replaces only entries that are missing or were
 //! never committed.
+//!
+//! The snapshot of a large store takes many steps ([`compaction`]), and its transfer many messages.
+//! The leader keeps the entries that follow it meanwhile: otherwise, the follower would need the
+//! next snapshot, and never reach the log.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::bugs::COMPACTS_AT_ONCE;
+use super::flow::End;
 use super::{
-    AppendResult, Membership, Memberships, Message, PeerProgress, Position, Raft, Record, Step,
-    Wrong,
+    AppendResult, Config, Membership, Memberships, Message, PeerProgress, Position, Raft, Record,
+    Role, Step, Wrong,
 };
+use tribunal_machine::compaction::{self, KEPT_PER_SNAPSHOT};
 use tribunal_machine::later_bugs::unmarked;
-use tribunal_machine::machine::{NodeId, Outcome, RequestId};
+use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId};
 use tribunal_machine::object::{Answer, Part, Store};
 use tribunal_machine::snapshot;
+use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, Weigh};
 
 /// The object after some entry of the log.
 pub type Snapshot = snapshot::Snapshot<Head>;
@@ -52,12 +60,36 @@ impl SnapshotSend {
 
 impl PeerProgress {
     /// The next chunk of the snapshot that is being sent, or the first of the latest one.
-    pub(super) fn next_chunk(&mut self, latest: &Arc<Snapshot>, parts_max: usize) -> Chunk {
+    pub(super) fn next_chunk(&mut self, latest: &Arc<Snapshot>, config: &Config) -> Chunk {
         let sending = self.sending.get_or_insert_with(|| SnapshotSend {
             snapshot: latest.clone(),
             arrived: 0,
         });
-        sending.snapshot.chunk(sending.arrived, parts_max)
+        let (snapshot, weight_max) = (&sending.snapshot, config.message_weight_max());
+        snapshot.chunk_within(sending.arrived, config.chunk_max, weight_max)
+    }
+
+    /// The index after which the follower needs the log.
+    fn needs_after(&self) -> u64 {
+        let sending = self.sending.as_ref();
+        sending.map_or(self.next.saturating_sub(1), SnapshotSend::ends_at)
+    }
+
+    fn on_chunk_ack(&mut self, receipt: &ChunkAck) {
+        let (long_end, probed_end) = (self.long_end(), self.probed_end());
+        let Some(sending) = &mut self.sending else {
+            return;
+        };
+
+        // Only the reply to the chunk in flight counts: duplicates of earlier replies would cause
+        // all later chunks to be sent twice. A probe of the previous chunk has the same offset.
+        let is_late_probe = long_end.is_some() && receipt.arrived == receipt.offset;
+        let answers_chunk = receipt.offset == sending.arrived && !is_late_probe;
+        let answers_probe = probed_end == Some(End::Parts(receipt.offset));
+        if receipt.of == sending.snapshot.head.last && (answers_chunk || answers_probe) {
+            sending.arrived = receipt.arrived;
+            self.end_flight();
+        }
     }
 }
 
@@ -92,30 +124,84 @@ impl Raft {
     }
 
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
-        let committed = self.commit - self.log.base().index;
-        let most = step.config.compact_after;
-        if most.is_some_and(|most| committed >= most) {
-            self.compact(unmarked(step.config.compact_keep), Vec::new(), step);
+        let config = step.config;
+        let Some(most) = config.compact_after else {
+            return;
+        };
+
+        // A recipe would not repeat the mistakes of a wrong version.
+        let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
+        if is_correct && compaction::is_large(&self.store) {
+            self.compact_gradually(most, step);
+        } else if self.commit - self.log.base().index >= most {
+            self.compact(unmarked(config.compact_keep), Vec::new(), step);
         }
     }
 
     /// Takes a snapshot of all committed entries, and deletes all of them except the last few.
     fn compact(&mut self, keep: u64, other: Vec<Part>, step: &mut Step<'_>) {
+        // The sessions belong to the object: without their answers, a retry is applied twice (§8).
+        let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
+        let mut snapshot = Snapshot::of(self.committed_head(), &self.store, forgets_answers);
+        snapshot.parts.extend(other);
+
+        let base = self.base_keeping(keep, self.commit);
+        self.set_snapshot(snapshot, base, step);
+    }
+
+    /// Begins a snapshot once the log outweighs the previous one, and copies a little in each call.
+    fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
+        let since = self.commit - self.snapshot.head.last.index;
+        let due = least.max(compaction::weight_in_entries(&self.snapshot));
+        if since >= due && !self.compactor.is_busy() {
+            self.compactor.begin(self.committed_head(), &self.store);
+        }
+        let Some(snapshot) = self.compactor.advance(&self.store) else {
+            return;
+        };
+
+        let (config, head) = (step.config, snapshot.head.clone());
+        let needed = self.needed_by_followers(head.last.index, &snapshot.parts, config);
+        let base = self.base_keeping(needed.max(unmarked(config.compact_keep)), head.last.index);
+        self.log.begin_behind(base);
+        self.snapshot = Arc::new(snapshot);
+
+        let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
+        step.records.push(Record::Snapshot { snapshot, base });
+    }
+
+    fn committed_head(&self) -> Head {
         let (membership_index, membership) = self.memberships.up_to(self.commit);
-        let head = Head {
+        Head {
             last: self.position_of(self.commit),
             membership: membership.clone(),
             membership_index,
+        }
+    }
+
+    /// The base of a log that keeps so many entries up to the index `last`.
+    fn base_keeping(&self, keep: u64, last: u64) -> Position {
+        self.position_of(last.saturating_sub(keep).max(self.log.base().index))
+    }
+
+    /// How many entries up to the index `last` followers still need, as far as these are a better
+    /// way to catch up than a new snapshot with these parts.
+    pub(super) fn needed_by_followers(&self, last: u64, parts: &[Part], config: &Config) -> u64 {
+        let Role::Leader(leadership) = &self.role else {
+            return 0;
         };
+        let weight = parts.weight();
+        if weight <= MESSAGE_WEIGHT_MAX || config.has_bug(COMPACTS_AT_ONCE) {
+            return 0;
+        }
 
-        // The sessions belong to the object: without their answers, a retry is applied twice (§8).
-        let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
-        let mut snapshot = Snapshot::of(head, &self.store, forgets_answers);
-        snapshot.parts.extend(other);
-
-        let kept = self.commit.saturating_sub(keep);
-        let base = self.position_of(kept.max(self.log.base().index));
-        self.set_snapshot(snapshot, base, step);
+        let is_worth_keeping = |after: &u64| {
+            *after >= self.log.base().index
+                && self.log.between(*after, last).weight() <= KEPT_PER_SNAPSHOT * weight
+        };
+        let needs = leadership.followers.values().map(PeerProgress::needs_after);
+        let earliest = needs.filter(is_worth_keeping).min();
+        earliest.map_or(0, |after| last.saturating_sub(after))
     }
 
     /// The position of an entry, or of the base.
@@ -126,9 +212,37 @@ impl Raft {
 
     /// Changes the snapshot and the beginning of the log as a single fact.
     pub(super) fn set_snapshot(&mut self, snapshot: Snapshot, base: Position, step: &mut Step<'_>) {
+        self.compactor.cancel();
         self.log.begin_behind(base);
         self.snapshot = snapshot.clone().into();
         step.records.push(Record::Snapshot { snapshot, base });
+    }
+
+    pub(super) fn send_chunk(&self, to: NodeId, chunk: Chunk, step: &mut Step<'_>) {
+        let Role::Leader(leadership) = &self.role else {
+            return;
+        };
+        let install = Message::Install {
+            term: self.term,
+            round: leadership.round,
+            chunk,
+        };
+        // Its content is durable on a quorum, and need not wait for this node's disk.
+        step.outputs.send_gated(to, install, Gate::Now);
+    }
+
+    /// Follows each long chunk in flight with an empty one, whose reply tells whether it has arrived.
+    pub(super) fn probe_chunks(&self, step: &mut Step<'_>) {
+        let Role::Leader(leadership) = &self.role else {
+            return;
+        };
+        for (to, progress) in leadership.followers.iter() {
+            if let Some(End::Parts(offset)) = progress.long_end()
+                && let Some(sending) = &progress.sending
+            {
+                self.send_chunk(*to, sending.snapshot.chunk(offset, 0), step);
+            }
+        }
     }
 
     /// Handles a chunk of the leader's snapshot (§7, Figure 13).
@@ -237,15 +351,7 @@ impl Raft {
             return;
         };
 
-        // Only the reply to the chunk in flight counts: duplicates of earlier replies would cause
-        // all later chunks to be sent twice.
-        if let Some(sending) = &mut progress.sending
-            && (receipt.of, receipt.offset) == (sending.snapshot.head.last, sending.arrived)
-        {
-            sending.arrived = receipt.arrived;
-            progress.in_flight = false;
-        }
-
+        progress.on_chunk_ack(&receipt);
         self.send_missing(from, step);
         self.answer_reads(step);
     }

@@ -4,7 +4,11 @@
 //! tells the target to start an election at once. If the target has not won within an election
 //! timeout, the leader continues. Safety does not depend on any of this: the target is a candidate
 //! like any other.
+//!
+//! The order answers a reply of the target. If it were sent to a node that is down or frozen, it
+//! would wait there, and depose a healthy leader long after the transfer has failed.
 
+use super::bugs::ORDERS_BLINDLY;
 use super::{Message, Raft, Role, Step, Timer};
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 
@@ -19,6 +23,14 @@ pub(super) struct Transfer {
 impl Raft {
     pub(super) fn is_transferring(&self) -> bool {
         matches!(&self.role, Role::Leader(leadership) if leadership.transfer.is_some())
+    }
+
+    pub(super) fn is_transferring_to(&self, node: NodeId) -> bool {
+        let Role::Leader(leadership) = &self.role else {
+            return false;
+        };
+        let transfer = leadership.transfer.as_ref();
+        transfer.is_some_and(|transfer| transfer.target == node)
     }
 
     pub(super) fn on_transfer(&mut self, id: RequestId, target: NodeId, step: &mut Step<'_>) {
@@ -36,7 +48,16 @@ impl Raft {
             is_told: false,
         });
         step.outputs.set_timer(Timer::Transfer, Span::Election);
-        self.hand_over_if_caught_up(step);
+
+        if step.config.has_bug(ORDERS_BLINDLY) {
+            return self.hand_over_if_caught_up(step);
+        }
+
+        // Unless a reply is due anyway, a heartbeat asks for one.
+        let progress = leadership.followers.get(&target);
+        if progress.is_some_and(|progress| !progress.in_flight) {
+            self.send_append(target, 0, step);
+        }
     }
 
     pub(super) fn hand_over_if_caught_up(&mut self, step: &mut Step<'_>) {

@@ -16,7 +16,8 @@ mod steps;
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
-use crate::bugs::LATER_BUGS;
+use crate::bugs::{IGNORES_SILENCE, LATER_BUGS};
+use crate::membership::SILENCE_MAX;
 use crate::{
     Change, Command, Config, Durable, Entry, Membership, Message, Raft, Request, Timer, Wrong,
 };
@@ -131,7 +132,14 @@ impl<A: Scope> RaftModel<A> {
 fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     let spares = set(&SPARES).min(bounds.nodes - 1);
-    let keep = set(&KEEP).into();
+
+    // Unless a follower can miss enough heartbeats to count as down, their number changes nothing
+    // but the number of states.
+    let mut keep = set(&KEEP).into();
+    if bounds.get(Limit::Timers) < SILENCE_MAX {
+        keep = IGNORES_SILENCE.mark(keep);
+    }
+
     Config {
         pre_vote: set(&PRE_VOTE) > 0,
         check_quorum: set(&CHECK_QUORUM) > 0,
@@ -205,7 +213,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
             "Reads Wait for a Majority" => &[(Limit::Reads, 1)],
-            "One Change at a Time" => &[(Limit::Changes, 1)],
+            "One Change at a Time" | "A Removed Leader Steps Down" => &[(Limit::Changes, 1)],
             _ => &[],
         }
     }

@@ -2,7 +2,7 @@
 
 use std::ptr;
 
-use crate::{Command, Leadership, Log, Raft, Role};
+use crate::{Command, Leadership, Log, Membership, Raft, Role};
 
 use super::{RaftModel, Scope};
 use tribunal_search::system::{Judgement, Property};
@@ -12,7 +12,7 @@ type StepRule = (&'static str, &'static str, fn(&Raft, &Raft) -> Judgement);
 
 const VOTE_STAYS: &str = "A Vote Stays";
 
-static RULES: [StepRule; 9] = [
+static RULES: [StepRule; 10] = [
     (
         "Terms and Commits Never Go Back",
         "the term and the commit index of a running node never decrease (§5.1, Figure 2)",
@@ -56,6 +56,11 @@ static RULES: [StepRule; 9] = [
         "a node stands for election only if it is a voter in the latest membership in its log, \
          or in an earlier one that it does not know to be replaced for good (diss. §4.2.2)",
         only_voters_stand,
+    ),
+    (
+        "A Removed Leader Steps Down",
+        "a leader that commits its own removal leads no longer (diss. §4.2.2)",
+        removed_leader_steps_down,
     ),
     (
         "The Latest Membership Is in Force",
@@ -131,6 +136,21 @@ fn only_voters_stand(before: &Raft, after: &Raft) -> Judgement {
         true => Ok(()),
         false => Err(format!("stands in term {}, but is no voter", after.term())),
     }
+}
+
+fn removed_leader_steps_down(before: &Raft, after: &Raft) -> Judgement {
+    let Some(own) = after.leader().filter(|_| keeps_leading(before, after)) else {
+        return Ok(());
+    };
+    let is_voter = |membership: &Membership| membership.voters.contains(&own);
+    let is_removed = !is_voter(after.committed_membership()) && !is_voter(after.membership());
+    if is_removed {
+        let term = after.term();
+        return Err(format!(
+            "has committed its own removal, but still leads term {term}"
+        ));
+    }
+    Ok(())
 }
 
 fn latest_in_force(_: &Raft, after: &Raft) -> Judgement {

@@ -1,0 +1,113 @@
+//! Flow control: how much a leader sends to a follower, and when it sends it again.
+//!
+//! A follower has one message with entries or parts in flight, which is bounded in bytes. A short
+//! one is simply sent again after the next heartbeat. On a slow link, doing that with a long one
+//! would fill the link with copies, and make it slower still. So the heartbeat asks whether it has
+//! arrived, as in etcd's `StateReplicate`: it continues where the long message ends. Only if the
+//! follower then reports a gap is the message repeated, once for each heartbeat.
+
+use super::bugs::{REPEATS_BLINDLY, UNBOUNDED};
+use super::{Config, Entry, PeerProgress};
+use tribunal_machine::weight::{ENTRY_WEIGHT, MESSAGE_WEIGHT_MAX, OPEN_REQUESTS_MAX, count_within};
+
+/// Up to this weight, a message costs hardly more than the heartbeat that would ask about it.
+const SHORT_WEIGHT_MAX: u64 = 4 * ENTRY_WEIGHT;
+
+/// A long message in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct LongMessage {
+    pub(super) end: End,
+    /// Whether a heartbeat has asked about it. Replies to earlier ones say nothing about it.
+    pub(super) is_probed: bool,
+}
+
+/// Where a message ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum End {
+    /// With the entry at this index.
+    Entry(u64),
+    /// After this many parts of the snapshot.
+    Parts(u64),
+}
+
+impl Config {
+    pub(super) fn message_weight_max(&self) -> u64 {
+        if self.has_bug(UNBOUNDED) {
+            return u64::MAX;
+        }
+        MESSAGE_WEIGHT_MAX
+    }
+
+    /// As many of the first entries as fit into one append.
+    pub(super) fn one_append<'a>(&self, entries: &'a [Entry]) -> &'a [Entry] {
+        &entries[..count_within(entries, self.message_weight_max())]
+    }
+
+    pub(super) fn is_overloaded(&self, open_requests: usize) -> bool {
+        open_requests >= OPEN_REQUESTS_MAX && !self.has_bug(UNBOUNDED)
+    }
+}
+
+impl PeerProgress {
+    /// Notes a message with entries or parts.
+    pub(super) fn note_sent(&mut self, end: End, weight: u64, config: &Config) {
+        let is_long = weight > SHORT_WEIGHT_MAX && !config.has_bug(REPEATS_BLINDLY);
+        let is_probed = false;
+        self.in_flight = true;
+        self.long.0 = is_long.then_some(LongMessage { end, is_probed });
+    }
+
+    /// The message in flight was answered, or is taken for lost.
+    pub(super) fn end_flight(&mut self) {
+        self.in_flight = false;
+        self.long.0 = None;
+    }
+
+    /// A short message without a reply may be lost, and the answer to this heartbeat repeats it.
+    pub(super) fn on_heartbeat(&mut self) {
+        match &mut self.long.0 {
+            Some(long) => long.is_probed = true,
+            None => self.in_flight = false,
+        }
+    }
+
+    /// The end of the long message in flight, if there is one.
+    pub(super) fn long_end(&self) -> Option<End> {
+        self.long.0.map(|long| long.end)
+    }
+
+    /// The same, once a heartbeat has asked about it.
+    pub(super) fn probed_end(&self) -> Option<End> {
+        self.long
+            .0
+            .filter(|long| long.is_probed)
+            .map(|long| long.end)
+    }
+
+    /// The follower has all entries up to `index`.
+    pub(super) fn on_matched(&mut self, index: u64) {
+        // Replies may overtake each other, so the index never goes back.
+        self.matched = self.matched.max(index);
+        self.sending.take_if(|sending| sending.ends_at() <= index);
+        if index < self.next {
+            return;
+        }
+
+        self.next = index + 1;
+        let is_earlier_reply = matches!(self.long_end(), Some(End::Entry(last)) if index < last);
+        if !is_earlier_reply {
+            self.end_flight();
+        }
+    }
+
+    /// The follower lacks the entry at `previous`, and suggests to go on at `next`.
+    pub(super) fn on_rejected(&mut self, previous: u64, next: u64) {
+        // Replies to earlier attempts, and late replies, must not change `self.next`.
+        if previous + 1 == self.next && previous > self.matched {
+            self.next = next.clamp(self.matched + 1, previous);
+            self.end_flight();
+        } else if matches!(self.probed_end(), Some(End::Entry(last)) if previous >= last) {
+            self.end_flight();
+        }
+    }
+}
