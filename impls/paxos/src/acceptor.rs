@@ -6,8 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use super::{Accepted, Ballot, Command, Message, Paxos, Record, Role, Slot, Step, Timer, Wrong};
+use super::flow::MORE_PAGES;
+use super::{
+    Accepted, Ballot, Command, Config, Message, Paxos, Record, Role, Slot, Step, Timer, Wrong,
+};
 use tribunal_machine::machine::{Gate, NodeId, Span};
+use tribunal_machine::weight::Weigh;
 
 impl Paxos {
     /// Phase 1a.
@@ -31,29 +35,47 @@ impl Paxos {
 
         // The promise reports all values that were accepted from this slot on, each with the ballot
         // in which it was accepted (PMS §2.2).
-        let mut accepted = self.accepted_from(slot);
+        let values = self.log.from(slot).map(|(_, value)| &value.command);
+        let count = step
+            .config
+            .count_fitting(values, step.config.page_slots_max());
+        let mut accepted = self.accepted_from(slot, count);
         if step.config.breaks(Wrong::PromiseReportsPromisedBallot) {
             for value in accepted.values_mut() {
                 value.ballot = value.ballot.max(promised_before);
             }
         }
 
+        // The candidate must have time to ask for all pages.
+        let mut base = self.log.base();
+        if self.log.from(slot).nth(count).is_some() {
+            base = MORE_PAGES;
+            step.outputs.set_timer(Timer::Election, Span::Election);
+        }
+
         // A node that forgot its promise in a crash could accept a lower ballot (PMS §2.5).
         let gate = Gate::durable_unless(step.config.breaks(Wrong::PromiseBeforePersist));
         let promise = Message::Promise {
             ballot: self.promised,
-            base: self.log.base(),
+            base,
             accepted,
         };
         step.outputs.send_gated(from, promise, gate);
     }
 
-    /// The values that this node has accepted in the slots from `first` on.
-    pub(super) fn accepted_from(&self, first: Slot) -> BTreeMap<Slot, Accepted> {
-        let accepted = self.log.from(first);
+    /// The first `count` values that this node has accepted in the slots from `first` on.
+    pub(super) fn accepted_from(&self, first: Slot, count: usize) -> BTreeMap<Slot, Accepted> {
+        let accepted = self.log.from(first).take(count);
         accepted
             .map(|(slot, value)| (slot, value.clone()))
             .collect()
+    }
+
+    /// The values of the slots from `first` to `last`, as far as they fit into one message.
+    pub(super) fn batch(&self, first: Slot, last: Slot, config: &Config) -> Vec<Command> {
+        let values = self.log.from(first).take_while(|(slot, _)| *slot <= last);
+        let count = config.count_fitting(values.map(|(_, it)| &it.command), config.batch_max);
+        self.log.commands(first, last, count)
     }
 
     /// Phase 2a.
@@ -73,6 +95,7 @@ impl Paxos {
         let end = first + commands.len() as u64;
         if end <= decided + 1 && before < self.decided && self.decided < decided {
             // The node had fetched these slots, which were all decided before, and needs more.
+            self.expect_answer_like(commands.weight(), step.config);
             self.fetch_from(from, step);
         }
 

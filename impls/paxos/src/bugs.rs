@@ -10,6 +10,11 @@ pub(crate) const RENEWS_LEASE: LaterBug = LaterBug::new(0, "lease-renewed-withou
 pub(crate) const FORGETS_LEASE: LaterBug = LaterBug::new(1, "lease-forgotten-in-new-ballot");
 pub(crate) const LATER_BUGS: &[LaterBug] = &[RENEWS_LEASE, FORGETS_LEASE];
 
+// Only for old traces. They are no seeded bugs, because a model has neither sizes nor delays.
+pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(2, "promise-of-any-size");
+pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(3, "large-store-compacted-at-once");
+pub(crate) const FETCHES_BLINDLY: LaterBug = LaterBug::new(4, "heartbeat-repeats-long-fetch");
+
 wrong_versions! {
     /// The catalogue, by name.
     pub const BUGS = [

@@ -37,6 +37,7 @@ impl Paxos {
         let Command::Call(mut call) = command else {
             return Answer::Done;
         };
+        self.compactor.before_call(&self.store, &call);
 
         // The ticket lets the session recognize a retry, and repeat its answer.
         if config.breaks(Wrong::RetryAppliedTwice) {
@@ -57,7 +58,8 @@ impl Paxos {
         self.learn(ballot, decided, step);
 
         // Decided values are not proposed again unless a node asks (PMS §2.3).
-        if self.decided < decided && !step.config.breaks(Wrong::LaggingNodeNeverAsks) {
+        let must_ask = !self.awaits_answer() && self.decided < decided;
+        if must_ask && !step.config.breaks(Wrong::LaggingNodeNeverAsks) {
             self.fetch_from(from, step);
         }
 
@@ -87,12 +89,12 @@ impl Paxos {
         if next <= self.log.base() {
             self.send_chunk(from, arrived, step);
         } else if self.leads() {
-            let count = step.config.batch_max;
-            let commands = self.log.commands(next, self.decided, count);
+            let commands = self.batch(next, self.decided, step.config);
             if !commands.is_empty() {
                 let accept = self.accept_message(next, commands);
                 step.outputs.send_gated(from, accept, Gate::Now);
             }
         }
+        self.note_fetch(from, next, step.config);
     }
 }

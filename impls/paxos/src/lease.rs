@@ -99,19 +99,6 @@ impl<'de> Deserialize<'de> for MaxLease {
     }
 }
 
-/// A field whose default value has no hash. Traces have hashes of nodes, and those of releases
-/// without the field must still match.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct HashedIfSet<T>(pub(super) T);
-
-impl<T: Default + Eq + Hash> Hash for HashedIfSet<T> {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        if self.0 != T::default() {
-            self.0.hash(state);
-        }
-    }
-}
-
 impl Paxos {
     /// Whether a lease prevents this node from promising another node's ballot. The lease belongs
     /// to the leader of the ballot that it promised last.

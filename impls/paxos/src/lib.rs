@@ -41,6 +41,7 @@ mod acceptor;
 mod ballot;
 mod bugs;
 mod clients;
+mod flow;
 mod learner;
 mod lease;
 mod log;
@@ -55,7 +56,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use self::lease::HashedIfSet;
 use self::proposer::{Leadership, PrepareState};
 use self::snapshot::Arriving;
 
@@ -66,7 +66,8 @@ pub use self::log::{Accepted, Command, Log, Slot};
 pub use self::message::Message;
 pub use self::server::SERVER;
 pub use self::snapshot::{Chunk, Snapshot};
-use tribunal_machine::later_bugs::LaterBug;
+use tribunal_machine::compaction::{self, Compactor};
+use tribunal_machine::later_bugs::{HashedIfSet, LaterBug};
 use tribunal_machine::machine::{
     Channel, Clock, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId,
     Span, View,
@@ -88,14 +89,16 @@ pub struct Config {
     pub waiting_max: usize,
     /// The maximum number of values in a message to a lagging node.
     pub batch_max: usize,
-    /// The maximum number of parts of a snapshot in a message.
+    /// The maximum number of parts of a snapshot in a message. A promise has at most the square of
+    /// this number of values in a message, and no more than `batch_max`.
     pub chunk_max: usize,
     /// Whether a leader steps down if no quorum was heard for an election timeout.
     pub check_quorum: bool,
     /// The length of a leader's lease in clock units; `None` for reads that take a slot. Leases are
     /// safe only if clocks run at about the same speed: see [`margin`].
     pub lease: Option<u64>,
-    /// The number of decided slots after which a node compacts its log, if ever.
+    /// The number of decided slots after which a node compacts its log, if ever. With a large
+    /// store, it also waits until they outweigh the previous snapshot.
     pub compact_after: Option<u64>,
     /// The number of decided slots that it keeps then, for nodes slightly behind.
     pub compact_keep: u64,
@@ -115,8 +118,8 @@ impl Config {
             quorums,
             window: 256,
             waiting_max: 4096,
-            batch_max: 512,
-            chunk_max: 512,
+            batch_max: 4096,
+            chunk_max: 4096,
             check_quorum: true,
             lease: None,
             compact_after: Some(10_000),
@@ -183,7 +186,7 @@ pub enum Record {
     /// A snapshot replaces the previous one. The log begins after `base`, which is the last slot of
     /// the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot.
+        /// The snapshot. That of a large store only refers to the log; [`Machine::apply`] fills it.
         snapshot: Snapshot,
         /// The last slot that is deleted.
         base: Slot,
@@ -214,7 +217,12 @@ pub struct Paxos {
     seen_round: u64,
     log: Log,
     snapshot: Arc<Snapshot>,
+    compactor: Compactor<Slot>,
     arriving: Option<Arriving>,
+    /// The number of heartbeats for which it waits for the answer to a fetch, after a long answer.
+    fetch_patience: HashedIfSet<u8>,
+    /// With a large store: the slot after which each node that has fetched needs the log.
+    fetching: HashedIfSet<Map<NodeId, Slot>>,
     /// The snapshots that other nodes are fetching, unchanged since they began.
     lent: Map<NodeId, Arc<Snapshot>>,
     /// The persists that are not yet durable, oldest first.
@@ -397,7 +405,9 @@ impl Machine for Paxos {
                 commands,
             } => durable.log.accept(*ballot, *first, commands),
             Record::Snapshot { snapshot, base } => {
-                durable.snapshot = snapshot.clone();
+                let previous = &durable.snapshot;
+                let calls = durable.log.calls_between(previous.head, snapshot.head);
+                durable.snapshot = compaction::resolve(snapshot, previous, calls);
                 durable.log.begin_behind(*base);
             }
             Record::Lease(length) => durable.lease = MaxLease(*length),
@@ -421,7 +431,10 @@ impl Machine for Paxos {
             log: durable.log.clone(),
             decided: snapshot.head,
             snapshot: Arc::new(snapshot),
+            compactor: Compactor::default(),
             arriving: None,
+            fetch_patience: HashedIfSet(0),
+            fetching: HashedIfSet::default(),
             lent: Map::default(),
             outstanding: Vec::new(),
             store,

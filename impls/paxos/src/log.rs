@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Ballot;
 use tribunal_machine::object::Call;
+use tribunal_machine::weight::{ENTRY_WEIGHT, Weigh};
 
 /// A position in the order of decisions, from 1.
 pub type Slot = u64;
@@ -16,6 +17,15 @@ pub enum Command {
     Noop,
     /// The object executes this command.
     Call(Call),
+}
+
+impl Weigh for Command {
+    fn weight(&self) -> u64 {
+        match self {
+            Command::Noop => ENTRY_WEIGHT,
+            Command::Call(call) => call.weight(),
+        }
+    }
 }
 
 /// The value that an acceptor last accepted in a slot.
@@ -62,6 +72,21 @@ impl Log {
         let slots = (first..=last).take(count);
         let known = slots.map_while(|slot| self.get(slot));
         known.map(|accepted| accepted.command.clone()).collect()
+    }
+
+    /// The commands for the object in the slots after `after`, up to `last`.
+    pub(crate) fn calls_between(
+        &self,
+        after: Slot,
+        last: Slot,
+    ) -> impl Iterator<Item = (Slot, &Call)> {
+        let accepted = self
+            .from(after + 1)
+            .take_while(move |(slot, _)| *slot <= last);
+        accepted.filter_map(|(slot, accepted)| match &accepted.command {
+            Command::Call(call) => Some((slot, call)),
+            Command::Noop => None,
+        })
     }
 
     /// Accepts values in the slots from `first` on, except those that a snapshot has replaced.

@@ -20,7 +20,8 @@ pub enum Message {
     Promise {
         /// The promised ballot.
         ballot: Ballot,
-        /// The last slot that the sender has only in a snapshot.
+        /// The last slot that the sender has only in a snapshot. It is `Slot::MAX` if more values
+        /// follow: then the promise does not count yet, and another `Prepare` asks for the rest.
         base: Slot,
         /// The accepted values of the requested slots after `base`.
         accepted: BTreeMap<Slot, Accepted>,

@@ -12,8 +12,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use super::bugs::RENEWS_LEASE;
-use super::lease::HashedIfSet;
+use super::flow::MORE_PAGES;
 use super::{Accepted, Ballot, Command, Lease, Message, Paxos, Role, Slot, Step, Timer, Wrong};
+use tribunal_machine::later_bugs::HashedIfSet;
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::quorum::Phase;
 use tribunal_machine::sorted::Map;
@@ -35,6 +36,8 @@ pub(super) struct Leadership {
     /// The slots with a proposal that is not applied yet.
     pub(super) open: Map<Slot, OpenSlot>,
     pub(super) waiting: VecDeque<(Command, RequestId)>,
+    /// The values for the slots from `next` to `recovered`, which come before all waiting requests.
+    backlog: HashedIfSet<VecDeque<Command>>,
     /// The nodes heard since the last [`Timer::Quorum`].
     pub(super) heard: BTreeSet<NodeId>,
     /// The end of the lease that each node has granted, by this node's clock.
@@ -98,7 +101,7 @@ impl Paxos {
         let from = self.decided + 1;
         self.role = Role::Preparing(PrepareState {
             promised_by: BTreeSet::new(),
-            reported: self.accepted_from(from),
+            reported: self.accepted_from(from, usize::MAX),
             compacted: (self.log.base(), config.id),
         });
         step.send_peers(&Message::Prepare { ballot, from }, Gate::Durable);
@@ -122,8 +125,7 @@ impl Paxos {
             return;
         }
 
-        preparing.promised_by.insert(from);
-        preparing.compacted = preparing.compacted.max((base, from));
+        let after_page = accepted.last_key_value().map(|(slot, _)| slot + 1);
 
         // In each slot, only the value with the highest ballot can have been decided (PMS §2.2,
         // P2c).
@@ -135,6 +137,18 @@ impl Paxos {
             }
         }
 
+        // The promise counts only with its last page.
+        if base == MORE_PAGES {
+            if let Some(next) = after_page {
+                let prepare = Message::Prepare { ballot, from: next };
+                step.outputs.send(from, prepare);
+                step.outputs.set_timer(Timer::Election, Span::Election);
+            }
+            return;
+        }
+
+        preparing.promised_by.insert(from);
+        preparing.compacted = preparing.compacted.max((base, from));
         self.lead_if_promised(step);
     }
 
@@ -142,7 +156,7 @@ impl Paxos {
     /// all slots that others have only in a snapshot.
     pub(super) fn lead_if_promised(&mut self, step: &mut Step<'_>) {
         let config = step.config;
-        let Role::Preparing(preparing) = &self.role else {
+        let Role::Preparing(preparing) = &mut self.role else {
             return;
         };
 
@@ -167,7 +181,7 @@ impl Paxos {
             return self.fetch_from(holder, step);
         }
 
-        let reported = preparing.reported.clone();
+        let reported = std::mem::take(&mut preparing.reported);
         self.become_leader(&reported, step);
     }
 
@@ -206,10 +220,34 @@ impl Paxos {
         step: &mut Step<'_>,
     ) {
         let proposal = |slot| match reported.get(&slot) {
-            Some(value) => (value.command.clone(), None),
-            None => (Command::Noop, None),
+            Some(value) => value.command.clone(),
+            None => Command::Noop,
         };
-        self.propose(slots.map(proposal).collect(), step);
+        if let Role::Leader(leadership) = &mut self.role {
+            leadership.backlog.0 = slots.map(proposal).collect();
+        }
+        self.propose_backlog(step);
+    }
+
+    /// Proposes the next page of the reported values, once the previous one is decided.
+    fn propose_backlog(&mut self, step: &mut Step<'_>) {
+        let Role::Leader(leadership) = &mut self.role else {
+            return;
+        };
+        if leadership.backlog.0.is_empty() || !leadership.open.is_empty() {
+            return;
+        }
+
+        let (backlog, config) = (&mut leadership.backlog.0, step.config);
+        let mut count = config.count_fitting(backlog.iter(), config.page_slots_max());
+        if config.breaks(Wrong::GapsLeftOpen) {
+            count = backlog.len();
+        }
+        let page = backlog.drain(..count).map(|value| (value, None)).collect();
+        if backlog.is_empty() {
+            backlog.shrink_to_fit();
+        }
+        self.propose(page, step);
     }
 
     /// A mistake: stops at the first slot without a value, and gives new commands later slots.
@@ -246,8 +284,13 @@ impl Paxos {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
+        if !leadership.backlog.0.is_empty() {
+            return self.propose_backlog(step);
+        }
+
         let free = end.saturating_add(1).saturating_sub(leadership.next);
-        let count = free.min(leadership.waiting.len() as u64) as usize;
+        let waiting = leadership.waiting.iter().map(|(command, _)| command);
+        let count = step.config.count_fitting(waiting, free as usize);
         let taken = leadership.waiting.drain(..count);
         let taken = taken.map(|(command, id)| (command, Some(id))).collect();
         self.propose(taken, step);
@@ -327,13 +370,15 @@ impl Paxos {
     pub(super) fn apply_chosen(&mut self, step: &mut Step<'_>) {
         while self.is_chosen(self.decided + 1, step) {
             let answer = self.apply_next(step.config);
-            let Role::Leader(leadership) = &mut self.role else {
+            let Role::Leader(leadership) = &self.role else {
                 return;
             };
-            let open = leadership.open.remove(&self.decided);
-            if let Some(id) = open.and_then(|open| open.asked_by) {
+            if let Some(id) = leadership.open[&self.decided].asked_by {
                 step.answer(id, Outcome::Ok(answer));
             }
+        }
+        if let Role::Leader(leadership) = &mut self.role {
+            leadership.open.retain(|slot, _| *slot > self.decided);
         }
 
         self.compact_if_long(step);
@@ -368,7 +413,8 @@ impl Paxos {
     }
 
     fn has_durably(&self, slot: Slot, step: &Step<'_>) -> bool {
-        let mut outstanding = self.outstanding.iter().map(|each| &each.slots);
+        // With a slow disk, the list is long, and a slot that others have just accepted is near its end.
+        let mut outstanding = self.outstanding.iter().rev().map(|each| &each.slots);
         !step.slots.contains(&slot) && !outstanding.any(|slots| slots.contains(&slot))
     }
 
@@ -399,7 +445,7 @@ impl Paxos {
         let mut slots = leadership.open.iter();
         if let Some((&first, _)) = slots.find(|(_, open)| !open.accepted_by.contains(&to)) {
             let last = leadership.next - 1;
-            let commands = self.log.commands(first, last, step.config.batch_max);
+            let commands = self.batch(first, last, step.config);
             let accept = self.accept_message(first, commands);
             step.outputs.send_gated(to, accept, Gate::Now);
         }

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bugs::{FORGETS_LEASE, LATER_BUGS, RENEWS_LEASE};
+use crate::bugs::{
+    COMPACTS_AT_ONCE, FETCHES_BLINDLY, FORGETS_LEASE, LATER_BUGS, RENEWS_LEASE, UNBOUNDED,
+};
 use crate::{BUGS, Ballot, Config, Message, Paxos, Request, Wrong, margin};
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::object::Answer;
@@ -84,10 +86,28 @@ impl ServerMachine for Paxos {
             since: 2,
             about: "a leader without a quorum kept renewing its lease",
         },
+        Fix {
+            bug: UNBOUNDED,
+            since: 3,
+            about: "a promise had all undecided slots at once, and so had their new proposal",
+        },
+        Fix {
+            bug: COMPACTS_AT_ONCE,
+            since: 3,
+            about: "a large store was compacted in one step, and without regard to others",
+        },
+        Fix {
+            bug: FETCHES_BLINDLY,
+            since: 3,
+            about: "every heartbeat fetched a long message again that was still on its way",
+        },
     ];
 
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
+        if bug == UNBOUNDED {
+            (config.batch_max, config.chunk_max) = (512, 512);
+        }
     }
 
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {

@@ -5,14 +5,21 @@
 //! that no other node has to track its progress.
 //!
 //! A snapshot contains only decided slots, so it never undoes anything.
+//!
+//! The snapshot of a large store takes many steps ([`compaction`]), and its transfer many messages.
+//! The sender keeps the slots that follow it meanwhile: otherwise, the receiver would need the next
+//! snapshot, and never reach the log.
 
 use std::sync::Arc;
 
-use super::{Message, Paxos, Record, Role, Slot, Step, Wrong};
+use super::bugs::COMPACTS_AT_ONCE;
+use super::{Config, Message, Paxos, Record, Role, Slot, Step, Wrong};
+use tribunal_machine::compaction::{self, KEPT_PER_SNAPSHOT};
 use tribunal_machine::later_bugs::unmarked;
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
+use tribunal_machine::weight::Weigh;
 
 /// The object after all slots up to the head.
 pub type Snapshot = snapshot::Snapshot<Slot>;
@@ -32,10 +39,54 @@ impl Paxos {
     }
 
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
-        let decided = self.decided - self.log.base();
-        let most = step.config.compact_after;
-        if most.is_some_and(|most| decided >= most) {
+        let Some(most) = step.config.compact_after else {
+            return;
+        };
+        if self.compacts_gradually(step.config) {
+            self.compact_gradually(most, step);
+        } else if self.decided - self.log.base() >= most {
             self.compact(unmarked(step.config.compact_keep), step);
+        }
+    }
+
+    /// A wrong version never does, because a recipe would not repeat its mistakes.
+    fn compacts_gradually(&self, config: &Config) -> bool {
+        let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
+        is_correct && compaction::is_large(&self.store)
+    }
+
+    /// Begins a snapshot once the log outweighs the previous one, and copies a little in each call.
+    fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
+        let due = least.max(compaction::weight_in_entries(&self.snapshot));
+        if self.decided - self.snapshot.head >= due && !self.compactor.is_busy() {
+            self.compactor.begin(self.decided, &self.store);
+        }
+        let Some(snapshot) = self.compactor.advance(&self.store) else {
+            return;
+        };
+
+        // A node that is still further behind is slower than the writes, or has stopped fetching.
+        let (config, head) = (step.config, snapshot.head);
+        let kept_max = KEPT_PER_SNAPSHOT * compaction::weight_in_entries(&snapshot);
+        let earliest = head.saturating_sub(kept_max).max(self.log.base());
+        self.fetching.0.retain(|_, after| *after >= earliest);
+
+        let usual = head.saturating_sub(unmarked(config.compact_keep));
+        let base = self.fetching.0.values().copied().fold(usual, Slot::min);
+        let base = base.max(self.log.base());
+        self.log.begin_behind(base);
+        self.snapshot = Arc::new(snapshot);
+
+        let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
+        step.records.push(Record::Snapshot { snapshot, base });
+    }
+
+    /// Notes which slots a node will need that has just asked for those from `next` on.
+    pub(super) fn note_fetch(&mut self, node: NodeId, next: Slot, config: &Config) {
+        if self.compacts_gradually(config) {
+            let lent = self.lent.get(&node).map(|lent| lent.head);
+            let after = lent.unwrap_or(next.saturating_sub(1));
+            self.fetching.0.insert(node, after);
         }
     }
 
@@ -51,6 +102,7 @@ impl Paxos {
 
     /// Changes the snapshot and the beginning of the log as a single fact.
     fn set_snapshot(&mut self, snapshot: Snapshot, base: Slot, step: &mut Step<'_>) {
+        self.compactor.cancel();
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot.clone());
         step.records.push(Record::Snapshot { snapshot, base });
@@ -73,7 +125,8 @@ impl Paxos {
             }
         };
 
-        let chunk = lent.chunk(offset, step.config.chunk_max);
+        let config = step.config;
+        let chunk = lent.chunk_within(offset, config.chunk_max, config.message_weight_max());
         // Its content is durable on a quorum, and need not wait for this node's disk.
         let install = Message::Install { chunk };
         step.outputs.send_gated(to, install, Gate::Now);
@@ -94,6 +147,7 @@ impl Paxos {
         }
 
         let before = self.arrived();
+        self.expect_answer_like(chunk.parts.weight(), step.config);
         if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, false) {
             self.install(snapshot, step);
             self.fetch_from(from, step);

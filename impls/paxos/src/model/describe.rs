@@ -1,5 +1,6 @@
 //! Nodes and messages in words, for paths.
 
+use crate::flow::MORE_PAGES;
 use crate::{Accepted, Command, Durable, Lease, Log, Message, Paxos, Slot};
 
 use tribunal_search::register::{KEY, describe_call};
@@ -48,6 +49,14 @@ pub(super) fn command(command: &Command) -> String {
 pub(super) fn message(message: &Message) -> String {
     match message {
         Message::Prepare { ballot, from } => format!("prepare {ballot} from slot {from} on (1a)"),
+        Message::Promise {
+            ballot,
+            base: MORE_PAGES,
+            accepted,
+        } => {
+            let reported = slots(0, accepted.iter().map(|(slot, it)| (*slot, it)));
+            format!("promise {ballot}, accepted {reported} and more (1b)")
+        }
         Message::Promise {
             ballot,
             base,
