@@ -4,8 +4,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Config, Request, Role, Step, Txn, Wrong, Zab, Zxid};
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Call, Operation};
+use tribunal_machine::weight::OPEN_REQUESTS_MAX;
+
+/// Only for old traces. It is no seeded bug, because a model has few requests.
+pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(2, "requests-wait-without-limit");
 
 /// The answer to a client.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -29,9 +34,19 @@ impl Zab {
                 operation: Operation::Read { key },
                 ..
             }) if skips_broadcast => self.read_locally(id, key, step),
+            Request::Call(_) if self.is_overloaded(step.config) => {
+                step.answer(id, Outcome::Never("too many requests are waiting".into()));
+            }
             Request::Call(call) if self.is_established() => self.propose(call, id, step),
             Request::Call(_) => step.answer(id, self.refusal()),
         }
+    }
+
+    fn is_overloaded(&self, config: &Config) -> bool {
+        let Role::Leading(leading) = &self.role else {
+            return false;
+        };
+        leading.pending.len() >= OPEN_REQUESTS_MAX && !NEVER_REFUSES.is_in(config.compact_keep)
     }
 
     fn refusal(&self) -> Outcome<Reply> {
@@ -43,6 +58,8 @@ impl Zab {
     }
 
     pub(super) fn execute(&mut self, Txn { zxid, mut call }: Txn, config: &Config) -> Reply {
+        self.compactor.before_call(&self.store, &call);
+
         // The ticket lets the session recognize a retry, and repeat its answer.
         if config.breaks(Wrong::RetryAppliedTwice) {
             call = call.without_ticket();

@@ -91,6 +91,7 @@ pub use self::synchronization::Synchronized;
 use self::transfer::Cursor;
 pub use self::zxid::{Epoch, Zxid};
 use tribunal_machine::ActivityTracker;
+use tribunal_machine::compaction::{self, Compactor};
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     View,
@@ -118,12 +119,13 @@ pub struct Config {
     pub check_quorum: bool,
     /// The last counter of an epoch. After it, a new epoch must begin.
     pub counter_max: u32,
-    /// The maximum number of transactions in a message.
+    /// The maximum number of transactions in a message. Large ones fill it sooner.
     pub batch_max: usize,
     /// The maximum number of parts of a snapshot in a message. As many messages, but at most 32,
     /// are sent before the follower must answer.
     pub chunk_max: usize,
-    /// The number of committed transactions after which a node compacts its history, if ever.
+    /// The number of committed transactions after which a node compacts its history, if ever. With
+    /// a large store, it also waits until they outweigh the previous snapshot.
     pub compact_after: Option<u64>,
     /// The number of committed transactions that it keeps then, for followers slightly behind.
     pub compact_keep: u64,
@@ -226,7 +228,7 @@ pub enum Record {
     /// A snapshot replaces the previous one. The history begins after `base`, which is the last
     /// transaction of the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot.
+        /// The snapshot. That of a large store only refers to the history; [`Machine::apply`] fills it.
         snapshot: Snapshot,
         /// The last transaction that is deleted.
         base: Zxid,
@@ -253,6 +255,7 @@ pub struct Zab {
     current: Epoch,
     history: History,
     snapshot: Arc<Snapshot>,
+    compactor: Compactor<Zxid>,
     /// The persists that are not yet durable, oldest first.
     outstanding: Vec<PendingPersist>,
     /// All transactions up to this one are committed, and applied to `store`.
@@ -667,7 +670,10 @@ impl Machine for Zab {
             }
             Record::Append(txns) => durable.history.extend(txns),
             Record::Snapshot { snapshot, base } => {
-                durable.snapshot = snapshot.clone();
+                let previous = &durable.snapshot;
+                let txns = durable.history.between(previous.head, snapshot.head);
+                let calls = txns.iter().map(|txn| (txn.zxid.number(), &txn.call));
+                durable.snapshot = compaction::resolve(snapshot, previous, calls);
                 durable.history.begin_behind(*base);
             }
         }
@@ -686,6 +692,7 @@ impl Machine for Zab {
             committed: snapshot.head,
             store: snapshot::restore_store(context.config, &snapshot),
             snapshot: Arc::new(snapshot),
+            compactor: Compactor::default(),
             links: Map::default(),
             election: Election::default(),
             role: Role::Looking(Map::default()),

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Zxid;
 use tribunal_machine::object::Call;
+use tribunal_machine::weight::Weigh;
 
 /// One transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -12,6 +13,12 @@ pub struct Txn {
     pub zxid: Zxid,
     /// The command that the object executes once it is committed.
     pub call: Call,
+}
+
+impl Weigh for Txn {
+    fn weight(&self) -> u64 {
+        self.call.weight()
+    }
 }
 
 /// The transactions of a node. Those up to its base are deleted.

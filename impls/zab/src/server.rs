@@ -11,6 +11,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::clients::NEVER_REFUSES;
+use crate::snapshot::COMPACTS_AT_ONCE;
 use crate::transfer::SENT_AT_ONCE;
 use crate::{BUGS, Config, Message, Reply, Request, Wrong, Zab, Zxid};
 use serde_json::Value as Json;
@@ -117,14 +119,30 @@ impl ServerMachine for Zab {
 
     const AS_MODEL: &'static [(&'static str, u8)] = &[(CHECK_QUORUM, 1)];
 
-    const FIXES: &'static [Fix] = &[Fix {
-        bug: SENT_AT_ONCE,
-        since: 2,
-        about: "a leader sent a long history at once, which could break the session",
-    }];
+    const FIXES: &'static [Fix] = &[
+        Fix {
+            bug: SENT_AT_ONCE,
+            since: 2,
+            about: "a leader sent a long history at once, which could break the session",
+        },
+        Fix {
+            bug: COMPACTS_AT_ONCE,
+            since: 3,
+            about: "a large store was compacted in one step",
+        },
+        Fix {
+            bug: NEVER_REFUSES,
+            since: 3,
+            about: "any number of requests could wait at a leader",
+        },
+    ];
 
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
+    }
+
+    fn observers(config: &Config) -> BTreeSet<NodeId> {
+        config.observers.clone()
     }
 
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {

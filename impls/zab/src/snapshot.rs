@@ -3,12 +3,18 @@
 //! A node replaces applied transactions with a snapshot of the object, as a single durable fact. If
 //! a follower needs transactions that the leader has deleted, the leader sends its snapshot. A
 //! snapshot contains only committed transactions, so it undoes only uncommitted ones.
+//!
+//! The snapshot of a large store takes many steps ([`compaction`]).
 
 use super::{Config, Record, Reply, Step, Wrong, Zab, Zxid};
-use tribunal_machine::later_bugs::unmarked;
+use tribunal_machine::compaction::{self, KEPT_PER_SNAPSHOT};
+use tribunal_machine::later_bugs::{LaterBug, unmarked};
 use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
+
+/// Only for old traces. It is no seeded bug, because a model's store is small.
+pub(super) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(1, "large-store-compacted-at-once");
 
 /// The object after all transactions up to the head.
 pub type Snapshot = snapshot::Snapshot<Zxid>;
@@ -43,6 +49,13 @@ impl Zab {
             return;
         };
 
+        // A recipe would not repeat the mistakes of a wrong version.
+        let config = step.config;
+        let is_correct = config.bug.is_none() && !COMPACTS_AT_ONCE.is_in(config.compact_keep);
+        if is_correct && compaction::is_large(&self.store) {
+            return self.compact_gradually(most, step);
+        }
+
         // A new snapshot starts a transfer again, so steady writes could keep it from ever ending.
         // But a silent follower must not let the history grow by more than a snapshot's length.
         if self.is_transferring() {
@@ -61,12 +74,46 @@ impl Zab {
         let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
         let snapshot = Snapshot::of(self.committed, &self.store, forgets_answers);
 
-        let committed = self.history.count_to(self.committed);
-        let dropped = &self.history.txns()[..committed.saturating_sub(keep as usize)];
-        let base = dropped.last().map_or(self.history.base(), |txn| txn.zxid);
-
+        let base = self.base_keeping(keep, self.committed);
+        self.compactor.cancel();
         self.history.begin_behind(base);
         self.snapshot = snapshot.clone().into();
         step.records.push(Record::Snapshot { snapshot, base });
+    }
+
+    /// Begins a snapshot once the history outweighs the previous one, and copies a little in each
+    /// call. A transfer needs the previous one and all that follows it, so both stay for a while.
+    fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
+        let weight = compaction::weight_in_entries(&self.snapshot);
+        let mut due = least.max(weight);
+        if self.is_transferring() {
+            due = due.saturating_add(KEPT_PER_SNAPSHOT * weight);
+        }
+        let since = self.history.between(self.snapshot.head, self.committed);
+        if (since.len() as u64) < due {
+            return;
+        }
+
+        if !self.compactor.is_busy() {
+            self.compactor.begin(self.committed, &self.store);
+        }
+        let Some(snapshot) = self.compactor.advance(&self.store) else {
+            return;
+        };
+
+        let (config, head) = (step.config, snapshot.head);
+        let base = self.base_keeping(unmarked(config.compact_keep), head);
+        self.history.begin_behind(base);
+        self.snapshot = snapshot.into();
+
+        let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
+        step.records.push(Record::Snapshot { snapshot, base });
+    }
+
+    /// The base of a history that keeps so many transactions up to `last`.
+    fn base_keeping(&self, keep: u64, last: Zxid) -> Zxid {
+        let count = self.history.count_to(last);
+        let dropped = &self.history.txns()[..count.saturating_sub(keep as usize)];
+        dropped.last().map_or(self.history.base(), |txn| txn.zxid)
     }
 }

@@ -167,6 +167,7 @@ impl Zab {
         };
         taken.apply(&mut self.history);
         if let Some(snapshot) = &taken.snapshot {
+            self.compactor.cancel();
             self.committed = snapshot.head;
             self.store = snapshot::restore_store(step.config, snapshot);
             self.snapshot = snapshot.clone().into();

@@ -20,6 +20,7 @@
 use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid};
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Gate, NodeId};
+use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, count_within};
 
 /// So many of a server's messages have about 64 kB. Even a slow link carries that between two checks
 /// of the quorum.
@@ -157,6 +158,7 @@ impl Zab {
             Cursor::After(sent) => {
                 let rest = self.history.between(sent, end);
                 let txns = rest.chunks(config.batch_max.max(1)).next()?;
+                let txns = &txns[..count_within(txns, MESSAGE_WEIGHT_MAX)];
                 let next = Cursor::After(txns.last()?.zxid);
                 Some((Message::Diff(txns.to_vec()), next))
             }
