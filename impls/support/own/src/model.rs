@@ -302,7 +302,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
             bug,
             settings: P::SETTINGS.iter().map(chosen).collect(),
             is_process: false,
-            raft_bugs: Vec::new(),
+            earlier_bugs: Vec::new(),
         };
         Model {
             bounds: *bounds,

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Channel, ClockUse, NodeId, Plain, RequestId, Wire};
+use tribunal_runtime::trace::Fix;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
 use tribunal_search::system::{Growth, IS_ANSWERED, Judgement};
 
@@ -256,6 +257,10 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     const CLOCK: ClockUse = ClockUse::Untimed;
     /// The version of messages and saved data. Nodes and disks with another version are refused.
     const FORMAT: u32 = 1;
+
+    /// The fixes that traces of earlier releases lack. [`Setup::has_bug`] tells when to leave one out.
+    #[doc(hidden)] // for the built-in systems
+    const FIXES: &'static [Fix] = &[];
 }
 
 /// The data of a node that survives a crash. It changes only through saved records.
@@ -291,11 +296,17 @@ pub struct Setup {
     pub settings: Vec<(&'static str, u8)>,
     /// Whether the node is a process, not part of a model.
     pub is_process: bool,
-    /// The bugs that Raft had in the release whose trace is being checked.
-    pub(crate) raft_bugs: Vec<LaterBug>,
+    /// The bugs of the release whose trace is being checked.
+    pub(crate) earlier_bugs: Vec<LaterBug>,
 }
 
 impl Setup {
+    /// Whether the node runs a bug of an earlier release: for its trace, or as a wrong version.
+    #[doc(hidden)] // for the built-in systems
+    pub fn has_bug(&self, bug: LaterBug) -> bool {
+        self.earlier_bugs.contains(&bug) || self.bug == Some(bug.name())
+    }
+
     /// The value of a setting.
     ///
     /// # Panics

@@ -17,10 +17,13 @@ use crate::host::ABORTED;
 use crate::machine::Node;
 use crate::object::{EncodedCall, Object};
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
+use crate::replicated;
 
 /// The server of a protocol, which is leaked because it must be static.
 pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
-    let mut system = BuiltIn::new::<Node<P>>(P::NAME, P::ABOUT, P::BUGS);
+    let mut system = BuiltIn::new::<Node<P>>(P::NAME, P::ABOUT, P::BUGS)
+        .with_fixes(replicated::FIXES)
+        .with_fixes(P::FIXES);
     let settings = P::SETTINGS.iter().map(|setting| Setting {
         name: setting.name,
         about: format!("{} ({})", setting.about, setting.default).leak(),
@@ -77,7 +80,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
     const FIXES: &'static [Fix] = Raft::FIXES;
 
     fn restore_bug(setup: &mut Setup, bug: LaterBug) {
-        setup.raft_bugs.push(bug);
+        setup.earlier_bugs.push(bug);
     }
 
     fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
@@ -101,7 +104,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
             bug: wrong_version(role, P::BUGS, named)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,
-            raft_bugs: Vec::new(),
+            earlier_bugs: Vec::new(),
         })
     }
 

@@ -8,6 +8,7 @@
 //! To check a protocol that uses such an object, set [`LOG`] to 0: then only the first node keeps
 //! the log, which gives fewer states. `tribunal check raft` checks Raft itself.
 
+mod bounds;
 mod replica;
 
 use std::collections::BTreeMap;
@@ -16,13 +17,17 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Input, Machine, NodeId, RequestId, Span, Wire};
 use tribunal_machine::object::{self, Part};
+use tribunal_machine::weight::Weigh;
 use tribunal_raft::{self as raft, Command, Raft};
 use tribunal_runtime::systems::ServerMachine;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::system::Growth;
 
+pub(crate) use self::bounds::FIXES;
+use self::bounds::{Load, one_message, size_of_call};
 use self::replica::ObjectReplica;
 use crate::host::Host;
 use crate::model::Cluster;
@@ -42,8 +47,6 @@ settings! {
 /// The node that keeps the log if only one does.
 const LOG_NODE: NodeId = NodeId(1);
 
-/// A compacted log keeps one in this many entries, for nodes that lag slightly.
-const KEEP_ONE_IN: u64 = 8;
 /// The size in bytes of the pieces in which a copy is stored and sent.
 const PART_BYTES: usize = 1 << 10;
 
@@ -151,6 +154,7 @@ struct ReplicaState<S, C> {
     call_count: u64,
     /// The calls of this node that are not yet in the log.
     pending: BTreeMap<u64, (RequestId, C)>,
+    load: Load,
 }
 
 impl<O: Object> Replicated<O> {
@@ -211,6 +215,21 @@ where
         }
     }
 
+    /// Submits the oldest calls again, and sets the timer while there are any.
+    fn repeat_calls(&mut self, host: &mut Host<'_, Self>) {
+        let sizes = self.0.pending.values().map(|(_, call)| size_of_call(call));
+        let count = self.0.load.repeatable(sizes, host.setup);
+        if count == 0 && !self.0.pending.is_empty() {
+            host.set_timer(Timer::Again, Span::Retry);
+        }
+
+        let numbers: Vec<u64> = self.0.pending.keys().copied().take(count).collect();
+        for number in numbers {
+            self.submit(number, host);
+            host.set_timer(Timer::Again, Span::Retry);
+        }
+    }
+
     /// As the leader, adds a call to the log.
     fn append_entry(&mut self, entry: LogEntry<O::Call>, host: &mut Host<'_, Self>) {
         if let Some(raft) = &self.0.raft {
@@ -238,8 +257,9 @@ where
         for (done, returned) in self.0.copy.apply::<O>(entry, host.setup) {
             if done.from == host.id()
                 && done.start == self.0.starts
-                && let Some((request, _)) = self.0.pending.remove(&done.number)
+                && let Some((request, call)) = self.0.pending.remove(&done.number)
             {
+                self.0.load.pending -= size_of_call(&call);
                 host.answer(request, returned);
             }
         }
@@ -255,6 +275,7 @@ where
         if self.0.applied < raft.log().base().index {
             self.0.copy = decode_snapshot(&snapshot.parts);
             self.0.applied = snapshot_ends;
+            self.0.load.logged = 0;
             self.doubt_missed_calls(host);
         }
         let mut others_wait = false;
@@ -262,6 +283,7 @@ where
             && self.0.applied < raft.commit()
             && let Some(entry) = raft.log().get(self.0.applied + 1)
         {
+            self.0.load.logged += entry.weight();
             match &entry.command {
                 Command::Call(object::Call::Other(bytes)) => {
                     let ask: LogEntry<O::Call> =
@@ -288,22 +310,24 @@ where
     fn doubt_missed_calls(&mut self, host: &mut Host<'_, Self>) {
         let (id, start, copy) = (host.id(), self.0.starts, &self.0.copy);
         let missed = |number: &u64, _: &mut _| copy.has_applied(id, start, *number);
-        for (_, (request, _)) in self.0.pending.extract_if(.., missed) {
+        for (_, (request, call)) in self.0.pending.extract_if(.., missed) {
+            self.0.load.pending -= size_of_call(&call);
             host.doubt(request, "it took effect while this node was down");
         }
     }
 
     fn compact_if_long(&mut self, config: &raft::Config, host: &mut Host<'_, Self>) {
         let Some(raft) = &mut self.0.raft else { return };
-        let most = 1 << host.setup.setting_or_default(&COMPACT);
-        if self.0.applied - raft.log().base().index < most {
+        let Some(keep) = self.0.load.due_keeping(raft, self.0.applied, host.setup) else {
             return;
-        }
+        };
+
+        self.0.load.logged = 0;
         let written = postcard::to_allocvec(&self.0.copy).expect("what travels can be written");
         let pieces = written.chunks(PART_BYTES);
         let request = raft::Request::CompactInto {
             parts: pieces.map(|piece| Part::Other(piece.to_vec())).collect(),
-            keep: most / KEEP_ONE_IN,
+            keep,
         };
         step_machine(raft, config, raft_input(request), host);
     }
@@ -316,7 +340,8 @@ fn raft_config(setup: &Setup) -> raft::Config {
         compact_after: None,
         ..raft::Config::new(setup.id, [])
     };
-    for bug in &setup.raft_bugs {
+    let is_of_raft = |bug: &&LaterBug| Raft::FIXES.iter().any(|fix| fix.bug == **bug);
+    for bug in setup.earlier_bugs.iter().filter(is_of_raft) {
         Raft::restore_bug(&mut config, *bug);
     }
     config
@@ -380,6 +405,7 @@ where
             starts: disk.starts,
             call_count: 0,
             pending: BTreeMap::new(),
+            load: Load::default(),
         });
         if host.setup.setting_or_default(&LOG) == 1 {
             let config = raft_config(host.setup());
@@ -397,6 +423,10 @@ where
         if self.leader(host).is_none() {
             return host.refuse(request, "no leader is known");
         }
+        if self.0.load.is_full(self.0.pending.len(), host.setup) {
+            return host.refuse(request, "too many calls are waiting for the log");
+        }
+
         if self.0.call_count == 0 {
             self.0.starts += 1;
             host.save(Saved::Started);
@@ -406,6 +436,7 @@ where
             host.set_timer(Timer::Again, Span::Retry);
         }
         self.0.call_count += 1;
+        self.0.load.pending += size_of_call(&call);
         self.0.pending.insert(self.0.call_count, (request, call));
         self.submit(self.0.call_count, host);
     }
@@ -427,7 +458,14 @@ where
             Message::Agreed(..) => host.send(from, Message::Missing(self.0.applied + 1)),
             Message::Missing(index) => {
                 let entries = self.0.log.get(index as usize - 1..).unwrap_or_default();
-                host.send(from, Message::Agreed(index, entries.to_vec()));
+                let first = one_message(entries, host.setup);
+                host.send(from, Message::Agreed(index, first.to_vec()));
+
+                // A message after a gap makes the node ask for the rest.
+                if first.len() < entries.len() {
+                    let end = self.0.log.len() as u64 + 1;
+                    host.send(from, Message::Agreed(end, Vec::new()));
+                }
             }
         }
     }
@@ -435,13 +473,7 @@ where
     fn on_timer(&mut self, timer: Timer, host: &mut Host<'_, Self>) {
         match timer {
             Timer::Raft(timer) => self.step_raft(Input::Timer(timer), host),
-            Timer::Again => {
-                let numbers: Vec<u64> = self.0.pending.keys().copied().collect();
-                for number in numbers {
-                    self.submit(number, host);
-                    host.set_timer(Timer::Again, Span::Retry);
-                }
-            }
+            Timer::Again => self.repeat_calls(host),
         }
     }
 

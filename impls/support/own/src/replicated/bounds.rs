@@ -1,0 +1,168 @@
+//! The limits in bytes of a replicated object, whose calls and state may have any size.
+
+use std::hash::{Hash, Hasher};
+
+use serde::Serialize;
+use tribunal_machine::later_bugs::LaterBug;
+use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, OPEN_REQUESTS_MAX, Weigh};
+use tribunal_raft::Raft;
+use tribunal_runtime::trace::Fix;
+
+use super::COMPACT;
+use crate::protocol::Setup;
+
+const UNBOUNDED: LaterBug = LaterBug::new(9, "replicated-without-byte-limits");
+
+pub(crate) const FIXES: &[Fix] = &[Fix {
+    bug: UNBOUNDED,
+    since: 3,
+    about: "a replicated object counted its calls and entries, but not their bytes",
+}];
+
+/// The most bytes of a node's calls that wait for the log. Further ones are refused.
+const PENDING_BYTES_MAX: u64 = 16 << 20;
+
+/// On average, so many bytes of calls are sent again for each expiry of the timer.
+const REPEATED_BYTES: u64 = 64 << 10;
+
+/// From so many bytes on, a log is compacted even if it has few entries.
+const LOG_BYTES_MAX: u64 = 64 << 20;
+
+/// A compacted log keeps one in this many entries or bytes, for nodes that lag slightly.
+const KEEP_ONE_IN: u64 = 8;
+
+/// The bytes that a node has to keep in bounds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Load {
+    /// Those of the node's own calls that are not yet in the log.
+    pub(super) pending: u64,
+    /// Those of the entries that were applied since the latest snapshot.
+    pub(super) logged: u64,
+    /// Those of repeated calls, beyond what the timer has allowed so far.
+    overdrawn: u64,
+}
+
+/// The first two follow from the rest of the node, and traces of earlier releases lack all three.
+impl Hash for Load {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if self.overdrawn > 0 {
+            self.overdrawn.hash(state);
+        }
+    }
+}
+
+pub(super) fn size_of_call(call: &impl Serialize) -> u64 {
+    let counted = postcard::serialize_with_flavor(call, postcard::ser_flavors::Size::default());
+    counted.expect("what travels can be written") as u64
+}
+
+/// How many of the first values have at most `most` bytes, or else the very first.
+fn count_within(sizes: impl Iterator<Item = u64>, most: u64) -> usize {
+    let mut bytes = 0;
+    let begins_within = |size: &u64| {
+        let is_within = bytes == 0 || bytes + size <= most;
+        bytes += size;
+        is_within
+    };
+    sizes.take_while(begins_within).count()
+}
+
+/// The first of these entries that fit into one message.
+pub(super) fn one_message<'a, T: Serialize>(entries: &'a [T], setup: &Setup) -> &'a [T] {
+    if setup.has_bug(UNBOUNDED) {
+        return entries;
+    }
+    &entries[..count_within(entries.iter().map(size_of_call), MESSAGE_WEIGHT_MAX)]
+}
+
+impl Load {
+    pub(super) fn is_full(&self, calls: usize, setup: &Setup) -> bool {
+        let is_full = self.pending >= PENDING_BYTES_MAX || calls >= OPEN_REQUESTS_MAX;
+        is_full && !setup.has_bug(UNBOUNDED)
+    }
+
+    /// How many of the oldest calls, which have these sizes, may be sent again now. Without a limit,
+    /// a slow link would fill with copies, and get slower still.
+    pub(super) fn repeatable(&mut self, sizes: impl Iterator<Item = u64>, setup: &Setup) -> usize {
+        if setup.has_bug(UNBOUNDED) {
+            return sizes.count();
+        }
+
+        let (mut count, mut spent) = (0, self.overdrawn);
+        for size in sizes {
+            if spent >= REPEATED_BYTES {
+                break;
+            }
+            count += 1;
+            spent += size;
+        }
+        self.overdrawn = spent.saturating_sub(REPEATED_BYTES);
+        count
+    }
+
+    /// If the log is due for a snapshot at the index `applied`: the number of entries to keep.
+    pub(super) fn due_keeping(&self, raft: &Raft, applied: u64, setup: &Setup) -> Option<u64> {
+        let most = 1 << setup.setting_or_default(&COMPACT);
+        let is_long = applied - raft.log().base().index >= most;
+        if setup.has_bug(UNBOUNDED) {
+            return is_long.then_some(most / KEEP_ONE_IN);
+        }
+        if !is_long && self.logged < LOG_BYTES_MAX {
+            return None;
+        }
+
+        // Copying a large object is worth it only if the log outweighs it (Ongaro's dissertation,
+        // §5.1.2). All parts but the last have the same size.
+        let parts = &raft.snapshot().parts;
+        let previous = parts.first().map_or(0, Weigh::weight) * parts.len() as u64;
+        if previous > MESSAGE_WEIGHT_MAX && self.logged < previous {
+            return None;
+        }
+
+        let keep = most / KEEP_ONE_IN;
+        let latest = raft
+            .log()
+            .slice(applied.saturating_sub(keep) + 1, keep.min(applied) as usize);
+        let sizes = latest.iter().rev().map(Weigh::weight);
+        let fitting = count_within(sizes, LOG_BYTES_MAX / KEEP_ONE_IN);
+        Some(if fitting < latest.len() {
+            fitting as u64
+        } else {
+            keep
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_machine::NodeId;
+
+    use super::*;
+
+    fn setup() -> Setup {
+        Setup {
+            id: NodeId(1),
+            nodes: [NodeId(1)].into(),
+            bug: None,
+            settings: Vec::new(),
+            is_process: true,
+            earlier_bugs: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn small_calls_are_repeated_each_time_and_a_large_one_seldom() {
+        let counts = |sizes: &[u64]| {
+            let mut load = Load::default();
+            [(); 5].map(|()| load.repeatable(sizes.iter().copied(), &setup()))
+        };
+        assert_eq!(counts(&[10; 7]), [7; 5]);
+        assert_eq!(counts(&[3 * REPEATED_BYTES; 7]), [1, 0, 0, 1, 0]);
+    }
+
+    #[test]
+    fn a_message_has_one_large_entry_or_many_small_ones() {
+        let count = |length| one_message(&vec!["x".repeat(length); 10], &setup()).len();
+        assert_eq!([10, 50_000, 900_000].map(count), [10, 2, 1]);
+    }
+}
