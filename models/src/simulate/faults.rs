@@ -209,6 +209,11 @@ impl SimPhase {
                 damaged: fault == Fault::Damage,
             },
         });
+        // A node that stayed down would lose messages, while properties still take it for running.
+        if fault != Fault::Pause && self.world.is_lossless() {
+            return self.resume_node(node);
+        }
+
         // Some processes return before anybody notices.
         let at_once = fault != Fault::Pause && self.rng.chance(300);
         let longest = self.conditions.fault_lasts;

@@ -133,7 +133,14 @@ impl SimPhase {
                 self.plan_tick(node);
             }
         }
-        let in_flight: Vec<SharedEnvelope> = self.world.state.network.handles().cloned().collect();
+
+        // Where time waits for messages, a second copy that never arrived would stop all clocks.
+        let network = &self.world.state.network;
+        let in_flight: Vec<SharedEnvelope> = if self.world.is_lossless() && network.is_bag() {
+            network.bag().to_vec()
+        } else {
+            network.handles().cloned().collect()
+        };
         for envelope in in_flight {
             self.plan_message(&envelope);
         }

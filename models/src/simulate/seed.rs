@@ -207,7 +207,9 @@ impl SeedRunner<'_> {
     fn recover(&mut self, mut safety: SimPhase, core_rng: &mut SimRng) -> Option<()> {
         self.outcome.has_stalled = false;
         if safety.world.broken.is_none() {
-            self.outcome.core = draw_core(&safety.world, safety.conditions.is_varied, core_rng);
+            // A node that stays down is a fault too.
+            let needs_all = safety.conditions.is_varied || safety.conditions.faults.is_empty();
+            self.outcome.core = draw_core(&safety.world, needs_all, core_rng);
             safety.heal(&core_or_all(&safety.world, &self.outcome.core));
         }
         self.add_phase(&mut safety);
