@@ -328,6 +328,10 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// [`ModelSystem::draws`] says, and faults leave time for them.
     const HAS_LONG_SEEDS: bool = false;
 
+    /// Whether the history has the node that answered each operation, for properties about the
+    /// clients of one node. That multiplies the states, and no two nodes may be symmetric.
+    const NOTES_WHO_ANSWERS: bool = false;
+
     /// The choices that a simulation draws from.
     fn draws() -> SeedParams {
         SeedParams::USUAL

@@ -97,6 +97,7 @@ pub struct OpProgress<R> {
     /// A bit set of the nodes that still owe an answer. A node that crashes forgets the request,
     /// and the client notices.
     pub(crate) owing: u32,
+    answered_by: Option<NodeId>,
 }
 
 /// The known outcome of an operation.
@@ -123,6 +124,12 @@ impl<R> OpProgress<R> {
         matches!(self.stage, Stage::Failed)
     }
 
+    /// The node whose answer gave the result. Only known with
+    /// [`ModelSystem::NOTES_WHO_ANSWERS`](crate::ModelSystem::NOTES_WHO_ANSWERS).
+    pub fn answered_by(&self) -> Option<NodeId> {
+        self.answered_by
+    }
+
     pub(crate) fn without_result(&self) -> OpProgress<()> {
         let stage = match self.stage {
             Stage::Planned => Stage::Planned,
@@ -135,6 +142,7 @@ impl<R> OpProgress<R> {
             before: self.before,
             attempts: self.attempts,
             owing: self.owing,
+            answered_by: self.answered_by,
         }
     }
 
@@ -166,6 +174,7 @@ impl<R: Clone, O: Specification> History<R, O> {
             before: 0,
             attempts: 0,
             owing: 0,
+            answered_by: None,
         };
         let judge = match planned {
             0..=SHORT_HISTORY_MAX => HistoryJudge::Short(Incremental::new(object)),
@@ -308,6 +317,14 @@ impl<R: Clone, O: Specification> History<R, O> {
             }
         }
         true
+    }
+
+    /// Notes the node that has just answered, if that gave the operation its result.
+    pub(crate) fn note_answerer(&mut self, index: usize, node: NodeId) {
+        let operation = &mut self.operations[index];
+        if matches!(operation.stage, Stage::Ok(_)) {
+            operation.answered_by.get_or_insert(node);
+        }
     }
 
     pub(crate) fn lose_answer(&mut self, index: usize, node: NodeId) {

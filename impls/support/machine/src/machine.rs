@@ -213,6 +213,11 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         false
     }
 
+    /// If the nodes share the work: the number of requests that this one has executed since its start.
+    fn served(&self) -> Option<u64> {
+        None
+    }
+
     /// The state of the node as a harness sees it.
     fn view(&self, config: &Self::Config) -> View;
 }

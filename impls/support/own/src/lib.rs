@@ -100,6 +100,9 @@ pub use tribunal_runtime::Bulk;
 pub use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 pub use tribunal_search::system::{Check, Growth, IS_ANSWERED, Judgement, LEFT_BEHIND, Recovery};
 
+#[doc(hidden)] // for the built-in systems
+pub use {tribunal_machine::later_bugs, tribunal_runtime::trace::Fix};
+
 #[doc(hidden)] // former names
 pub use self::{
     AnswerCheck as Judged, ClientCalls as Asks, ClusterPredicate as Says, Embeds as Has,

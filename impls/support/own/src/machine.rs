@@ -87,6 +87,10 @@ impl<P: Protocol> Machine for Node<P> {
         self.0.repairs(setup)
     }
 
+    fn served(&self) -> Option<u64> {
+        self.0.served()
+    }
+
     fn view(&self, _: &Setup) -> View {
         let copy = self.0.copy();
         let (place, digest) = copy.unwrap_or_default();

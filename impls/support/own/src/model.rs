@@ -43,12 +43,33 @@ impl<P: Protocol> Model<P> {
         let all: &'static [Setting; SETTINGS_MAX] = &const { padded(P::SETTINGS, FIRST_CHANGE) };
         all.split_at(P::SETTINGS.len() + 1).0
     };
+
+    /// The values that seeds draw for the protocol's settings, then the usual ones.
+    const ALL_SEED_SETTINGS: &'static [DrawnSetting] = &const {
+        let mut all: [DrawnSetting; 8] = padded(P::SEED_SETTINGS, ("", &[]));
+        let (_, rest) = all.split_at_mut(4);
+        assert!(P::SEED_SETTINGS.len() <= 4, "too many SEED_SETTINGS");
+        rest.copy_from_slice(&USUAL_SEED_SETTINGS);
+        all
+    };
 }
 
-pub(crate) const fn padded<const N: usize>(settings: &[Setting], filler: Setting) -> [Setting; N] {
+type DrawnSetting = (&'static str, &'static [u8]);
+
+/// Compacted logs reveal more mistakes, and a short run reaches only the first changes. Without
+/// heartbeats, paths are shorter. A log on one node is a shortcut for searches: nodes that restart
+/// do not catch up with it by themselves.
+const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
+    (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]),
+    (COMPACT.name, &[1, 2, 3, COMPACT.default]),
+    (HEARTBEATS.name, &[0, 0, 1, 0]),
+    (LOG.name, &[]),
+];
+
+pub(crate) const fn padded<T: Copy, const N: usize>(first: &[T], filler: T) -> [T; N] {
     let mut all = [filler; N];
-    let (front, _) = all.split_at_mut(settings.len());
-    front.copy_from_slice(settings);
+    let (front, _) = all.split_at_mut(first.len());
+    front.copy_from_slice(first);
     all
 }
 
@@ -59,6 +80,8 @@ pub struct Model<P> {
     /// The configuration of each node.
     setups: Vec<Setup>,
     steps: Vec<(&'static str, StepCheck<P>)>,
+    /// The operations that a seed has drawn from a workload, in place of the plan.
+    adopted: Vec<EncodedCall>,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -199,6 +222,18 @@ impl<P: Protocol> Model<P> {
         &self.setups[usize::from(id.0) - 1]
     }
 
+    /// The call of the operation at this position, for properties about the clients' history.
+    pub fn call(&self, operation: usize) -> Option<CallOf<P>> {
+        if !self.adopted.is_empty() {
+            return P::Object::said(self.adopted.get(operation)?).ok();
+        }
+        if operation >= self.bounds.get(Limit::Operations).into() {
+            return P::Object::read();
+        }
+        let first = self.bounds.setting(Self::ALL_SETTINGS, FIRST_CHANGE.name);
+        Some(P::Object::change(u64::from(first) + operation as u64))
+    }
+
     /// Whether only one node keeps an embedded log. That is a shortcut for searches, and promises no
     /// recovery in seeds: the other nodes do not catch up by themselves.
     fn has_single_log(&self) -> bool {
@@ -245,6 +280,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     const ABOUT: &'static str = P::ABOUT;
     const BOUNDS_ARE_FOR_ALL: bool = true;
     const HAS_LONG_SEEDS: bool = P::HAS_LONG_SEEDS;
+    const NOTES_WHO_ANSWERS: bool = P::NOTES_WHO_ANSWERS;
     const GENERATED_STATES: Option<u64> = P::GENERATED_STATES;
 
     fn default_bounds() -> Bounds {
@@ -308,6 +344,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
             bounds: *bounds,
             setups: (1..=bounds.nodes.max(1)).map(setup).collect(),
             steps: P::properties().iter().filter_map(step_check).collect(),
+            adopted: Vec::new(),
             protocol: PhantomData,
         }
     }
@@ -358,7 +395,10 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
     fn adopt(&mut self, _: usize, drawn: &WorkloadOp) -> Option<CallOf<P>> {
         let WorkloadOp { f, key, value, .. } = drawn.clone();
-        P::Object::said(&EncodedCall { f, key, value }).ok()
+        let encoded = EncodedCall { f, key, value };
+        let call = P::Object::said(&encoded).ok()?;
+        self.adopted.push(encoded);
+        Some(call)
     }
 
     fn request(&self, _: usize, call: &CallOf<P>) -> CallOf<P> {
@@ -463,17 +503,9 @@ impl<P: Protocol> ModelSystem for Model<P> {
         all
     }
 
-    /// Compacted logs reveal more mistakes, and a short run reaches only the first changes. Without
-    /// heartbeats, paths are shorter. A log on one node is a shortcut for searches: nodes that
-    /// restart do not catch up with it by themselves.
     fn draws() -> SeedParams {
         SeedParams {
-            settings: &[
-                (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]),
-                (COMPACT.name, &[1, 2, 3, COMPACT.default]),
-                (HEARTBEATS.name, &[0, 0, 1, 0]),
-                (LOG.name, &[]),
-            ],
+            settings: Self::ALL_SEED_SETTINGS,
             ..SeedParams::USUAL
         }
     }

@@ -229,6 +229,14 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// judging such a history can take seconds.
     const HAS_LONG_SEEDS: bool = false;
 
+    /// Values that seeds draw for up to four settings, by name. Progress is expected with each.
+    /// Other settings vary too, but then only the whole cluster must make progress.
+    const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] = &[];
+
+    /// Whether properties can ask which node answered an operation, with `answered_by()` of its
+    /// progress. That multiplies the states.
+    const NOTES_WHO_ANSWERS: bool = false;
+
     /// Whether there are leaders, which faults can target.
     const HAS_LEADERS: bool = false;
 
@@ -240,6 +248,12 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// If all nodes go through the same states: the node's position, and a digest of its state.
     /// Runs compare the digests of nodes at the same position.
     fn copy(&self) -> Option<(u64, u64)> {
+        None
+    }
+
+    /// If the nodes share the work: the number of requests that this one has executed since its
+    /// start. A run shows each node's share.
+    fn served(&self) -> Option<u64> {
         None
     }
 
@@ -261,6 +275,10 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// The fixes that traces of earlier releases lack. [`Setup::has_bug`] tells when to leave one out.
     #[doc(hidden)] // for the built-in systems
     const FIXES: &'static [Fix] = &[];
+
+    /// Whether a transaction can span requests: see [`crate::objects::spanning`].
+    #[doc(hidden)] // for the built-in systems
+    const SPANS_REQUESTS: bool = false;
 }
 
 /// The data of a node that survives a crash. It changes only through saved records.

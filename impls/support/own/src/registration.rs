@@ -1,4 +1,5 @@
 use tribunal_checker::Spec;
+use tribunal_histories::Value;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_search::registry::{System, erased};
 
@@ -27,6 +28,8 @@ pub struct Registration {
 pub struct ClientCalls {
     /// Returns the call with this number, which changes something.
     pub change: fn(u64) -> EncodedCall,
+    /// Returns the first change with this text in place of each of its own, if it has any.
+    pub change_with: fn(&str) -> Option<EncodedCall>,
     /// Returns the call that only reads, if there is one.
     pub read: fn() -> Option<EncodedCall>,
     /// Whether there are keys, each with a separate object.
@@ -46,6 +49,7 @@ impl Registration {
             server: leak_server::<P>(),
             asks: ClientCalls {
                 change: |number| P::Object::say(&P::Object::change(number)),
+                change_with: change_with::<P::Object>,
                 read: || P::Object::read().map(|call| P::Object::say(&call)),
                 has_keys: P::Object::HAS_KEYS,
                 has_transactions: P::Object::HAS_TRANSACTIONS,
@@ -53,4 +57,30 @@ impl Registration {
             },
         }
     }
+}
+
+fn change_with<O: Object>(text: &str) -> Option<EncodedCall> {
+    let mut call = O::say(&O::change(0));
+    let has_text = replace_texts(&mut call.value, text);
+    // A text may be the name of a variant.
+    (has_text && O::said(&call).is_ok()).then_some(call)
+}
+
+/// Returns whether the value has any text.
+fn replace_texts(value: &mut Value, text: &str) -> bool {
+    let parts: Vec<&mut Value> = match value {
+        Value::Text(own) => {
+            text.clone_into(own);
+            return true;
+        }
+        Value::List(parts) => parts.iter_mut().collect(),
+        Value::Map(parts) => parts.values_mut().collect(),
+        _ => return false,
+    };
+
+    let mut has_text = false;
+    for part in parts {
+        has_text |= replace_texts(part, text);
+    }
+    has_text
 }

@@ -1,5 +1,7 @@
 //! A protocol as a server process, and its interface for runs.
 
+use std::any::Any;
+
 use serde_json::Value as Json;
 use tribunal_histories::Value;
 use tribunal_machine::later_bugs::LaterBug;
@@ -16,6 +18,7 @@ use tribunal_runtime::trace::{Fix, NodeConfig};
 use crate::host::ABORTED;
 use crate::machine::Node;
 use crate::object::{EncodedCall, Object};
+use crate::objects::spanning;
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
 use crate::replicated;
 
@@ -41,6 +44,13 @@ pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
 
 impl<P: Protocol> Service for Node<P> {
     fn request(kind: &str, body: &Body) -> Result<CallOf<P>, Refusal> {
+        if P::SPANS_REQUESTS
+            && let Some(step) = spanning::parse_request(kind, body)?
+        {
+            let call: Box<dyn Any> = Box::new(step.into_call());
+            return Ok(*call.downcast().expect("its object is `Transactions`"));
+        }
+
         let field = |name: &str| {
             let json = body.get(name).cloned().unwrap_or(Json::Null);
             let value: Result<Value, _> = serde_json::from_value(json);
@@ -62,8 +72,12 @@ impl<P: Protocol> Service for Node<P> {
         })
     }
 
-    fn reply(_: &str, returned: ReturnOf<P>) -> Result<Body, Refusal> {
-        Ok(P::Object::tell(&returned))
+    fn reply(kind: &str, returned: ReturnOf<P>) -> Result<Body, Refusal> {
+        let body = P::Object::tell(&returned);
+        if P::SPANS_REQUESTS {
+            return Ok(spanning::reply(kind, body));
+        }
+        Ok(body)
     }
 
     fn refusal(why: String) -> Refusal {
@@ -111,7 +125,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
         if P::Object::HAS_TRANSACTIONS {
             let client = TransactionsClient::new(plan.node, plan.client_listen, options.clone());
-            return Box::new(client);
+            return Box::new(client.spanning(P::SPANS_REQUESTS));
         }
         let read = P::Object::read().map(|call| P::Object::say(&call).f);
         let client = ObjectClient::new(plan.node, client_ports(plans), options.clone(), read);

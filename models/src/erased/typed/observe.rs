@@ -142,6 +142,9 @@ impl<S: ModelSystem> TypedSystem<S> {
                 returned
             };
             let is_new = history.answer(operation, events.node, outcome, returned);
+            if S::NOTES_WHO_ANSWERS {
+                history.note_answerer(operation, events.node);
+            }
             // An open outcome tests this too: it must not be reported as a failure.
             let stage = &history.operations()[operation].stage;
             if matches!(stage, Stage::Failed | Stage::Open { doubtful: true, .. }) {

@@ -12,6 +12,8 @@ mod consensus;
 mod counter;
 mod keyed;
 mod register;
+#[doc(hidden)] // for the built-in systems
+pub mod spanning;
 pub mod transactions;
 
 pub use consensus::{Consensus, ConsensusCall};

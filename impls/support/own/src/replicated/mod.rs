@@ -125,6 +125,13 @@ impl<C> Default for ReplicaDisk<C> {
     }
 }
 
+impl<C> ReplicaDisk<C> {
+    /// With [`LOG`] at 0: the calls in the log, each with the node that made it.
+    pub fn calls_in_single_log(&self) -> impl Iterator<Item = (NodeId, &C)> {
+        self.log.iter().map(|entry| (entry.from, &entry.call))
+    }
+}
+
 impl<C: Wire> Disk for ReplicaDisk<C> {
     type Saved = Saved<C>;
 
@@ -172,6 +179,14 @@ impl<O: Object> Replicated<O> {
     /// The position in the log that the copy has reached.
     pub fn applied(&self) -> u64 {
         self.0.applied
+    }
+
+    /// Whether the copy shows every call that this node, with the given id, made before its start
+    /// and that can take effect. After a restart, that is known only once a new call was applied.
+    pub fn shows_earlier_calls(&self, id: NodeId) -> bool {
+        let has_called = self.0.call_count > 0;
+        let earlier_starts = self.0.starts - u64::from(has_called);
+        earlier_starts == 0 || self.0.copy.latest_start(id) > earlier_starts
     }
 
     /// Whether the node's log has calls that the copy does not show yet, as after a restart.

@@ -83,6 +83,11 @@ impl<S, C: Clone> ObjectReplica<S, C> {
         true
     }
 
+    /// The latest start of a node from which a call was applied; 0 if there is none.
+    pub(super) fn latest_start(&self, from: NodeId) -> u64 {
+        self.done.get(&from).map_or(0, |done| done.start)
+    }
+
     pub(super) fn has_applied(&self, from: NodeId, start: u64, number: u64) -> bool {
         let done = self.done.get(&from);
         done.is_some_and(|done| {

@@ -22,7 +22,7 @@ pub use self::object::ObjectClient;
 use self::outcome::{Attempt, OpOutcome};
 use self::retry::Requester;
 pub use self::suspects::{SUSPECTS, SuspectsClient};
-pub use self::transactions::{TXN, TransactionsClient};
+pub use self::transactions::{BEGIN, COMMIT, TRANSACTION, TXN, TransactionsClient};
 use crate::adapter::{BoxFuture, Client, ClientOptions, Completion, Invocation, NodeNumber};
 use crate::service::{Body, Code, one_field};
 

@@ -22,11 +22,21 @@ use crate::service::{Body, one_field};
 /// The operation, the type of its body, and the body's field with the micro-operations.
 pub const TXN: &str = "txn";
 
+/// The type of the body that opens a transaction which spans requests.
+pub const BEGIN: &str = "begin";
+/// The type of the body that commits such a transaction.
+pub const COMMIT: &str = "commit";
+/// The field that names such a transaction.
+pub const TRANSACTION: &str = "transaction";
+
 /// A logical client of a transactional store. It uses only its own node, which coordinates its
 /// transactions, so a workload determines the coordinators.
 #[derive(Debug)]
 pub struct TransactionsClient {
     requester: Requester,
+    can_span: bool,
+    /// The number of transactions so far.
+    count: u64,
 }
 
 impl TransactionsClient {
@@ -35,7 +45,16 @@ impl TransactionsClient {
         // A transaction has no ticket, so it is never repeated.
         options.retry = false;
         let requester = Requester::new(node, [(node, address)].into(), options);
-        TransactionsClient { requester }
+        TransactionsClient {
+            requester,
+            can_span: false,
+            count: 0,
+        }
+    }
+
+    /// If the store can do that, every second transaction has a request for each operation.
+    pub fn spanning(self, can_span: bool) -> Self {
+        TransactionsClient { can_span, ..self }
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
@@ -43,11 +62,19 @@ impl TransactionsClient {
             let Invocation { f, value, .. } = invocation;
             return Completion::Fail(format!("this client does not support `{f}` of {value}"));
         };
-        let mut body = one_field("type", TXN);
-        body.insert(TXN.to_owned(), json!(txn.micros));
-        let retry = RetryState::new(txn.is_read(), false, 0);
+
+        self.count += 1;
         let deadline = Instant::now() + self.requester.options.timeout;
-        match self.requester.send(retry, &body, deadline).await {
+        let outcome = if self.can_span && self.count.is_multiple_of(2) {
+            let (Ok(outcome) | Err(outcome)) = self.send_in_steps(&txn, deadline).await;
+            outcome
+        } else {
+            let retry = RetryState::new(txn.is_read(), false, 0);
+            let body = txn_body(&txn.micros);
+            self.requester.send(retry, &body, deadline).await
+        };
+
+        match outcome {
             OpOutcome::Ok(reply) => match txn.result(&reply) {
                 Some(value) => Completion::Ok(value),
                 None => Completion::Info("the response does not match the request".to_owned()),
@@ -55,6 +82,48 @@ impl TransactionsClient {
             other => other.completion(|_| Value::Null),
         }
     }
+
+    /// An error is the outcome of a transaction that has ended before its commit.
+    async fn send_in_steps(
+        &mut self,
+        txn: &TxnRequest,
+        deadline: Instant,
+    ) -> Result<OpOutcome<Body>, OpOutcome<Body>> {
+        let begun = self.send_step(one_field("type", BEGIN), deadline).await?;
+        let name = begun.get(TRANSACTION).cloned().unwrap_or_default();
+        let named = |mut body: Body| {
+            body.insert(TRANSACTION.to_owned(), name.clone());
+            body
+        };
+
+        let mut seen = Vec::new();
+        for micro in txn.micros.chunks(1) {
+            let reply = self.send_step(named(txn_body(micro)), deadline).await?;
+            seen.extend(reply.get("seen").and_then(|all| all.get(0)).cloned());
+        }
+
+        let retry = RetryState::new(txn.is_read(), false, 0);
+        let commit = named(one_field("type", COMMIT));
+        Ok(match self.requester.send(retry, &commit, deadline).await {
+            OpOutcome::Ok(_) => OpOutcome::Ok(one_field("seen", seen)),
+            other => other,
+        })
+    }
+
+    /// Like a read, a step before the commit fails for certain if its answer is lost.
+    async fn send_step(&mut self, body: Body, deadline: Instant) -> Result<Body, OpOutcome<Body>> {
+        let retry = RetryState::new(true, false, 0);
+        match self.requester.send(retry, &body, deadline).await {
+            OpOutcome::Ok(reply) => Ok(reply),
+            other => Err(other),
+        }
+    }
+}
+
+fn txn_body(micros: &[Value]) -> Body {
+    let mut body = one_field("type", TXN);
+    body.insert(TXN.to_owned(), json!(micros));
+    body
 }
 
 impl Client for TransactionsClient {

@@ -60,6 +60,7 @@ struct StatusRequest {
     view: View,
     led_since: Option<Instant>,
     repairs: bool,
+    served: Option<u64>,
 }
 
 /// What a machine starts from.
@@ -250,6 +251,7 @@ impl MachineHost {
                 view: self.machine.view(),
                 led_since: self.leads.map(|(_, since)| since),
                 repairs: self.machine.repairs(),
+                served: self.machine.served(),
             }),
             ClientCall::CrashAt(point) => {
                 // The kinds in a frame that is already in flight are unknown.

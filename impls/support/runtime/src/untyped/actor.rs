@@ -25,6 +25,8 @@ pub(crate) trait DynMachine: Send + Sync {
     fn view(&self) -> View;
 
     fn repairs(&self) -> bool;
+
+    fn served(&self) -> Option<u64>;
 }
 
 /// [`tribunal_machine::Input`] without types.
@@ -93,6 +95,10 @@ impl<M: Machine> DynMachine for TypedMachine<M> {
 
     fn repairs(&self) -> bool {
         self.machine.repairs(&self.config)
+    }
+
+    fn served(&self) -> Option<u64> {
+        self.machine.served()
     }
 }
 

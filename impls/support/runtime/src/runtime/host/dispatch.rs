@@ -72,6 +72,9 @@ impl MachineHost {
         while let Some(request) = self.status_queue.pop_front_if(is_due) {
             let (view, repairs) = (&request.view, request.repairs);
             let mut status = client_server::status_body(view, repairs, self.incarnation);
+            if let Some(served) = request.served {
+                status.insert("served".into(), served.into());
+            }
             if let Some(since) = request.led_since {
                 status.insert("led_ms".into(), (since.elapsed().as_millis() as u64).into());
             }
