@@ -4,7 +4,9 @@
 mod administration;
 mod cluster;
 mod large_state;
+mod members;
 mod traces;
+mod transactions;
 
 use std::fs;
 use std::os::unix::process::CommandExt;

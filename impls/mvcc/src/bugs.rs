@@ -1,8 +1,17 @@
 //! The wrong versions of the store, each a guarded expression at the rule that it breaks.
 
-use tribunal_own::Bug;
+use tribunal_own::later_bugs::LaterBug;
+use tribunal_own::{Bug, Fix};
 
 const ISOLATION: &str = "Snapshot Isolation";
+
+pub(super) const FORGETS_COMMITS: LaterBug = LaterBug::new(10, "reads-right-after-a-restart");
+
+pub(super) const FIXES: &[Fix] = &[Fix {
+    bug: FORGETS_COMMITS,
+    since: 3,
+    about: "a restarted node answered from a copy that lacked its own commits",
+}];
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
@@ -45,6 +54,11 @@ pub(super) const BUGS: &[Bug] = &[
             "a read-only transaction ignores the latest commit, because other nodes may not have it yet",
             "Own Commits Are Seen",
         ).with_source("Elnikety et al. 2005, §3: a snapshot may be old, but not older than the client's own commits"),
+    Bug::new(
+            "reads-right-after-a-restart",
+            "a restarted node answers from its copy before that has caught up with its own commits",
+            "Own Commits Are Seen",
+        ).with_source("own: Tribunal's own store did this up to 0.5.0"),
     Bug::new(
             "never-catches-up",
             "a node that missed a commit waits for it forever, and answers from its old copy",

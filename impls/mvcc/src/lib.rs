@@ -7,6 +7,9 @@
 //! (Elnikety, Zwaenepoel and Pedone, "Database Replication Using Generalized Snapshot Isolation",
 //! 2005). Its log entry names that snapshot: the last commit that the receiving node knew.
 //!
+//! A restarted node does not know how old its copy is. So it sends all transactions through the log,
+//! until the first has come back.
+//!
 //! # Start here
 //!
 //! [`Mvcc`] is the protocol, and [`system`] has its model and its server. This example checks
@@ -27,18 +30,24 @@
 //! ```
 
 mod bugs;
+mod open;
 mod properties;
 mod versions;
 
+use tribunal_own::later_bugs::HashedIfSet;
 use tribunal_own::objects::Transactions;
+use tribunal_own::objects::spanning::Step;
 use tribunal_own::objects::transactions::{Committed, NUMBERS, OpResult, Operation, Transaction};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Bounds, Bug, Cluster, Embeds, Goal, Growth, Host, Judgement, Limit, Model, Node, NodeId,
+    Bounds, Bug, Cluster, Embeds, Fix, Goal, Growth, Host, Judgement, Limit, Model, Node, NodeId,
     Outcome, Outcomes, Profile, Property, Protocol, Registration, Replicated, RequestId, Setting,
     Setup, Subprotocol, beginning_with, settings,
 };
 
+use self::bugs::FORGETS_COMMITS;
+use self::open::OpenTransactions;
+use self::versions::NEWEST;
 pub use self::versions::{StoreCommand, StoreResult, Versions};
 
 settings! {
@@ -56,12 +65,13 @@ type MvccStore = Replicated<Versions>;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mvcc {
     store: Subprotocol<MvccStore>,
-    told: u64,
-    /// Whether a later client has read an older snapshot.
-    went_back: bool,
+    /// Only for the hashes in traces of earlier releases: the last commit when a client was told of
+    /// one, and whether a later client has read an older snapshot.
+    former_watch: (u64, bool),
     is_vacuuming: bool,
     /// Only in a wrong version: the rest of each transaction, and its results so far.
     halves: Vec<(RequestId, Vec<Operation>, Vec<OpResult>)>,
+    open: HashedIfSet<OpenTransactions>,
 }
 
 impl Mvcc {
@@ -71,7 +81,9 @@ impl Mvcc {
                 self.is_vacuuming = false;
                 continue;
             }
+            let is_begin = self.open.0.awaiting_log.remove(&request);
             match outcome {
+                Outcome::Ok(StoreResult::Committed(_)) if is_begin => self.begin(request, host),
                 Outcome::Ok(StoreResult::Committed(seen)) => self.on_committed(request, seen, host),
                 Outcome::Ok(StoreResult::Aborted(why)) => host.abort(request, why),
                 Outcome::Ok(StoreResult::Vacuumed) | Outcome::Redirect(_) => {}
@@ -83,7 +95,10 @@ impl Mvcc {
     }
 
     fn on_committed(&mut self, request: RequestId, seen: Vec<OpResult>, host: &mut Host<'_, Self>) {
-        self.told = self.store.held().now();
+        if host.setup().has_bug(FORGETS_COMMITS) {
+            self.former_watch.0 = self.store.held().now();
+        }
+
         let half = self.halves.iter().position(|(half, ..)| *half == request);
         let Some(half) = half else {
             return host.answer(request, Committed(seen));
@@ -97,9 +112,22 @@ impl Mvcc {
         self.submit(request, rest, host);
     }
 
+    /// Whether the copy has all commits that this node has ever reported.
+    fn has_own_commits(&self, host: &Host<'_, Self>) -> bool {
+        self.store.shows_earlier_calls(host.id()) || host.setup().has_bug(FORGETS_COMMITS)
+    }
+
+    /// Sends a transaction that begins now to the log.
     fn submit(&mut self, id: RequestId, operations: Vec<Operation>, host: &mut Host<'_, Self>) {
-        let begun = self.store.held().now();
-        let call = StoreCommand::Commit { begun, operations };
+        let begun = if self.has_own_commits(host) {
+            self.store.held().now()
+        } else {
+            NEWEST
+        };
+        self.call_store(id, StoreCommand::Commit { begun, operations }, host);
+    }
+
+    fn call_store(&mut self, id: RequestId, call: StoreCommand, host: &mut Host<'_, Self>) {
         let outcomes = self.store.on_request(id, call, host);
         self.answer_clients(outcomes, host);
     }
@@ -113,9 +141,7 @@ impl Mvcc {
         let is_due = oldest >= versions.vacuumed() + keep.max(1) && !self.is_vacuuming;
         if is_due && self.store.keeps_log(host.id()) {
             self.is_vacuuming = true;
-            let vacuum = StoreCommand::Vacuum { oldest };
-            let outcomes = self.store.on_request(VACUUM_ID, vacuum, host);
-            self.answer_clients(outcomes, host);
+            self.call_store(VACUUM_ID, StoreCommand::Vacuum { oldest }, host);
         }
     }
 }
@@ -132,10 +158,10 @@ impl Protocol for Mvcc {
     fn start(disk: &ReplicaDisk<StoreCommand>, host: &mut Host<'_, Self>) -> Self {
         Mvcc {
             store: Subprotocol::start(disk, host),
-            told: 0,
-            went_back: false,
+            former_watch: (0, false),
             is_vacuuming: false,
             halves: Vec::new(),
+            open: HashedIfSet::default(),
         }
     }
 
@@ -145,11 +171,15 @@ impl Protocol for Mvcc {
         Transaction(mut operations): Transaction,
         host: &mut Host<'_, Self>,
     ) {
-        if operations.iter().all(Operation::is_read) {
+        if let Some(step) = Step::of_call(&operations) {
+            return self.on_step(request, step, host);
+        }
+
+        if operations.iter().all(Operation::is_read) && self.has_own_commits(host) {
             let versions = self.store.held();
             let behind = u64::from(host.is("reads-what-has-settled"));
             let begun = versions.now().saturating_sub(behind);
-            self.went_back |= begun < self.told;
+            self.former_watch.1 |= begun < self.former_watch.0;
             return match versions.run(&operations, begun, None) {
                 Ok((seen, _)) => host.answer(request, Committed(seen)),
                 Err(why) => host.abort(request, why),
@@ -201,6 +231,9 @@ impl Protocol for Mvcc {
     }
 
     const BUGS: &'static [Bug] = bugs::BUGS;
+    const FIXES: &'static [Fix] = bugs::FIXES;
+    const NOTES_WHO_ANSWERS: bool = true;
+    const SPANS_REQUESTS: bool = true;
     const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT];
 
     fn profiles() -> Vec<Profile> {

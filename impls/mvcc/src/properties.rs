@@ -1,7 +1,8 @@
 //! The properties of snapshots: their maximum age.
 
+use tribunal_own::objects::transactions::{Committed, OpResult, Operation, Transaction, Value};
 use tribunal_own::replicated::LOG;
-use tribunal_own::{Check, Cluster, Limit, Model, Property, Protocol, Recovery};
+use tribunal_own::{Check, Cluster, Judgement, Limit, Model, Property, Protocol, Recovery};
 
 use super::Mvcc;
 
@@ -11,13 +12,7 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
         Property::always(
             "Own Commits Are Seen",
             "once a node has reported a commit to a client, all later reads on that node see it",
-            |_, cluster| {
-                let mut shown = cluster.nodes().filter_map(|node| cluster.shown(node));
-                match shown.any(|node| node.went_back) {
-                    true => Err("a client sees less than another one was told of".to_owned()),
-                    false => Ok(()),
-                }
-            },
+            own_commits_are_seen,
         ),
         Property::of_steps(
             "No Way Back",
@@ -50,6 +45,51 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
             }),
         ),
     ]
+}
+
+/// Judged by the clients' history alone: a list only grows, so a read shows which appends it follows.
+fn own_commits_are_seen(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgement {
+    let operations = cluster.operations();
+    for (later, progress) in operations.iter().enumerate() {
+        let (Some(node), Some(seen)) = (progress.answered_by(), cluster.result(later)) else {
+            continue;
+        };
+
+        let is_own_commit = |earlier: &usize| {
+            progress.before >> earlier & 1 == 1 && operations[*earlier].answered_by() == Some(node)
+        };
+        let places = 0..operations.len().min(u32::BITS as usize);
+        for earlier in places.filter(is_own_commit) {
+            let calls = model.call(earlier).zip(model.call(later));
+            let missed = calls.and_then(|(writer, reader)| missed_append(&writer, &reader, seen));
+            if let Some((key, value)) = missed {
+                return Err(format!(
+                    "{node} has reported the append of {value} to key {key}, and a later read there lacks it"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The key and the value of an append by one transaction that the reads of another do not show.
+fn missed_append(
+    Transaction(writer): &Transaction,
+    Transaction(reader): &Transaction,
+    Committed(seen): &Committed,
+) -> Option<(u64, i64)> {
+    let is_missed = |key, value| {
+        let mut results = reader.iter().zip(seen);
+        results.any(|(operation, result)| match result {
+            _ if *operation != (Operation::Read { key }) => false,
+            OpResult::Value(Some(Value::List(list))) => !list.contains(&value),
+            result => *result == OpResult::Value(None),
+        })
+    };
+    writer.iter().find_map(|operation| match *operation {
+        Operation::Append { key, value } if is_missed(key, value) => Some((key, value)),
+        _ => None,
+    })
 }
 
 /// Whether all nodes have the same position in the log. `None` while a node waits for its disk, or

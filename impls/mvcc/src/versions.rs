@@ -6,12 +6,18 @@ use serde::{Deserialize, Serialize};
 use tribunal_own::objects::transactions::{Key, OpResult, Operation, Value, Writes, run};
 use tribunal_own::{Object, Setup};
 
+/// Why a transaction is aborted whose snapshot was vacuumed.
+pub(crate) const TOO_OLD: &str = "it began too long ago";
+
+/// In place of a commit: the snapshot is the newest one when the call is executed.
+pub(crate) const NEWEST: u64 = u64::MAX;
+
 /// The calls of nodes to the store, through the log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum StoreCommand {
     /// Execute a transaction.
     Commit {
-        /// The last commit in its snapshot.
+        /// The last commit in its snapshot; `u64::MAX` for the newest one.
         begun: u64,
         /// Its operations.
         operations: Vec<Operation>,
@@ -92,6 +98,10 @@ impl Versions {
 
     fn execute(&mut self, call: &StoreCommand, bug: Option<&str>) -> StoreResult {
         match call {
+            StoreCommand::Commit {
+                begun: NEWEST,
+                operations,
+            } => self.commit(self.now, operations, bug),
             StoreCommand::Commit { begun, operations } => self.commit(*begun, operations, bug),
             StoreCommand::Vacuum { oldest } => {
                 self.vacuum(*oldest);
@@ -102,7 +112,7 @@ impl Versions {
 
     fn commit(&mut self, begun: u64, operations: &[Operation], bug: Option<&str>) -> StoreResult {
         if begun < self.vacuumed && bug != Some("vacuums-what-is-read") {
-            return StoreResult::Aborted("it began too long ago".to_owned());
+            return StoreResult::Aborted(TOO_OLD.to_owned());
         }
         let (seen, writes) = match self.run(operations, begun, bug) {
             Ok(ran) => ran,

@@ -1,0 +1,110 @@
+//! Transactions that span requests.
+//!
+//! Such a transaction lives in the memory of one node: a snapshot, and the writes so far. Its commit
+//! is the same entry in the log as that of a transaction in one request.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use tribunal_own::objects::spanning::Step;
+use tribunal_own::objects::transactions::{Committed, Operation};
+use tribunal_own::{Host, RequestId};
+
+use super::Mvcc;
+use super::versions::{StoreCommand, TOO_OLD};
+
+/// With more open transactions on a node, the oldest is rolled back: its client has probably left.
+const OPEN_MAX: usize = 1024;
+
+/// The most writes of one transaction.
+const WRITES_MAX: usize = 1024;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct OpenTransactions {
+    /// Oldest first.
+    all: VecDeque<OpenTransaction>,
+    /// Requests to begin that wait until the copy has caught up after a restart.
+    pub(super) awaiting_log: BTreeSet<RequestId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct OpenTransaction {
+    /// The request that began it, which no other node or start has.
+    name: u64,
+    /// The last commit in its snapshot.
+    begun: u64,
+    writes: Vec<Operation>,
+}
+
+impl Mvcc {
+    pub(super) fn on_step(&mut self, request: RequestId, step: Step, host: &mut Host<'_, Self>) {
+        let (Step::Run(name, _) | Step::Commit(name) | Step::Rollback(name)) = step else {
+            return self.begin(request, host);
+        };
+
+        let all = &mut self.open.0.all;
+        let Some(place) = all.iter().rposition(|open| open.name == name) else {
+            let why = "no such transaction is open here: it has ended, or its node has restarted";
+            return host.refuse(request, why);
+        };
+
+        if let Step::Run(_, operations) = step {
+            return self.run_step(request, place, operations, host);
+        }
+        match (step, all.remove(place)) {
+            (Step::Commit(_), Some(ended)) if !ended.writes.is_empty() => {
+                let (begun, operations) = (ended.begun, ended.writes);
+                self.call_store(request, StoreCommand::Commit { begun, operations }, host);
+            }
+            _ => host.answer(request, Committed(Vec::new())),
+        }
+    }
+
+    pub(super) fn begin(&mut self, request: RequestId, host: &mut Host<'_, Self>) {
+        if !self.has_own_commits(host) {
+            self.open.0.awaiting_log.insert(request);
+            return self.submit(request, Vec::new(), host);
+        }
+
+        let all = &mut self.open.0.all;
+        if all.len() == OPEN_MAX {
+            all.pop_front();
+        }
+        all.push_back(OpenTransaction {
+            name: request.0,
+            begun: self.store.held().now(),
+            writes: Vec::new(),
+        });
+        host.answer(request, Step::begun(request.0));
+    }
+
+    /// Executes operations after the earlier writes. If that fails, the transaction is aborted.
+    fn run_step(
+        &mut self,
+        request: RequestId,
+        place: usize,
+        operations: Vec<Operation>,
+        host: &mut Host<'_, Self>,
+    ) {
+        let (versions, open) = (self.store.held(), &mut self.open.0.all[place]);
+        let earlier = open.writes.len();
+        let all = [open.writes.as_slice(), &operations].concat();
+        let writes = operations.into_iter().filter(|it| !it.is_read());
+        open.writes.extend(writes);
+
+        let ran = if open.begun < versions.vacuumed() {
+            Err(TOO_OLD.to_owned())
+        } else if open.writes.len() > WRITES_MAX {
+            Err(format!("a transaction has at most {WRITES_MAX} writes"))
+        } else {
+            versions.run(&all, open.begun, None)
+        };
+
+        match ran {
+            Ok((mut seen, _)) => host.answer(request, Committed(seen.split_off(earlier))),
+            Err(why) => {
+                self.open.0.all.remove(place);
+                host.abort(request, why);
+            }
+        }
+    }
+}
