@@ -1,9 +1,26 @@
 //! The wrong versions of the store, each a guarded expression at the rule that it breaks.
 
-use tribunal_own::Bug;
+use tribunal_own::later_bugs::LaterBug;
+use tribunal_own::{Bug, Fix, LEFT_BEHIND};
 
 const LINEARIZABILITY: &str = "Linearizability";
 const ENOUGH_PIECES: &str = "Enough Pieces";
+
+pub(super) const RETURNS_AFTER_REPAIRS: LaterBug = LaterBug::new(10, "returns-after-repairs");
+pub(super) const NEVER_COMPARES: LaterBug = LaterBug::new(11, "never-compares-versions");
+
+pub(super) const FIXES: &[Fix] = &[
+    Fix {
+        bug: RETURNS_AFTER_REPAIRS,
+        since: 3,
+        about: "the return of an excluded node waited for repairs that needed it",
+    },
+    Fix {
+        bug: NEVER_COMPARES,
+        since: 3,
+        about: "a node that had missed a whole write never learned of it",
+    },
+];
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
@@ -46,4 +63,14 @@ pub(super) const BUGS: &[Bug] = &[
             "a node drops damaged pieces, but no node writes them again",
             ENOUGH_PIECES,
         ).with_source("Schwarz et al., \"Disk Scrubbing in Large Archival Storage Systems\", 2004: damage adds up if it is not repaired"),
+    Bug { hosts: &["simulate"], ..Bug::new(
+            "returns-after-repairs",
+            "an excluded node may return only after repairs, which cannot end without it",
+            "A Healed Core Makes Progress",
+        ).with_source("own: Tribunal's own store did this up to 0.5.0") },
+    Bug { hosts: &["simulate"], ..Bug::new(
+            "never-compares-versions",
+            "a node that has missed all messages of a write never gets its piece",
+            LEFT_BEHIND,
+        ).with_source("own: Tribunal's own store did this up to 0.5.0") },
 ];

@@ -4,7 +4,8 @@
 //! Atomic Storage: Cadambe, Lynch, Médard and Musial, "A Coded Shared Atomic Memory Algorithm for
 //! Message Passing Architectures", 2014). The nodes agree to exclude a node that stays away, as a
 //! disk array does, and continue without it. When a node starts, it looks for pieces that its disk
-//! has damaged, and these are repaired.
+//! has damaged, and these are repaired. Heartbeats list the versions that a node knows, page by page,
+//! so a node also learns of writes that it has missed.
 //!
 //! # Start here
 //!
@@ -33,16 +34,19 @@ mod properties;
 pub mod texts;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeBounds;
 
 use serde::{Deserialize, Serialize};
+use tribunal_own::later_bugs::HashedIfSet;
 use tribunal_own::objects::{Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Bounds, Bug, Cluster, Disk, Embeds, Growth, Host, Judgement, LEFT_BEHIND, Limit, Model, Node,
-    NodeId, Outcome, Outcomes, Profile, Property, Protocol, Registration, Replicated, RequestId,
-    Setting, Setup, Span, Subprotocol, settings,
+    Bounds, Bug, Cluster, Disk, Embeds, Fix, Growth, Host, Judgement, LEFT_BEHIND, Limit, Model,
+    Node, NodeId, Outcome, Outcomes, Profile, Property, Protocol, Registration, Replicated,
+    RequestId, Setting, Setup, Span, Subprotocol, settings,
 };
 
+use self::bugs::{NEVER_COMPARES, RETURNS_AFTER_REPAIRS};
 use self::code::Code;
 use self::members::{Change, Members};
 use self::operation::{Answer, Operation, Question};
@@ -66,6 +70,9 @@ settings! {
 }
 
 const REPAIRS_MAX: usize = 16;
+
+/// The most texts whose versions one heartbeat lists, in about 3 kB.
+const VERSIONS_MAX: usize = 256;
 
 /// The request number for changes of the excluded nodes.
 const CHANGE_ID: RequestId = RequestId(0);
@@ -138,6 +145,12 @@ impl Durable {
         let shelf = self.shelves.get(&key);
         shelf.is_some_and(|shelf| shelf.finished != Tag::default())
     }
+
+    /// The texts of which the disk has a version, unless a second write has replaced the first.
+    pub fn texts_written_once(&self) -> impl Iterator<Item = u64> {
+        let begun = self.shelves.iter().filter(|(_, shelf)| shelf.has_version());
+        begun.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
+    }
 }
 
 impl Disk for Durable {
@@ -188,9 +201,18 @@ pub struct Erasure {
     repairs: (Option<u64>, BTreeSet<u64>),
     /// Excluded nodes that it has heard since the last heartbeat.
     back: BTreeSet<NodeId>,
+    /// The first text whose version the next heartbeat lists.
+    next_listed: HashedIfSet<u64>,
 }
 
 impl Erasure {
+    /// The texts with these keys that the node has heard of, unless a second write has replaced the
+    /// first. Only another node may have a piece of them.
+    pub fn texts_not_overwritten(&self, keys: impl RangeBounds<u64>) -> impl Iterator<Item = u64> {
+        let shelves = self.shelves.range(keys);
+        shelves.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
+    }
+
     fn keepers(&self, setup: &Setup) -> BTreeSet<NodeId> {
         let patience = self.patience(setup);
         let out = &self.members.held().out;
@@ -294,6 +316,35 @@ impl Erasure {
                     piece => Answer::Piece(piece.map(|piece| piece.piece().clone())),
                 }
             }
+            Question::Versions(_) => Answer::Done,
+        }
+    }
+
+    /// Sends a heartbeat to each node. Those to keepers list the next page of versions.
+    fn send_heartbeats(&mut self, host: &mut Host<'_, Self>) {
+        if host.setup().has_bug(NEVER_COMPARES) {
+            return host.send_all(Message::Alive);
+        }
+
+        let mut shelves = self.shelves.range(self.next_listed.0..);
+        let page = shelves.by_ref().take(VERSIONS_MAX);
+        let page = page.filter(|(_, shelf)| shelf.has_version());
+        let page = Vec::from_iter(page.map(|(key, shelf)| (*key, shelf.finished)));
+        self.next_listed.0 = shelves.next().map_or(0, |(key, _)| *key);
+
+        let keepers = self.keepers(host.setup());
+        for peer in host.peers() {
+            if page.is_empty() || !keepers.contains(&peer) {
+                host.send(peer, Message::Alive);
+                continue;
+            }
+            let versions = Message::Ask {
+                round: Round::default(),
+                changes: 0,
+                key: 0,
+                question: Question::Versions(page.clone()),
+            };
+            host.send(peer, versions);
         }
     }
 
@@ -389,7 +440,11 @@ impl Erasure {
         // An excluded node may come to keep the log, and then only it can readmit itself.
         let back = heard.into_iter().chain([host.id()]).find(is_out);
         let gone = host.peers().find(|node| !is_out(node) && is_silent(node));
-        let changes = [back.map(Change::In), gone.map(Change::Out)];
+        let changes = if host.setup().has_bug(RETURNS_AFTER_REPAIRS) {
+            [back.map(Change::In), gone.map(Change::Out)]
+        } else {
+            [back.map(Change::Return), gone.map(Change::Leave)]
+        };
         let is_allowed = |change: &Change| members.allows(*change, host.setup());
         if let Some(change) = changes.into_iter().flatten().find(is_allowed)
             && self.members.keeps_log(host.id())
@@ -402,7 +457,11 @@ impl Erasure {
     fn fill_gaps(&mut self, host: &mut Host<'_, Self>) {
         let running = self.operations.values().map(|operation| operation.key);
         let running: BTreeSet<u64> = running.collect();
-        let shelves = self.shelves.iter();
+
+        // A large store is searched page by page, as its heartbeats list it.
+        let is_paged = !host.setup().has_bug(NEVER_COMPARES);
+        let page = if is_paged { VERSIONS_MAX } else { usize::MAX };
+        let shelves = self.shelves.range(self.next_listed.0..).take(page);
         let gaps = shelves.filter(|(key, shelf)| shelf.lacks_a_piece() && !running.contains(key));
         let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(REPAIRS_MAX).collect();
         for key in keys {
@@ -510,6 +569,7 @@ impl Protocol for Erasure {
             damaged,
             repairs: (None, BTreeSet::new()),
             back: BTreeSet::new(),
+            next_listed: HashedIfSet(0),
         };
         if !node.damaged.is_empty() {
             node.propose_change(Change::Damaged(host.id()), host);
@@ -528,6 +588,15 @@ impl Protocol for Erasure {
         }
         match message {
             Message::Alive => {}
+            // A version that is finished stays so under all keepers. The next beat fills the gaps.
+            Message::Ask {
+                question: Question::Versions(page),
+                ..
+            } => {
+                for (key, tag) in page {
+                    finish_version(key, self.shelves.entry(key).or_default(), tag, host);
+                }
+            }
             Message::Ask {
                 round,
                 changes,
@@ -556,7 +625,7 @@ impl Protocol for Erasure {
         match timer {
             Timer::Beat => {
                 host.set_timer(Timer::Beat, Span::Heartbeat);
-                host.send_all(Message::Alive);
+                self.send_heartbeats(host);
                 self.update_members(host);
                 self.repair(host);
             }
@@ -580,6 +649,10 @@ impl Protocol for Erasure {
     }
 
     const BUGS: &'static [Bug] = bugs::BUGS;
+    const FIXES: &'static [Fix] = bugs::FIXES;
+    /// With the default, no seed is long enough to exclude a node.
+    const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] =
+        &[(PATIENCE.name, &[PATIENCE.default, 2, 3])];
     const SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, PATIENCE, LOG, COMPACT];
 
     fn profiles() -> Vec<Profile> {
@@ -634,19 +707,10 @@ impl Protocol for Erasure {
 
     /// A node that is cut off may have the last pieces, so this needs all nodes.
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
-        for node in core.iter().filter(|_| core.len() == cluster.size()) {
-            let shown = cluster.believed(*node);
-            let gap = shown
-                .shelves
-                .iter()
-                .find(|(_, shelf)| shelf.lacks_a_piece());
-            if let Some((key, _)) =
-                gap.filter(|_| shown.keepers(model.setup_of(*node)).contains(node))
-            {
-                return Err(format!("{node} has no piece of text {key}"));
-            }
+        if core.len() < cluster.size() {
+            return Ok(());
         }
-        Ok(())
+        properties::every_keeper_has_its_pieces(model, cluster)
     }
 
     fn repairs(&self, setup: &Setup) -> bool {

@@ -1,9 +1,11 @@
 //! The agreement of all nodes, through a log, on which of them keep pieces.
 //!
-//! Only one node leaves or returns at a time, and the next change waits until all missing pieces
-//! are restored. So a read still finds enough pieces of earlier writes: quorums of ⌈(n + k) / 2⌉
-//! before the change and ⌈(n - 1 + k) / 2⌉ after it have k nodes in common. A node that has just
-//! left may return at once, because this restores the previous state.
+//! Only one node leaves or returns at a time. So a read still finds enough pieces of earlier writes:
+//! quorums of ⌈(n + k) / 2⌉ before the change and ⌈(n - 1 + k) / 2⌉ after it have k nodes in common.
+//!
+//! A node leaves only when all missing pieces are restored. A return must not wait for that, because
+//! the repairs may need the node. It is safe at once if it restores the previous state, or if a
+//! quorum lacks fewer than k keepers: at least k of them know each finished version.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +17,18 @@ use super::piece_holders;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// The node was silent for too long.
+    /// In logs of earlier releases, which must keep their meaning: the node was silent.
     Out(NodeId),
-    /// The node has returned.
+    /// The same: the node has returned.
     In(NodeId),
     /// The node's disk has damaged pieces.
     Damaged(NodeId),
     /// Since this change, the node has repaired all texts that it knows.
     Repaired(u64, NodeId),
+    /// The node was silent for too long.
+    Leave(NodeId),
+    /// The node has returned.
+    Return(NodeId),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -48,7 +54,9 @@ impl Members {
 
     pub fn allows(&self, change: Change, setup: &Setup) -> bool {
         let places = piece_holders(setup);
+        let data = Code::from_setup(setup).data;
         let keepers = places.iter().filter(|node| !self.out.contains(node));
+        let count = keepers.clone().count();
         let mut waits = keepers.filter(|node| !self.has_repaired(**node));
         match change {
             Change::Repaired(changes, _) => changes == self.changes,
@@ -63,6 +71,17 @@ impl Members {
             Change::In(node) => {
                 self.out.contains(&node) && (self.gone == Some(node) || waits.next().is_none())
             }
+            // A single keeper is the only one to know its texts, until it has repaired them for
+            // another. So one is left alone only if there are just two, and both know all.
+            Change::Leave(node) => {
+                let is_spare = count > 2 || places.len() == 2 && self.has_repaired(node);
+                is_spare && self.allows(Change::Out(node), setup)
+            }
+            Change::Return(node) => {
+                let beyond_quorum = (count + 1 - data) / 2;
+                self.out.contains(&node) && beyond_quorum < data
+                    || self.allows(Change::In(node), setup)
+            }
         }
     }
 
@@ -74,11 +93,11 @@ impl Members {
             }
             // All nodes write the texts that they know again, and repeat their open operations.
             Change::Damaged(_) => {}
-            Change::Out(node) => {
+            Change::Out(node) | Change::Leave(node) => {
                 self.out.insert(node);
                 self.gone = Some(node);
             }
-            Change::In(node) => {
+            Change::In(node) | Change::Return(node) => {
                 self.out.remove(&node);
                 self.gone = None;
             }

@@ -29,6 +29,8 @@ pub enum Question {
     Finish(Tag),
     /// The same, and return your piece.
     Fetch(Tag),
+    /// The finished version of each of these texts, if any. It is a heartbeat, and gets no answer.
+    Versions(Vec<(u64, Tag)>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -61,6 +61,16 @@ impl PieceStore {
         self.finished != Tag::default() && !self.kept.contains_key(&self.finished)
     }
 
+    /// Whether a write has come here, finished or not.
+    pub(super) fn has_version(&self) -> bool {
+        self.finished != Tag::default() || !self.kept.is_empty()
+    }
+
+    /// Whether a second write has finished.
+    pub(super) fn is_overwritten(&self) -> bool {
+        self.finished.number > 1
+    }
+
     /// Drops damaged pieces, and returns their versions.
     pub(super) fn scrub(&mut self) -> Vec<Tag> {
         let damaged = self.kept.extract_if(.., |_, piece| !piece.is_intact());

@@ -61,6 +61,33 @@ fn enough_pieces(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgemen
     }
 }
 
+/// A node cannot tell by itself what it has missed, so the newest versions are those of all disks.
+pub(super) fn every_keeper_has_its_pieces(
+    model: &Model<Erasure>,
+    cluster: &Cluster<Erasure>,
+) -> Judgement {
+    let mut newest: BTreeMap<u64, Tag> = BTreeMap::new();
+    for (key, shelf) in cluster.nodes().flat_map(|id| &cluster.durable(id).shelves) {
+        let known = newest.entry(*key).or_default();
+        *known = shelf.finished.max(*known);
+    }
+    newest.retain(|_, tag| *tag != Tag::default());
+
+    let is_keeper = |node: &NodeId| {
+        let keepers = cluster.believed(*node).keepers(model.setup_of(*node));
+        keepers.contains(node)
+    };
+    for node in cluster.nodes().filter(is_keeper) {
+        for (key, tag) in &newest {
+            let shelf = cluster.durable(node).shelves.get(key);
+            if !shelf.is_some_and(|shelf| shelf.kept.contains_key(tag)) {
+                return Err(format!("{node} has no piece of text {key}"));
+            }
+        }
+    }
+    Ok(())
+}
+
 fn same_keepers(
     model: &Model<Erasure>,
     cluster: &Cluster<Erasure>,
