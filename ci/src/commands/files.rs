@@ -219,14 +219,24 @@ impl FilesClient {
     }
 
     async fn write(&mut self, bytes: &[u8], part: &str, remote: &str) -> anyhow::Result<()> {
+        let mut length = 0;
         for bytes in bytes.chunks(CHUNK_BYTES) {
-            let call = TreeCall::Append {
-                path: part.to_owned(),
-                // File contents are strings, so bytes need an encoding.
-                text: STANDARD.encode(bytes) + "\n",
-            };
-            self.change(call, part).await?;
+            // File contents are strings, so bytes need an encoding.
+            let text = STANDARD.encode(bytes) + "\n";
+            let (path, behind) = (part.to_owned(), length);
+            length += text.len() as u64;
+
+            // An append creates a file that is missing, which would then lack its beginning.
+            match self.call(TreeCall::Append { path, text }).await? {
+                TreeReturn::Behind(found) if found != behind => {
+                    refuse!(
+                        "{part} was deleted or changed while it was written; put {remote} again"
+                    )
+                }
+                other => check_return(&other, part)?,
+            }
         }
+
         let (from, to) = (part.to_owned(), remote.to_owned());
         self.change(TreeCall::Rename { from, to }, remote).await
     }

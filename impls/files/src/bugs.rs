@@ -1,8 +1,22 @@
 //! The wrong versions of the file system, each a guarded expression at the rule that it breaks.
 
-use tribunal_own::Bug;
+use tribunal_erasure::Erasure;
+use tribunal_own::later_bugs::LaterBug;
+use tribunal_own::{Bug, Fix, LEFT_BEHIND, Protocol};
 
 const LINEARIZABILITY: &str = "Linearizability";
+
+pub(super) const KEEPS_ORPHANS: LaterBug = LaterBug::new(12, "keeps-orphans");
+
+pub(super) const FIXES: &[Fix] = &[
+    Erasure::FIXES[0],
+    Erasure::FIXES[1],
+    Fix {
+        bug: KEEPS_ORPHANS,
+        since: 3,
+        about: "a chunk that no file had was never freed",
+    },
+];
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
@@ -40,4 +54,9 @@ pub(super) const BUGS: &[Bug] = &[
             "a folder can be moved into itself, where no path leads to it any more",
             LINEARIZABILITY,
         ).with_source("POSIX, rename(): EINVAL if the new path is below the old one"),
+    Bug { hosts: &["simulate"], ..Bug::new(
+            "keeps-orphans",
+            "a chunk is never freed if its append fails, or if its node crashes before it is named",
+            LEFT_BEHIND,
+        ).with_source("Ghemawat, Gobioff and Leung, \"The Google File System\", 2003, §4.4: garbage collection removes such chunks") },
 ];

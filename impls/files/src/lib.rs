@@ -3,7 +3,8 @@
 //! The paths, and the chunks of each file, are in a log that Raft replicates. The chunks are texts
 //! in an erasure-coded store ([`tribunal_erasure`]), which watches its nodes, and spreads the
 //! pieces over them by consistent hashing ([`tribunal_own::ring`]). A chunk never changes, and is written
-//! before its name: an append stores a chunk, and then adds it to the list of the file.
+//! before its name: an append stores a chunk, and then adds it to the list of the file. The node
+//! that wrote a chunk frees it once no file has it.
 //!
 //! # Start here
 //!
@@ -26,20 +27,24 @@
 
 mod bugs;
 pub mod namespace;
+mod orphans;
 pub mod tree;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tribunal_own::later_bugs::HashedIfSet;
 use tribunal_own::objects::{Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Bounds, Bug, CallOf, Cluster, Disk, Embeds, Host, Limit, Node, NodeId, Outcome, Outcomes,
-    Profile, Property, Protocol, Registration, Replicated, RequestId, Setting, Setup, Subprotocol,
-    beginning_with,
+    Bounds, Bug, CallOf, Cluster, Disk, Embeds, Fix, Host, Judgement, Limit, Model, Node, NodeId,
+    Outcome, Outcomes, Profile, Property, Protocol, Registration, Replicated, RequestId, Setting,
+    Setup, Subprotocol, beginning_with,
 };
 
+use self::bugs::KEEPS_ORPHANS;
 use self::namespace::{Chunk, NameCall, NameReturn, Namespace};
+use self::orphans::Sweep;
 use self::tree::{DELETED, FOLDERS, REMOVED, Tree, TreeCall, TreeReturn};
 use tribunal_erasure::texts::TextCall;
 use tribunal_erasure::{self as erasure, Erasure, KEEPERS, PARITY, PATIENCE, tolerated_failures};
@@ -112,7 +117,15 @@ enum FileTask {
     Naming(RequestId),
     /// Chunks are being read: the length of each, and its text once it has arrived.
     Reading(RequestId, Vec<(u64, Option<String>)>),
+    /// A call to the names is open, only to bring the copy up to date.
+    CatchingUp,
 }
+
+/// In place of a job and a place, for calls to the chunks whose outcome nobody needs.
+const NO_JOB: (u64, usize) = (0, 0);
+
+/// The highest bits of a chunk's key are the node that wrote it.
+const OWNER_SHIFT: u32 = 56;
 
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -125,6 +138,7 @@ pub struct Files {
     asked: u64,
     /// The open calls to the chunks: the job, and the place in the file.
     waits: BTreeMap<RequestId, (u64, usize)>,
+    sweep: HashedIfSet<Sweep>,
 }
 
 impl Files {
@@ -142,7 +156,7 @@ impl Files {
         }
         self.written += 1;
         Chunk {
-            key: u64::from(host.id().0) << 56 | self.starts << 32 | self.written,
+            key: u64::from(host.id().0) << OWNER_SHIFT | self.starts << 32 | self.written,
             length: text.len() as u64,
         }
     }
@@ -156,18 +170,14 @@ impl Files {
     fn call_chunk(
         &mut self,
         (job, place): (u64, usize),
-        chunk: Chunk,
+        key: u64,
         call: TextCall,
         host: &mut Host<'_, Self>,
     ) {
         self.asked += 1;
         let id = RequestId(self.asked);
         self.waits.insert(id, (job, place));
-        let call = KeyedCall {
-            key: chunk.key,
-            call,
-        };
-        let outcomes = self.chunks.on_request(id, call, host);
+        let outcomes = self.chunks.on_request(id, KeyedCall { key, call }, host);
         self.on_chunk_outcomes(outcomes, host);
     }
 
@@ -176,13 +186,15 @@ impl Files {
             let Some(FileTask::Naming(request)) = self.jobs.remove(&job) else {
                 continue;
             };
+            self.end_append(request, &outcome, host);
+
             match outcome {
                 Outcome::Ok(NameReturn::Told(reply)) => host.answer(request, reply),
                 Outcome::Ok(NameReturn::Chunks(chunks)) => self.read_chunks(request, chunks, host),
                 Outcome::Ok(NameReturn::Deleted(chunks)) => {
                     host.answer(request, TreeReturn::Done);
                     for chunk in chunks {
-                        self.call_chunk((0, 0), chunk, TextCall::Write(String::new()), host);
+                        self.free(chunk.key, host);
                     }
                 }
                 Outcome::Never(why) => host.refuse(request, &why),
@@ -199,7 +211,7 @@ impl Files {
         let missing = chunks.iter().map(|chunk| (chunk.length, None));
         let job = self.add_task(FileTask::Reading(request, missing.collect()));
         for (place, chunk) in chunks.into_iter().enumerate() {
-            self.call_chunk((job, place), chunk, TextCall::Read, host);
+            self.call_chunk((job, place), chunk.key, TextCall::Read, host);
         }
     }
 
@@ -244,6 +256,10 @@ impl Files {
         host: &mut Host<'_, Self>,
     ) {
         let chunk = self.new_chunk(&text, host);
+        if !host.setup().has_bug(KEEPS_ORPHANS) {
+            self.sweep.0.appending.insert(request, chunk.key);
+        }
+
         let call = match host.bug() {
             Some("appends-to-what-it-knew") => {
                 let tree = self.names.held().get(&key);
@@ -256,10 +272,10 @@ impl Files {
         let call = KeyedCall { key, call };
         if host.is("names-before-chunks") {
             self.call_names(request, call, host);
-            return self.call_chunk((0, 0), chunk, TextCall::Write(text), host);
+            return self.call_chunk(NO_JOB, chunk.key, TextCall::Write(text), host);
         }
         let job = self.add_task(FileTask::Writing(request, call));
-        self.call_chunk((job, 0), chunk, TextCall::Write(text), host);
+        self.call_chunk((job, 0), chunk.key, TextCall::Write(text), host);
     }
 }
 
@@ -281,6 +297,7 @@ impl Protocol for Files {
             jobs: BTreeMap::new(),
             asked: 0,
             waits: BTreeMap::new(),
+            sweep: HashedIfSet::default(),
         }
     }
 
@@ -341,6 +358,9 @@ impl Protocol for Files {
             Timer::Chunks(timer) => {
                 let outcomes = self.chunks.on_timer(timer, host);
                 self.on_chunk_outcomes(outcomes, host);
+                if timer == erasure::Timer::Beat && !host.setup().has_bug(KEEPS_ORPHANS) {
+                    self.sweep(host);
+                }
             }
         }
     }
@@ -372,6 +392,7 @@ impl Protocol for Files {
     }
 
     const BUGS: &'static [Bug] = bugs::BUGS;
+    const FIXES: &'static [Fix] = bugs::FIXES;
     const SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, PATIENCE, LOG, COMPACT];
 
     /// The log and the chunks are on a single node, because both have checks of their own.
@@ -419,6 +440,14 @@ impl Protocol for Files {
 
     fn is_enough(setup: &Setup, core: &[NodeId]) -> bool {
         Erasure::is_enough(setup, core)
+    }
+
+    /// Only the node that wrote a chunk can free it, so this needs all nodes.
+    fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
+        if core.len() < cluster.size() {
+            return Ok(());
+        }
+        orphans::disks_have_the_chunks_of_files(model, cluster)
     }
 
     const HAS_LEADERS: bool = true;

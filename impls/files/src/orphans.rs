@@ -1,0 +1,123 @@
+//! Frees the chunks that no file has (Ghemawat, Gobioff and Leung 2003, §4.4).
+//!
+//! An append can fail after its chunk is written, and a node can crash in the middle of an append or
+//! a delete. Only the node that wrote a chunk can give it a name. So that node knows when this can
+//! no longer happen: the append has ended, or belongs to an earlier start whose calls are all in its
+//! copy of the names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tribunal_erasure::KEEPERS;
+use tribunal_erasure::texts::TextCall;
+use tribunal_own::objects::KeyedCall;
+use tribunal_own::{Cluster, Host, Judgement, Model, NodeId, Outcome, RequestId};
+
+use super::namespace::{NameCall, NameReturn, Namespace};
+use super::tree::TreeReturn;
+use super::{FileTask, Files, NO_JOB, OWNER_SHIFT};
+
+/// A sweep looks at all chunks, so the next one waits a beat for each so many of them.
+const CHUNKS_PER_BEAT: usize = 1000;
+
+/// The most chunks that one sweep frees.
+const FREED_MAX: usize = 256;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Sweep {
+    /// The chunk of each open append.
+    pub(super) appending: BTreeMap<RequestId, u64>,
+    beats_to_wait: usize,
+}
+
+impl Files {
+    /// Replaces a chunk with an empty text. The store cannot forget a key, or a late piece would
+    /// bring it back.
+    pub(super) fn free(&mut self, chunk: u64, host: &mut Host<'_, Self>) {
+        self.call_chunk(NO_JOB, chunk, TextCall::Write(String::new()), host);
+    }
+
+    /// If the request was an append that has failed, frees its chunk.
+    pub(super) fn end_append(
+        &mut self,
+        request: RequestId,
+        outcome: &Outcome<NameReturn>,
+        host: &mut Host<'_, Self>,
+    ) {
+        let may_be_named = matches!(
+            outcome,
+            Outcome::Ok(NameReturn::Told(TreeReturn::Behind(_))) | Outcome::Unknown(_)
+        );
+        if let Some(chunk) = self.sweep.0.appending.remove(&request)
+            && !may_be_named
+        {
+            self.free(chunk, host);
+        }
+    }
+
+    /// Looks for orphans among the node's own chunks, unless earlier ones are still being freed.
+    pub(super) fn sweep(&mut self, host: &mut Host<'_, Self>) {
+        if self.sweep.0.beats_to_wait > 0 {
+            self.sweep.0.beats_to_wait -= 1;
+            return;
+        }
+        let is_freeing = self.waits.values().any(|job| *job == NO_JOB);
+        if is_freeing || self.jobs.values().any(|job| *job == FileTask::CatchingUp) {
+            return;
+        }
+
+        let mut in_use = self.named_chunks();
+        in_use.extend(self.sweep.0.appending.values());
+        let first = u64::from(host.id().0) << OWNER_SHIFT;
+        let own = first..=first + ((1 << OWNER_SHIFT) - 1);
+        let written = self.chunks.texts_not_overwritten(own);
+        let orphans = Vec::from_iter(written.filter(|it| !in_use.contains(it)).take(FREED_MAX));
+
+        let looked_at = in_use.len().max(self.written as usize);
+        self.sweep.0.beats_to_wait = looked_at / CHUNKS_PER_BEAT;
+        if !orphans.is_empty() && !self.names.shows_earlier_calls(host.id()) {
+            return self.catch_up(host);
+        }
+        for chunk in orphans {
+            self.free(chunk, host);
+        }
+    }
+
+    fn catch_up(&mut self, host: &mut Host<'_, Self>) {
+        let job = self.add_task(FileTask::CatchingUp);
+        let call = KeyedCall {
+            key: 0,
+            call: NameCall::Look(String::new()),
+        };
+        let outcomes = self.names.on_request(RequestId(job), call, host);
+        self.on_name_outcomes(outcomes, host);
+    }
+
+    fn named_chunks(&self) -> BTreeSet<u64> {
+        let chunks = self.names.held().values().flat_map(Namespace::all_chunks);
+        chunks.map(|chunk| chunk.key).collect()
+    }
+}
+
+/// Compares the disks with the newest names: no chunk of a file is freed, and all others are.
+pub(super) fn disks_have_the_chunks_of_files(
+    model: &Model<Files>,
+    cluster: &Cluster<Files>,
+) -> Judgement {
+    let nodes = cluster.nodes().map(|node| cluster.believed(node));
+    let newest = nodes.max_by_key(|node| node.names.applied());
+    let named = newest.map(|node| node.named_chunks()).unwrap_or_default();
+    let on_disk = |node| cluster.durable(node).chunks.texts_written_once();
+    let stored: BTreeSet<u64> = cluster.nodes().flat_map(on_disk).collect();
+
+    if let Some(chunk) = named.difference(&stored).next() {
+        return Err(format!("a file has chunk {chunk:x}, which was freed"));
+    }
+
+    // A node that keeps no pieces cannot list the chunks that it wrote before a crash.
+    let keepers = u64::from(model.setup_of(NodeId(1)).setting(KEEPERS.name));
+    let is_of_keeper = |chunk: &&u64| keepers == 0 || *chunk >> OWNER_SHIFT <= keepers;
+    match stored.difference(&named).find(is_of_keeper) {
+        Some(chunk) => Err(format!("chunk {chunk:x} is on a disk, but in no file")),
+        None => Ok(()),
+    }
+}
