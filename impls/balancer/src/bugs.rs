@@ -1,8 +1,17 @@
 //! The wrong versions of the balancer, each a guarded expression at the rule that it breaks.
 
-use tribunal_own::Bug;
+use tribunal_own::later_bugs::LaterBug;
+use tribunal_own::{Bug, Fix};
 
 const LINEARIZABILITY: &str = "Linearizability";
+
+pub(super) const RETRY_MOVES_KEY: LaterBug = LaterBug::new(10, "retry-moves-the-key");
+
+pub(super) const FIXES: &[Fix] = &[Fix {
+    bug: RETRY_MOVES_KEY,
+    since: 3,
+    about: "with consistent hashing, a retry went to another back end than its key's",
+}];
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
@@ -45,6 +54,11 @@ pub(super) const BUGS: &[Bug] = &[
             "a key belongs to the back end `hash % count`, so most keys move when one back end fails",
             "Least Movement",
         ).with_source("Karger et al. 1997, §1: consistent hashing prevents this"),
+    Bug::new(
+            "retry-moves-the-key",
+            "with consistent hashing, a slow request goes to the next back end, although its own is not suspected",
+            "A Key Has One Back End",
+        ).with_source("own: Tribunal's own balancer did this up to 0.5.0"),
     Bug {
         hosts: &["simulate"],
         ..Bug::new(

@@ -2,8 +2,8 @@
 //!
 //! Every node has two roles. As a front end, it receives requests from clients, and passes each to
 //! a back end that it does not suspect. As a back end, it executes requests on a store that all
-//! back ends share. A request without an answer goes to another back end with the same ticket, so
-//! that it is executed only once.
+//! back ends share. A request without an answer is sent again with the same ticket, so that it is
+//! executed only once.
 //!
 //! # Start here
 //!
@@ -36,11 +36,12 @@ use tribunal_own::failure_detector::FailureDetector;
 use tribunal_own::objects::{Counter, CounterCall, Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Bounds, Bug, Cluster, Disk, Embeds, Growth, Host, IS_ANSWERED, Judgement, Limit, Model, Node,
-    NodeId, Outcome, Outcomes, Profile, Property, Protocol, Registration, Replicated, RequestId,
-    Setting, Setup, Span, Subprotocol, settings,
+    Bounds, Bug, Cluster, Disk, Embeds, Fix, Growth, Host, IS_ANSWERED, Judgement, Limit, Model,
+    Node, NodeId, Outcome, Outcomes, Profile, Property, Protocol, Registration, Replicated,
+    RequestId, Setting, Setup, Span, Subprotocol, settings,
 };
 
+use self::bugs::RETRY_MOVES_KEY;
 use self::exactly_once::{ExactlyOnce, Ticket, Ticketed};
 pub use self::policy::{Policy, Turns, by_key};
 pub use tribunal_own::failure_detector;
@@ -141,6 +142,7 @@ impl Balancer {
     }
 
     /// Passes a new request to the back end that the policy chooses, and a retry to the next one.
+    /// With consistent hashing, a retry too goes to the back end of its key.
     fn dispatch(&mut self, number: u64, host: &mut Host<'_, Self>) {
         let Some(waiting) = self.waiting.get(&number) else {
             return;
@@ -149,18 +151,21 @@ impl Balancer {
         let nodes: Vec<NodeId> = host.nodes().collect();
         let mut free = nodes.clone();
         free.retain(|node| !self.is_suspected(*node, host));
-        let at = match previous == NodeId::default() {
-            true => {
-                let mut busy: BTreeMap<NodeId, u64> = BTreeMap::new();
-                for waiting in self.waiting.values() {
-                    *busy.entry(waiting.at).or_default() += 1;
-                }
-                let draw = (host.id(), self.starts, number);
-                let policy = Policy::from_host(host);
-                self.turns.next(policy, &nodes, &free, &busy, key, draw)
+
+        let policy = Policy::from_host(host);
+        let at = if previous == NodeId::default() {
+            let mut busy: BTreeMap<NodeId, u64> = BTreeMap::new();
+            for waiting in self.waiting.values() {
+                *busy.entry(waiting.at).or_default() += 1;
             }
-            false => *free.iter().find(|id| **id > previous).unwrap_or(&free[0]),
+            let draw = (host.id(), self.starts, number);
+            self.turns.next(policy, &nodes, &free, &busy, key, draw)
+        } else if policy.is_by_key() && !host.setup().has_bug(RETRY_MOVES_KEY) {
+            by_key(key, &nodes, &free, host.bug())
+        } else {
+            *free.iter().find(|id| **id > previous).unwrap_or(&free[0])
         };
+
         let Some(waiting) = self.waiting.get_mut(&number) else {
             return;
         };
@@ -327,6 +332,7 @@ impl Protocol for Balancer {
     }
 
     const BUGS: &'static [Bug] = bugs::BUGS;
+    const FIXES: &'static [Fix] = bugs::FIXES;
     const SETTINGS: &'static [Setting] = &[POLICY, WEIGHT, PATIENCE, LOG, COMPACT];
 
     fn profiles() -> Vec<Profile> {
@@ -340,6 +346,7 @@ impl Protocol for Balancer {
         };
         let weight = bounds(3, 2, 2, 0).with_setting(Self::SETTINGS, WEIGHT.name, 2);
         let raft = bounds(3, 1, 1, 1).with_setting(Self::SETTINGS, LOG.name, 1);
+        let slow = bounds(3, 4, 1, 1).with_setting(Self::SETTINGS, PATIENCE.name, 2);
         let copies = bounds(2, 1, 2, 0).with(Limit::Crashes, 1);
         vec![
             Profile::new("copies", copies.with(Limit::Duplicates, 1))
@@ -352,6 +359,7 @@ impl Protocol for Balancer {
             Profile::new("least", bounds(3, 3, 2, 0)).finds("a busy back end gets more requests"),
             Profile::new("key", bounds(3, 4, 1, 2).with(Limit::InFlight, 3))
                 .finds("too many keys move when a back end fails"),
+            Profile::new("slow", slow).finds("a key moves although no back end is suspected"),
             Profile::new("crash", bounds(3, 1, 2, 0).with(Limit::Crashes, 1))
                 .finds("a request is lost or repeated in a crash"),
             Profile::new("suspects", bounds(2, 1, 1, 1).with(Limit::Reads, 1))
@@ -400,6 +408,10 @@ impl Protocol for Balancer {
 
     fn copy(&self) -> Option<(u64, u64)> {
         self.store.copy()
+    }
+
+    fn served(&self) -> Option<u64> {
+        Some(self.served)
     }
 }
 

@@ -7,6 +7,9 @@ use tribunal_own::{Host, NodeId};
 
 use super::{Balancer, POLICY, WEIGHT};
 
+/// The number of the policy of consistent hashing.
+pub(super) const BY_KEY: u8 = 4;
+
 /// The policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
@@ -23,6 +26,10 @@ impl Policy {
             weight: host.setting(WEIGHT.name),
             bug: host.bug(),
         }
+    }
+
+    pub(super) fn is_by_key(self) -> bool {
+        self.number == BY_KEY
     }
 
     fn weight_of(self, node: NodeId) -> i64 {

@@ -1,8 +1,8 @@
 //! The properties of the balancer. The object checks the answers to clients separately.
 
-use tribunal_own::{Check, Cluster, Judgement, Model, NodeId, Property};
+use tribunal_own::{Check, Cluster, Judgement, Limit, Model, NodeId, Property};
 
-use super::policy::by_key;
+use super::policy::{BY_KEY, by_key};
 use super::{Balancer, PATIENCE, POLICY, WEIGHT};
 
 pub(super) fn properties() -> Vec<Property<Balancer>> {
@@ -26,6 +26,11 @@ pub(super) fn properties() -> Vec<Property<Balancer>> {
             "Least Movement",
             "with policy 4, a key moves to another back end only if its own is suspected",
             Check::Node(least_movement),
+        ),
+        Property::always(
+            "A Key Has One Back End",
+            "with policy 4, in a search with too few timers for a suspicion, the store's log has each key only from its own back end",
+            one_back_end,
         ),
     ]
 }
@@ -98,7 +103,7 @@ fn least_to_do(model: &Model<Balancer>, before: Option<&Balancer>, after: &Balan
 }
 
 fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeId) -> Judgement {
-    let is_by_key = setting(model, node, POLICY.name) == 4;
+    let is_by_key = setting(model, node, POLICY.name) == BY_KEY;
     let Some(front) = cluster.shown(node).filter(|_| is_by_key) else {
         return Ok(());
     };
@@ -116,6 +121,30 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
         if before != after && free.contains(&before) {
             return Err(format!(
                 "key {key} moves from {before} to {after}, and {before} is there"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Judged by the disk of the store, which shows who has executed each request.
+fn one_back_end(model: &Model<Balancer>, cluster: &Cluster<Balancer>) -> Judgement {
+    let first = NodeId(1);
+    // A seed has timers without end, whatever its bounds say.
+    let timers = model.bounds().get(Limit::Timers);
+    let may_suspect =
+        timers.max(cluster.left(Limit::Timers)) >= setting(model, first, PATIENCE.name);
+    if may_suspect || setting(model, first, POLICY.name) != BY_KEY {
+        return Ok(());
+    }
+
+    let nodes: Vec<NodeId> = cluster.nodes().collect();
+    for (back_end, request) in cluster.durable(first).store.calls_in_single_log() {
+        let key = request.call.key;
+        let own = by_key(key, &nodes, &nodes, model.setup_of(first).bug);
+        if back_end != own {
+            return Err(format!(
+                "{back_end} has served key {key}, which belongs to {own}"
             ));
         }
     }
