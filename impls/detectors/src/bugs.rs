@@ -2,6 +2,10 @@
 //! which uses its variant of [`Wrong`].
 
 use tribunal_machine::bugs::wrong_versions;
+use tribunal_machine::later_bugs::LaterBug;
+
+/// Its mark is in the observer's `timeout`.
+pub(crate) const IGNORES_OLD_SUSPICION: LaterBug = LaterBug::new(0, "old-suspicion-ignored");
 
 wrong_versions! {
     /// The wrong versions of the heartbeat detector.
@@ -64,6 +68,12 @@ wrong_versions! {
 
     /// The wrong versions of the observer detector.
     pub const OBSERVER_BUGS = [
+        "old-suspicion-ignored" {
+            about: "a suspicion that names an old epoch is ignored, although a restarted node knows no other",
+            source: "own: Tribunal's own detector did this up to 0.5.0",
+            property: "Strong Completeness",
+            hosts: tribunal_machine::bugs::SEEDS,
+        }
         PatienceNotRenewed = "patience-not-renewed" {
             about: "after a node has chosen a new observer, it still counts the silence from the last poll of the old one",
             source: "own: the new observer is suspected before it can know of its role",
@@ -93,9 +103,11 @@ mod tests {
 
     #[test]
     fn the_catalogues_and_the_rules_are_of_one_mind() {
-        for bugs in [HEARTBEAT_BUGS, ACCRUAL_BUGS, OBSERVER_BUGS] {
+        for bugs in [HEARTBEAT_BUGS, ACCRUAL_BUGS] {
             tribunal_machine::bugs::check_catalogue(bugs, Wrong::named);
         }
+        let later = &[IGNORES_OLD_SUSPICION];
+        tribunal_machine::later_bugs::check_catalogue_with(OBSERVER_BUGS, Wrong::named, later);
         assert_eq!(Wrong::named("no-such-bug"), None);
     }
 }

@@ -16,13 +16,16 @@
 //!
 //! Links do not keep the order of suspicions, so every node counts its epochs. A suspicion names an
 //! epoch, and a node that learns that it is suspected begins a later one and announces it (an
-//! incarnation in SWIM, §4.2). Only the latest epoch counts, and in it a suspicion.
+//! incarnation in SWIM, §4.2). Only the latest epoch counts, and in it a suspicion. A restarted node
+//! knows only old epochs, so whoever gets such a suspicion polls the suspect and sees for itself.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::bugs::IGNORES_OLD_SUSPICION;
 use super::{Beat, DRIFT, NoRecord, SuspectSet, Suspects, Wrong, peers_of};
+use tribunal_machine::later_bugs::unmarked;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, Span, View,
 };
@@ -191,7 +194,7 @@ impl Observer {
 
     fn beat(&mut self, context: Context<'_, Self>, out: &mut ObserverOutputs) {
         let clock = context.clock.0;
-        let is_over = |since: u64| clock.saturating_sub(since) > context.config.timeout;
+        let is_over = |since: u64| clock.saturating_sub(since) > unmarked(context.config.timeout);
         let was_paused = is_over(self.beaten);
         self.beaten = clock;
         if was_paused {
@@ -270,13 +273,31 @@ impl Observer {
                 self.broadcast(self.alive_message(), out);
             }
             ObserverMessage::Suspect { node, epoch } => {
-                if let Some(peer) = self.peers.get_mut(&node)
-                    && (epoch, true) > (peer.epoch, peer.suspected)
-                {
-                    (peer.epoch, peer.suspected) = (epoch, true);
-                    self.choose_observer(context, out);
-                }
+                self.on_suspicion(context, node, epoch, out)
             }
+        }
+    }
+
+    fn on_suspicion(
+        &mut self,
+        context: Context<'_, Self>,
+        node: NodeId,
+        epoch: u64,
+        out: &mut ObserverOutputs,
+    ) {
+        let Some(peer) = self.peers.get_mut(&node) else {
+            return;
+        };
+        if (epoch, true) > (peer.epoch, peer.suspected) {
+            (peer.epoch, peer.suspected) = (epoch, true);
+            return self.choose_observer(context, out);
+        }
+
+        // The node is a subject from now on, until a reply names another observer.
+        let is_ignored = IGNORES_OLD_SUSPICION.is_in(context.config.timeout);
+        if !peer.suspected && peer.replied.is_none() && !is_ignored {
+            peer.replied = Some(context.clock.0);
+            out.send_gated(node, ObserverMessage::Poll, Gate::Now);
         }
     }
 

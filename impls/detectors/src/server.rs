@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::bugs::IGNORES_OLD_SUSPICION;
 use crate::{
     ACCRUAL_BUGS, Accrual, AccrualSettings, Config, HEARTBEAT_BUGS, Heartbeat, OBSERVER_BUGS,
     Observer, ObserverConfig, PHI_MAX, Pulse, SuspectSet, Suspects, SuspicionRule, Timeouts, Wrong,
@@ -9,6 +10,7 @@ use crate::{
 use serde_json::Value as Json;
 
 use tribunal_machine::Machine;
+use tribunal_machine::later_bugs::{LaterBug, unmarked};
 use tribunal_runtime::adapter::{Client, ClientOptions, NodePlan};
 use tribunal_runtime::client::{SUSPECTS, SuspectsClient};
 use tribunal_runtime::service::{Body, Refusal, Service, one_field};
@@ -16,7 +18,7 @@ use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::{
     BuiltIn, ConfigError, ServerMachine, SuspicionTimeout, all_nodes, client_ports, wrong_version,
 };
-use tribunal_runtime::trace::NodeConfig;
+use tribunal_runtime::trace::{Fix, NodeConfig};
 
 /// The server of the heartbeat detector.
 pub static HEARTBEAT: BuiltIn =
@@ -185,18 +187,30 @@ impl ServerMachine for Observer {
         about: "longest wait for a reply, or for a poll from the observer (400)",
     }];
 
+    const FIXES: &'static [Fix] = &[Fix {
+        bug: IGNORES_OLD_SUSPICION,
+        since: 3,
+        about: "a suspicion that named an old epoch was ignored",
+    }];
+
+    fn restore_bug(config: &mut ObserverConfig, bug: LaterBug) {
+        config.timeout = bug.mark(config.timeout);
+    }
+
     fn config(role: &NodeConfig) -> Result<ObserverConfig, ConfigError> {
         let timeout = setting_or(role, TIMEOUT, TIMEOUT_MS)?;
-        Ok(ObserverConfig {
-            bug: wrong_version(role, OBSERVER_BUGS, Wrong::named)?,
-            ..ObserverConfig::new(role.node, all_nodes(role), timeout)
-        })
+        let mut config = ObserverConfig::new(role.node, all_nodes(role), timeout);
+        match LaterBug::named(&[IGNORES_OLD_SUSPICION], role.bug.as_deref()) {
+            Some(bug) => Self::restore_bug(&mut config, bug),
+            None => config.bug = wrong_version(role, OBSERVER_BUGS, Wrong::named)?,
+        }
+        Ok(config)
     }
 
     /// A node may choose each of the others as its observer before it finds a running one.
     fn silence(config: &ObserverConfig) -> Option<SuspicionTimeout> {
-        let others = config.peers.len() as u64;
-        Some(silence(config.timeout, others * config.timeout, false))
+        let (others, timeout) = (config.peers.len() as u64, unmarked(config.timeout));
+        Some(silence(timeout, others * timeout, false))
     }
 
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {

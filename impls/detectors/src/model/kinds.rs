@@ -1,5 +1,6 @@
 //! The settings and deadlines of each detector.
 
+use crate::bugs::IGNORES_OLD_SUSPICION;
 use crate::{
     ACCRUAL_BUGS, Accrual, AccrualSettings, Config, HEARTBEAT_BUGS, Heartbeat, OBSERVER_BUGS,
     Observer, ObserverConfig, PHI_MAX, Pulse, SuspicionRule, Timeouts, Wrong,
@@ -288,6 +289,12 @@ impl Detector for Observer {
         config
     }
 
+    fn seed_later_bug(config: &mut ObserverConfig, name: &str) {
+        if name == IGNORES_OLD_SUSPICION.name() {
+            config.timeout = IGNORES_OLD_SUSPICION.mark(config.timeout);
+        }
+    }
+
     fn refuses(bounds: &Bounds) -> Option<String> {
         let subjects = setting_of::<Self>(bounds, &SUBJECTS);
         let some = (1..u64::from(bounds.nodes)).contains(&subjects);
@@ -306,7 +313,10 @@ impl Detector for Observer {
         let others = bounds.nodes.saturating_sub(1);
         let halts = bounds.get(Limit::Halts);
         // A simulation does not count stops, so all nodes but one may stop.
-        let taken = u64::from(if halts == 0 { others } else { halts });
+        let stopped = if halts == 0 { others } else { halts };
+        // The suspicion of a restarted node takes one more turn, in which others see for themselves.
+        let second_hand = u8::from(bounds.get(Limit::Crashes) > 0 && stopped < others);
+        let taken = u64::from(stopped + second_hand);
         let patience = setting_of::<Self>(bounds, &TIMEOUT) + timing.period;
         Deadlines {
             detects: taken * patience + 2 * timing.clock_lead(),

@@ -30,7 +30,8 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::object::NoObject;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::system::{
-    ClientOp, Draft, Goal, ModelSystem, NodeEvent, Property, SeedParams, Synchrony, Violation,
+    ClientOp, Draft, Goal, Judgement, ModelSystem, NodeEvent, Property, SeedParams, Synchrony,
+    Violation,
 };
 
 /// The heartbeat detector, within bounds.
@@ -68,6 +69,12 @@ pub trait Detector: DetectorState {
 
     /// The configuration of a node.
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Self::Config;
+
+    /// Selects a wrong version that has no variant of [`Wrong`].
+    #[doc(hidden)]
+    fn seed_later_bug(config: &mut Self::Config, name: &str) {
+        let _ = (config, name);
+    }
 
     /// The deadlines of the detector's guarantees.
     fn promise(bounds: &Bounds) -> Deadlines;
@@ -161,7 +168,7 @@ impl Timing {
 #[derive(Clone, Debug)]
 pub struct DetectorSystem<D> {
     bounds: Bounds,
-    bug: Option<Wrong>,
+    bug: Option<&'static str>,
     timing: Timing,
     deadlines: Deadlines,
     detector: PhantomData<fn() -> D>,
@@ -247,7 +254,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         DetectorSystem {
             bounds: *bounds,
-            bug: bug.and_then(Wrong::named),
+            bug,
             timing: Timing::from_bounds::<D>(bounds),
             deadlines: D::promise(bounds),
             detector: PhantomData,
@@ -255,7 +262,9 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
     }
 
     fn config(&self, node: NodeId) -> D::Config {
-        D::config(node, &self.bounds, self.bug)
+        let mut config = D::config(node, &self.bounds, self.bug.and_then(Wrong::named));
+        D::seed_later_bug(&mut config, self.bug.unwrap_or_default());
+        config
     }
 
     fn plan(&self) -> Vec<ClientOp<()>> {
@@ -332,6 +341,27 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
     /// A single running node can report its suspicions.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.iter().any(|node| !cluster.is_halted(*node))
+    }
+
+    /// A seed often ends before the deadline for the last stop. This lets it go on until then.
+    fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
+        // Time waits for every node that has not stopped.
+        if !cluster.running().all(|node| core.contains(&node)) {
+            return Ok(());
+        }
+
+        let watchers = cluster.running().filter(|it| D::watches(&self.bounds, *it));
+        for node in watchers {
+            let mut stopped = cluster.nodes().filter(|peer| cluster.is_halted(*peer));
+            if let Some(peer) = stopped.find(|peer| !cluster.believed(node).is_suspected(*peer)) {
+                return Err(format!("{node} does not suspect {peer}, which has stopped"));
+            }
+        }
+        Ok(())
+    }
+
+    fn longest_wait(&self) -> u64 {
+        self.timing.stable_from + self.deadlines.detects
     }
 
     fn describe(&self, _: NodeId, machine: &D, (): &()) -> String {
