@@ -25,6 +25,7 @@
 //! | `ranking` | the pairs of moment and fault that are most worth a try |
 //! | `drills` | common moments that need many kills: rollovers, and the syncs of a catch-up |
 //! | `ladder` | outages that grow longer until they show something new |
+//! | `stretches` | a large state, many large values, and a long silent cut |
 //! | `overhead` | the time of runs outside their load, which decides how long a load is |
 //! | `intent`, `pace`, `schedules` | the purpose of a run, its times, and its faults |
 
@@ -37,6 +38,7 @@ mod pace;
 mod ranking;
 mod schedules;
 mod sightings;
+mod stretches;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -46,11 +48,12 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tribunal_adapter::node_names::with_names;
 use tribunal_nemesis::schedule::{Schedule, stream};
-use tribunal_nemesis::{FaultKind, FaultScope, parse_node};
+use tribunal_nemesis::{FaultKind, FaultScope, netns, parse_node};
 use tribunal_plan::Plan;
 use tribunal_plan::scenarios::OnlyRandom;
 use tribunal_plan::series::{DrawnParts, FileWatch, SeriesState};
 use tribunal_plan::swarm::{DrawnPlan, Swarm};
+use tribunal_plan::types::NetKind;
 use tribunal_report::coverage::{Choice, DrawnOption};
 use tribunal_report::moment_memory::MomentMemory;
 use tribunal_report::moment_summary::MomentSummary;
@@ -61,6 +64,7 @@ use tribunal_report::summary::system_label;
 use tribunal_scripts::Playlist;
 use tribunal_scripts::scenarios::improvise;
 use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
 
 use self::drills::{DrillKind, DrillQueue};
@@ -70,6 +74,7 @@ use self::overhead::RunOverhead;
 use self::pace::SteeringPace;
 use self::ranking::AIMED_KINDS;
 use self::schedules::SteeredSchedule;
+use self::stretches::{STRETCH_TIME, Stretch, StretchQueue};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Turn {
@@ -149,6 +154,7 @@ pub struct Steering {
     /// The series of outages that is not over.
     ladder: Option<Ladder>,
     drills: DrillQueue,
+    stretches: StretchQueue,
     interception: Interception,
     overhead: RunOverhead,
     /// The time of the whole soak, and what is left of it.
@@ -232,6 +238,7 @@ impl Steering {
             } else {
                 None
             },
+            stretches: StretchQueue::new((usual.seed as usize).wrapping_add(part), limit),
             swarm,
             memory,
             file,
@@ -268,6 +275,13 @@ impl Steering {
                 intent: Intent::Opening,
                 ..ChosenRun::blind(drawn)
             };
+        }
+
+        let passed = self.limit - self.time_left;
+        while let Some(stretch) = self.stretches.take_due(passed, self.time_left) {
+            if let Some(run) = self.stretch(seed, stretch) {
+                return run;
+            }
         }
 
         let urgent = self.urgent_turns.pop_front();
@@ -425,6 +439,38 @@ impl Steering {
         })
     }
 
+    fn stretch(&self, seed: u64, stretch: Stretch) -> Option<ChosenRun> {
+        let usual = self.swarm.usual();
+        if self.memory.is_none() || !usual.time.can_grow {
+            return None;
+        }
+        let playlist = Playlist::new(vec![with_names(usual.system.names(), || {
+            stretch.write_script(usual)
+        })?]);
+        usual
+            .with_playlist(playlist.clone(), None)
+            .load_schedule()
+            .ok()?;
+
+        let load = LoadChoice {
+            workload: usual.load.workload.name.to_owned(),
+            sizes: stretch.sizes().to_string(),
+            settings: Vec::new(),
+        };
+        let drawn = self
+            .swarm
+            .steer(seed, &load, (&Schedule::default(), STRETCH_TIME))
+            .ok()?;
+        let mut plan = drawn.plan.with_playlist(playlist, None);
+        plan.load.pressure = Time::default();
+        Some(ChosenRun {
+            plan,
+            choices: drawn.choices,
+            schedule: None,
+            intent: Intent::Stretch,
+        })
+    }
+
     /// `None` if the run is not possible, as after a change to the manifest.
     fn steer(
         &self,
@@ -567,6 +613,16 @@ impl Steering {
             memory.join(other);
         }
         memory.write(&self.file)
+    }
+}
+
+/// Gives a soak the virtual network if it has time for the runs that need one, and this host allows it.
+pub fn prefer_switch(plan: &mut Plan, limit: Duration) {
+    let system = &mut plan.system;
+    let has_proxies = system.net == NetKind::Auto && system.info.is_built_in();
+    let has_stretches = plan.faults.is_default && plan.time.can_grow && limit / 2 >= STRETCH_TIME;
+    if has_proxies && has_stretches && (netns::is_inside() || netns::probe().is_ok()) {
+        system.net = NetKind::Switch;
     }
 }
 

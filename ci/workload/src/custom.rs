@@ -18,6 +18,10 @@ use super::{Judge, LoadParams, Workload, WorkloadInfo};
 /// How many calls are looked at to learn what they are called.
 const SAMPLED_CALLS: u64 = 64;
 
+/// Large calls share their keys, so that the log grows more than the object: a node digests all of that
+/// for each status.
+const LARGE_CALLS_PER_KEY: i64 = 64;
+
 /// The workload of a protocol, if it has one of its own. It is never freed.
 pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
     if added.asks.has_transactions {
@@ -145,6 +149,18 @@ impl Workload for CustomWorkload {
         let (key, _) = self.new_key();
         let calls = [(self.calls.change)(0), read];
         Some(calls.map(|call| op_on(call, Value::Int(key))))
+    }
+
+    fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
+        let (call, key) = match value {
+            _ if !self.calls.has_keys => return None,
+            Value::Text(text) => (
+                (self.calls.change_with)(&text)?,
+                key - key % LARGE_CALLS_PER_KEY,
+            ),
+            _ => ((self.calls.change)(0), key),
+        };
+        Some(op_on(call, Value::Int(key)))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -185,6 +185,13 @@ pub trait Workload: Send {
         unreachable!("key {key} is in no sample")
     }
 
+    /// A write of this number or text that no other operation meets, under a key that the workload never
+    /// uses. `None` if it has no such keys.
+    fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
+        let _ = (key, value);
+        None
+    }
+
     /// The jobs so far, if the workload has any. The run then waits for them.
     fn as_jobs(&mut self) -> Option<&mut Jobs> {
         None

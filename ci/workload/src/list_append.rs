@@ -98,6 +98,10 @@ impl Workload for ListAppend {
         txn(vec![self.write(key)])
     }
 
+    fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
+        Some(txn(vec![micro(self.change, key, value)]))
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.used().map(|key| txn(vec![read(key)])).collect()
     }

@@ -140,6 +140,10 @@ impl Workload for RegisterWorkload {
         op("write", key, Value::Int(self.next_value))
     }
 
+    fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
+        Some(op("write", key, value))
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.used().map(read).collect()
     }

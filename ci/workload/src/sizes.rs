@@ -73,13 +73,18 @@ impl Padding {
         if sizes == Sizes::Small {
             return None;
         }
-        let letter = |place| LETTERS[(mix(place) % LETTERS.len() as u64) as usize];
-        let letters = (0..2 << EXPONENT_MAX).map(letter).map(char::from).collect();
+        let letters = (0..2 << EXPONENT_MAX).map(letter_at).collect();
         Some(Padding {
             sizes,
             seed,
             letters,
         })
+    }
+
+    /// One of the longest texts that a system gets.
+    pub fn longest_text() -> String {
+        let letters = (0..(1 << EXPONENT_MAX) - 2).map(letter_at);
+        "0:".chars().chain(letters).collect()
     }
 
     /// The operation as the system gets it.
@@ -140,6 +145,10 @@ impl Padding {
             )),
         }
     }
+}
+
+fn letter_at(place: u64) -> char {
+    LETTERS[(mix(place) % LETTERS.len() as u64) as usize].into()
 }
 
 fn describe_damage(number: i64, written: &str, found: &str) -> Value {

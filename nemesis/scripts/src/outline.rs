@@ -265,7 +265,9 @@ impl<'a> DryRun<'a> {
             }
             (_, None) => return Ok(()),
             // These need no clients.
-            (Condition::WriteTraffic, Some(at)) => return self.names.nodes(at).map(drop),
+            (Condition::WriteTraffic | Condition::CatchUp, Some(at)) => {
+                return self.names.nodes(at).map(drop);
+            }
             (Condition::Writes(_), Some(at)) => {
                 (&mut self.outline.asked_nodes, self.names.nodes(at)?)
             }

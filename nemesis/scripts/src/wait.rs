@@ -13,7 +13,8 @@ use crate::step::{parse_flags, quote, write_option};
 
 const EXPECTED: &str = "expected `25 writes [at NODES]`, `3 requests at NODE`, `open-write [at NODE]`, \
                         `write-traffic at NODES`, `responses`, `success`, `failover`, \
-                        `survivors`, `effect`, `leader [at NODES]` or `log 'PATTERN' [at NODES]` after `await`";
+                        `survivors`, `5000 keys`, `100 MB`, `catch-up at NODES`, \
+                        `effect`, `leader [at NODES]` or `log 'PATTERN' [at NODES]` after `await`";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Wait {
@@ -42,11 +43,24 @@ pub enum Condition {
     Failover,
     /// Each node that is left serves, as the contract promises.
     Survivors,
+    /// The system has taken so much data that the workload does not know.
+    Ballast(Ballast),
+    /// Some replicas are close behind the others, while these go on.
+    CatchUp,
     /// The latest fault has taken effect.
     Effect,
     Leader,
     /// A node has logged such a line since the latest action of the script began.
     Log(LogPattern),
+}
+
+/// Writes that only make the system's state or its log large. The history does not have them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ballast {
+    /// A small value under each of so many new keys.
+    Keys(u64),
+    /// Large values.
+    Megabytes(u64),
 }
 
 #[derive(Parser)]
@@ -95,7 +109,7 @@ impl Condition {
     pub(crate) fn needs_load(self) -> bool {
         !matches!(
             self,
-            Condition::Effect | Condition::Leader | Condition::Log(_)
+            Condition::Ballast(_) | Condition::Effect | Condition::Leader | Condition::Log(_)
         )
     }
 
@@ -110,6 +124,9 @@ impl Condition {
             (["success"], false) => Condition::Success,
             (["failover"], false) => Condition::Failover,
             (["survivors"], false) => Condition::Survivors,
+            ([number, "keys"], false) => Condition::Ballast(Ballast::Keys(count(number)?)),
+            ([number, "MB"], false) => Condition::Ballast(Ballast::Megabytes(count(number)?)),
+            (["catch-up"], true) => Condition::CatchUp,
             (["effect"], false) => Condition::Effect,
             (["leader"], _) => Condition::Leader,
             _ => return None,
@@ -130,6 +147,9 @@ impl fmt::Display for Wait {
             Condition::Success => f.write_str("success"),
             Condition::Failover => f.write_str("failover"),
             Condition::Survivors => f.write_str("survivors"),
+            Condition::Ballast(Ballast::Keys(count)) => write!(f, "{count} keys"),
+            Condition::Ballast(Ballast::Megabytes(count)) => write!(f, "{count} MB"),
+            Condition::CatchUp => f.write_str("catch-up"),
             Condition::Effect => f.write_str("effect"),
             Condition::Leader => f.write_str("leader"),
             Condition::Log(pattern) => write!(f, "log {}", quote(pattern.as_str())),

@@ -279,6 +279,13 @@ impl OutputWatch {
             .applied_gap(service, node)
     }
 
+    /// The position of a node and that of the most advanced one, by their `applied` lines.
+    pub fn applied_progress(&self, node: Node) -> Option<(u64, u64)> {
+        let service = self.protocols.get(&node)?.service.as_deref();
+        let findings = self.shared.findings.lock();
+        findings.claims.applied_progress(service, node)
+    }
+
     pub fn has_broken_invariant(&self) -> bool {
         self.shared.findings.lock().claims.has_violation()
     }

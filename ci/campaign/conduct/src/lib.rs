@@ -18,7 +18,7 @@
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
-//! | [`recovery`], [`idle_followers`], [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
+//! | [`recovery`], [`idle_followers`], [`leaders`], [`shares`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 #![cfg(unix)]
@@ -50,9 +50,11 @@ mod rounds;
 mod scenarios;
 pub mod settling;
 mod shard_writes;
+mod shares;
 #[cfg(test)]
 mod testing;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
@@ -78,6 +80,7 @@ use self::jobs::JobWatch;
 use self::leaders::RoleLog;
 use self::machine::MachineWatch;
 use self::own_tests::OwnTests;
+use self::shares::SharePoller;
 
 /// A run that is under way.
 pub struct Conductor<'a> {
@@ -91,6 +94,7 @@ pub struct Conductor<'a> {
     nemesis: Option<Nemesis>,
     in_doubt: Option<NodePoller<DoubtTracker>>,
     leaders: Option<NodePoller<RoleLog>>,
+    shares: Option<SharePoller>,
     machine: MachineWatch,
     recovery_watch: JoinSet<()>,
     /// It comes last, so that it is dropped after everything that uses the nodes.
@@ -123,6 +127,7 @@ impl<'a> Conductor<'a> {
             nemesis: None,
             in_doubt: None,
             leaders: None,
+            shares: None,
             machine: MachineWatch::start(),
             running,
         })
@@ -191,6 +196,10 @@ impl<'a> Conductor<'a> {
 
         let live = Arc::clone(&self.running.live);
         let run = &live.run;
+        let served = match self.shares {
+            Some(poller) => poller.finish(run).await,
+            None => BTreeMap::new(),
+        };
         let program =
             tested_program::find(&self.plan.system.info, &*run.system, &run.plans[0]).await;
         // Nodes talk to each other while they shut down.
@@ -220,6 +229,7 @@ impl<'a> Conductor<'a> {
             troubles: run.system.troubles(),
             finished_jobs,
             side_services: side_services::describe_all(&live),
+            served,
         };
         let record = RunRecord {
             schedule: self.schedule,

@@ -24,6 +24,7 @@ use super::scenarios::LiveStage;
 use super::scenarios::journal::FaultJournal;
 use super::scenarios::supply::LoadSupply;
 use super::scenarios::tally::ScenarioTally;
+use super::shares::SharePoller;
 use super::{Conductor, flood, in_doubt, leaders, pressure, shard_writes};
 
 const PACE_STREAM: u64 = 0x7061_6365;
@@ -64,6 +65,7 @@ impl Conductor<'_> {
     pub(super) async fn run_load(&mut self, interrupt: &mut Interrupt) -> anyhow::Result<()> {
         let live = Arc::clone(&self.running.live);
         self.leaders = leaders::spawn_poller(&live).await;
+        self.shares = SharePoller::spawn(&live.run).await;
         tokio::select! {
             applied = pressure::apply(&self.plan, &live.run, self.live_check) => applied?,
             () = interrupt.wait() => {}

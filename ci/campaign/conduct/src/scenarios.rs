@@ -8,10 +8,13 @@
 //! | `stage` | the load as the player sees it |
 //! | `operator`, `step_process`, `log_watch` | the commands, starts and log lines of a script |
 //! | `failover`, `leader_claims` | the wait until other nodes have taken over |
+//! | `ballast`, `catch_up` | the writes that make a system large, and the wait for replicas |
 //! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
 //! | `journal`, `tally`, `summary_line` | the scripts and faults as they were played, and the result of each scenario |
 
+mod ballast;
 mod casting;
+mod catch_up;
 mod failover;
 mod failover_limits;
 mod generated;
@@ -76,6 +79,10 @@ pub struct LiveStage<'a> {
     summary: Option<SummaryLine>,
     survivors: Option<MinorityLoss>,
     missed_failovers: Vec<MissedFailover>,
+    /// Set if a replica has not gained on the others.
+    straggler: Option<Breakdown>,
+    /// The number of the next write of ballast.
+    next_ballast: u64,
     /// Set from a heal of everything until the next fault.
     healing: Option<Healing>,
     /// The time of the schedule at which the current round began, and its faults by id.
@@ -112,6 +119,8 @@ impl<'a> LiveStage<'a> {
             summary: None,
             survivors: None,
             missed_failovers: Vec::new(),
+            straggler: None,
+            next_ballast: 0,
             healing: None,
             round_began: Duration::ZERO,
             handles: BTreeMap::new(),
@@ -137,6 +146,7 @@ impl<'a> LiveStage<'a> {
 
         course.survivors = self.survivors;
         course.healing = self.healing.unwrap_or_default();
+        course.breakdown = course.breakdown.take().or(self.straggler);
         if let Some(MissedFailover { time, .. }) = self.missed_failovers.pop() {
             let after = Some("a fault".to_owned());
             course.breakdown.get_or_insert(Breakdown {
@@ -309,6 +319,7 @@ impl RoundStage for LiveStage<'_> {
             || self.operator.unmet.is_some()
             || self.operator.mistake.is_some()
             || self.abandonment.is_some()
+            || self.straggler.is_some()
             || self.healing.as_ref().is_some_and(|it| !it.complete())
             || self
                 .survivors

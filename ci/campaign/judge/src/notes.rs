@@ -1,6 +1,6 @@
 //! The notes next to the verdict of a run: things that a reader must know to trust it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::thread;
 
@@ -8,7 +8,7 @@ use tribunal_checker::model::Access;
 use tribunal_histories::Value;
 use tribunal_nemesis::report::LATE;
 use tribunal_nemesis::report::UNTESTED_DISKS;
-use tribunal_nemesis::{FaultReport, node_name};
+use tribunal_nemesis::{FaultReport, Node, node_name};
 use tribunal_plan::CONCURRENCY_MAX;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::messages;
@@ -66,6 +66,7 @@ pub fn collect(
     notes.extend(assertions::notes(&plan.system.info, record));
     notes.extend(invariants::notes(record));
     notes.extend(node_ends::restart_notes(&record.nodes.restarts));
+    notes.extend(shares_note(&record.nodes.served));
     notes.extend(record.nodes.troubles.iter().cloned());
     let operations = record.clients.meter.all.total();
     notes.extend(messages::summarize(folder, operations));
@@ -87,6 +88,22 @@ pub fn collect(
     let without_effect = ineffective_faults(&faults).into_iter();
     notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
     notes
+}
+
+fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {
+    let all: u64 = served.values().sum();
+    if all == 0 {
+        return None;
+    }
+    let share = |(node, count): (&Node, &u64)| {
+        format!(
+            "{} {:.0}%",
+            node_name(*node),
+            100.0 * *count as f64 / all as f64
+        )
+    };
+    let shares = joined(served.iter().map(share), ", ");
+    Some(format!("the back ends served {all} requests: {shares}"))
 }
 
 /// A power loss without any effect has a note of its own.
@@ -330,6 +347,16 @@ fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shares_are_shown_only_if_some_node_has_served() {
+        let note = shares_note(&[(1, 30), (2, 10), (3, 0)].into()).unwrap();
+        assert!(
+            note.ends_with("40 requests: n1 75%, n2 25%, n3 0%"),
+            "{note}"
+        );
+        assert_eq!(shares_note(&[(1, 0)].into()), None);
+    }
 
     #[test]
     fn more_clients_are_suggested_only_if_the_machine_has_room() {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tribunal_adapter::Invocation;
 use tribunal_adapter::manifest_schema::TestTable;
 use tribunal_catalog::SystemInfo;
 use tribunal_catalog::lookup::{self, NameKind};
@@ -43,6 +44,9 @@ const DEFAULT_TEST_TIMEOUT: Time = Time(Duration::from_secs(60));
 /// disturb a copy of itself, but the drivers of a template are meant to meet.
 const DEFAULT_PARALLEL: u16 = 1;
 const TEMPLATE_PARALLEL: u16 = 3;
+
+/// No workload comes this far, and a column of 32 bits still holds the keys after it.
+const FIRST_BALLAST_KEY: i64 = 1 << 30;
 
 const WORKLOAD_STREAM: u64 = 0x776f_726b_6c6f_6164;
 
@@ -182,6 +186,25 @@ impl LoadPlan {
             unsupported: self.unsupported.clone(),
             keys_from,
         })
+    }
+
+    /// The write of a script's ballast with this number, from 0: one of a number, or else of a long text.
+    /// `None` if the workload or the client has none.
+    pub fn ballast(
+        &self,
+        workload: &dyn Workload,
+        number: u64,
+        text: Option<&str>,
+    ) -> Option<Invocation> {
+        // The calls of a protocol of one's own tell by their types whether they take a text.
+        let takes_texts =
+            self.sizes != Sizes::Small || matches!(self.workload.object, ObjectKind::Custom(_));
+        let value = match text {
+            Some(_) if !takes_texts => return None,
+            Some(text) => text.into(),
+            None => 1.into(),
+        };
+        workload.ballast(FIRST_BALLAST_KEY + number as i64, value)
     }
 
     /// Fails if the user's model or clients have made a mistake.

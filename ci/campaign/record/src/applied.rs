@@ -17,16 +17,29 @@ pub struct AppliedLines {
     copies: u64,
     /// The number of entries at the last line of each node.
     last_lines: BTreeMap<Node, u64>,
+    /// The latest entry of each node, by its place among all.
+    positions: BTreeMap<Node, u64>,
 }
 
 impl AppliedLines {
-    /// `first` is the node that has applied this entry before, if any.
-    pub fn add(&mut self, node: Node, first: Option<Node>) {
+    /// `first` is the node that has applied this entry before, if any, with the entry's place. Returns
+    /// that place.
+    pub fn add(&mut self, node: Node, first: Option<(Node, u64)>) -> u64 {
         match first {
             None => self.entries += 1,
-            Some(first) => self.copies += u64::from(first != node),
+            Some((first, _)) => self.copies += u64::from(first != node),
         }
         self.last_lines.insert(node, self.entries);
+
+        let place = first.map_or(self.entries, |(_, place)| place);
+        self.positions.insert(node, place);
+        place
+    }
+
+    /// The place of a node's latest entry, and the number of all. `None` if only leaders log theirs.
+    pub fn progress_of(&self, node: Node) -> Option<(u64, u64)> {
+        let position = self.positions.get(&node).copied().unwrap_or(0);
+        (self.copies >= GAP_MIN).then_some((position, self.entries))
     }
 
     /// `None` if only leaders log their entries.
@@ -43,13 +56,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_slow_follower_has_no_gap_but_an_early_position() {
+        let mut lines = AppliedLines::default();
+        for entry in 1..=100 {
+            lines.add(1, None);
+            lines.add(2, Some((1, entry / 2)));
+        }
+        assert_eq!(
+            (lines.gap_of(2), lines.progress_of(2)),
+            (Some(0), Some((50, 100)))
+        );
+    }
+
+    #[test]
     fn a_gap_counts_only_where_followers_log_their_entries() {
         for (copies, expected) in [(30, [Some(70), Some(100)]), (1, [None, None])] {
             let mut lines = AppliedLines::default();
             for entry in 0..100 {
-                lines.add(1, None);
+                let place = lines.add(1, None);
                 if entry < copies {
-                    lines.add(2, Some(1));
+                    lines.add(2, Some((1, place)));
                 }
             }
             assert_eq!([2, 3].map(|node| lines.gap_of(node)), expected);

@@ -40,8 +40,8 @@ pub struct Claims {
     /// Whether old subjects make room for new ones instead. Nobody has asked for the check then, so it
     /// must not leave a long run unknown.
     pub keeps_only_recent: bool,
-    /// The first claim about each subject, with the hash of its value.
-    first: HashMap<Subject, (u64, Claim)>,
+    /// The first claim about each subject, with the hash of its value, and the place of an applied entry.
+    first: HashMap<Subject, (u64, Claim, u64)>,
     /// The highest term that each node has promised.
     promises: BTreeMap<Node, (u64, Claim)>,
     /// The first promise that was forgotten, and the lower term after it.
@@ -149,9 +149,14 @@ impl Claims {
             return;
         }
 
+        let mut place = 0;
         if statement.kind == ClaimKind::Applied && subject.shard.is_none() {
-            let first = self.first.get(&subject).map(|(_, claim)| claim.node);
-            self.applied
+            let first = self
+                .first
+                .get(&subject)
+                .map(|(_, claim, place)| (claim.node, *place));
+            place = self
+                .applied
                 .entry(subject.service.clone())
                 .or_default()
                 .add(statement.node, first);
@@ -182,7 +187,7 @@ impl Claims {
                 if self.long_value_bytes > LONG_VALUE_BYTES_MAX {
                     claim.value = excerpt(value, 0);
                 }
-                new.insert((hash, claim));
+                new.insert((hash, claim, place));
             }
             Entry::Occupied(known) if known.get().0 != hash => {
                 let mut claims = [known.get().1.clone(), claim()];
@@ -225,14 +230,21 @@ impl Claims {
         self.applied.get(&service.map(str::to_owned))?.gap_of(node)
     }
 
+    /// See [`AppliedLines::progress_of`].
+    pub fn applied_progress(&self, service: Option<&str>, node: Node) -> Option<(u64, u64)> {
+        self.applied
+            .get(&service.map(str::to_owned))?
+            .progress_of(node)
+    }
+
     pub fn has_violation(&self) -> bool {
         !self.contradictions.is_empty() || self.forgotten_promise.is_some()
     }
 
     fn forget_older_half(&mut self) {
-        let mut times = Vec::from_iter(self.first.values().map(|(_, claim)| claim.at));
+        let mut times = Vec::from_iter(self.first.values().map(|(_, claim, _)| claim.at));
         let median = *times.select_nth_unstable(self.first.len() / 2).1;
-        self.first.retain(|_, (_, claim)| claim.at > median);
+        self.first.retain(|_, (_, claim, _)| claim.at > median);
     }
 
     pub fn unmatched(&self) -> impl Iterator<Item = &(ClaimKind, String)> {

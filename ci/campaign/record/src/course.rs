@@ -164,6 +164,8 @@ pub enum Symptom {
     Lapse(Lapse),
     /// It refuses clients, and logs no more entries while the others do.
     IdleFollower(String),
+    /// It is so many entries behind, and does not gain on the others while clients write.
+    StaysBehind(String, u64),
     FailingTest,
     StalledWork,
     StalledJobs,
@@ -193,6 +195,9 @@ impl Breakdown {
             Symptom::IdleFollower(node) => {
                 &format!("{node} refused clients and, unlike the others, logged no `applied` line")
             }
+            Symptom::StaysBehind(node, lag) => &format!(
+                "{node} was {lag} entries behind under steady writes, and had not gained on the others"
+            ),
             Symptom::MissingWrites => "reads lacked acknowledged writes",
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",

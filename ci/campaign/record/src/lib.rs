@@ -119,6 +119,8 @@ pub struct NodeRecord {
     pub finished_jobs: BTreeMap<Node, Duration>,
     /// The containers that were never ready, or were repeated jobs, in words.
     pub side_services: Vec<String>,
+    /// The number of requests that each node has executed, if they share the work and report that.
+    pub served: BTreeMap<Node, u64>,
 }
 
 impl NodeRecord {

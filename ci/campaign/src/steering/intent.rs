@@ -9,6 +9,8 @@ pub enum Intent {
     Opening,
     Blind,
     Explore(Ladder),
+    /// It has large sizes or a long cut, which no aimed run repeats.
+    Stretch,
     /// It repeats this lead.
     Aim(MomentLead),
 }

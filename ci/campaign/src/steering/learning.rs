@@ -51,7 +51,7 @@ fn keep_leads(
     match intent {
         // The first lead to show a moment keeps it. Under the usual load and settings, a new segment comes
         // by chance during one of many faults, and a repetition of that fault would wait for it in vain.
-        Intent::Opening => Vec::new(),
+        Intent::Opening | Intent::Stretch => Vec::new(),
         // Runs that repeat the faults of a failed one would mostly repeat its failure.
         Intent::Blind | Intent::Aim(_) if verdict == Conclusion::Invalid => Vec::new(),
         Intent::Blind | Intent::Aim(_) | Intent::Explore(_) => {

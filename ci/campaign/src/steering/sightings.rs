@@ -221,7 +221,7 @@ fn lead_after(
         is_under_way: !is_healing,
     };
     match intent {
-        Intent::Opening | Intent::Blind => {}
+        Intent::Opening | Intent::Blind | Intent::Stretch => {}
         Intent::Explore(ladder) => outage.has_leader_changes = ladder.has_leader_changes,
         // It is the same outage, although it had a margin.
         Intent::Aim(repeated) => {

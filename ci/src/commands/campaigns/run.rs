@@ -50,7 +50,11 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     if args.shard.is_some() && options.seed.is_none() {
         refuse!("--shard needs --seed, so that all hosts count from the same one");
     }
-    let plan = prepare_machine(Plan::resolve(&options)?, false)?;
+    let mut plan = Plan::resolve(&options)?;
+    if args.swarm {
+        tribunal_campaign::steering::prefer_switch(&mut plan, args.limit.0);
+    }
+    let plan = prepare_machine(plan, false)?;
     let series = block_on(async { series::soak(&plan, args, listen_for_interrupt()?).await })??;
     let verdict = series.print(format, RunSeries::show)?;
     if verdict == Conclusion::Valid {

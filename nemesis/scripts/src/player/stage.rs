@@ -12,7 +12,7 @@ use crate::command_step::{CommandStep, Expectation};
 use crate::fault_step::FaultStep;
 use crate::observations::Goal;
 use crate::start_step::StartStep;
-use crate::wait::Wait;
+use crate::wait::{Ballast, Wait};
 
 /// The reason why a round does not count.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +104,18 @@ pub trait Stage {
 
     /// Waits until one of these nodes has a part in a write.
     async fn await_write_traffic(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
+
+    /// Writes that much through the nodes that are not away.
+    async fn add_ballast(
+        &mut self,
+        ballast: Ballast,
+        away: &[Node],
+        limit: Duration,
+    ) -> Result<(), Miss>;
+
+    /// Waits until these replicas are close behind the others. One that does not gain on them breaks
+    /// the stage.
+    async fn await_catch_up(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
 
     /// `only_fault` is set if all faults that wait for their heal have the same nodes.
     async fn await_failover(

@@ -33,6 +33,14 @@ impl<S: Stage> Round<'_, S> {
                 let limit = wait.within.unwrap_or(request);
                 return self.stage.await_write_traffic(&at, limit).await;
             }
+            Condition::Ballast(ballast) => {
+                let limit = wait.within.unwrap_or(2 * recovery);
+                return self.stage.add_ballast(ballast, &away, limit).await;
+            }
+            Condition::CatchUp => {
+                let limit = wait.within.unwrap_or(2 * recovery);
+                return self.stage.await_catch_up(&at, limit).await;
+            }
             Condition::Effect => return self.await_effect(wait).await,
             Condition::Survivors => return self.await_survivors().await,
             Condition::Failover => return self.await_failover(wait).await,

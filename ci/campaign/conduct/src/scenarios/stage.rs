@@ -12,7 +12,7 @@ use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{Miss, Operator, Stage};
 use tribunal_scripts::scenarios::Evidence;
-use tribunal_scripts::wait::Wait;
+use tribunal_scripts::wait::{Ballast, Wait};
 
 use super::LiveStage;
 use crate::minority_loss;
@@ -218,6 +218,22 @@ impl Stage for LiveStage<'_> {
             ));
         }
         self.seen.has_write_traffic = true;
+        Ok(())
+    }
+
+    async fn add_ballast(
+        &mut self,
+        ballast: Ballast,
+        away: &[Node],
+        limit: Duration,
+    ) -> Result<(), Miss> {
+        self.write_ballast(ballast, away, limit).await
+    }
+
+    async fn await_catch_up(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss> {
+        for node in nodes {
+            self.await_replica(*node, limit).await?;
+        }
         Ok(())
     }
 

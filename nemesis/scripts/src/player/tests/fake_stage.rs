@@ -15,6 +15,7 @@ use crate::heal::planned_nodes;
 use crate::observations::Goal;
 use crate::outline::planned_cuts;
 use crate::start_step::StartStep;
+use crate::wait::Ballast;
 use crate::wait::Wait;
 
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -277,6 +278,21 @@ impl Stage for FakeStage {
     ) -> Result<(), Miss> {
         let is_alone = only_fault.is_some();
         self.events.push(format!("failover {away:?} {is_alone}"));
+        Ok(())
+    }
+
+    async fn add_ballast(
+        &mut self,
+        ballast: Ballast,
+        away: &[Node],
+        _: Duration,
+    ) -> Result<(), Miss> {
+        self.events.push(format!("{ballast:?} without {away:?}"));
+        Ok(())
+    }
+
+    async fn await_catch_up(&mut self, nodes: &[Node], _: Duration) -> Result<(), Miss> {
+        self.events.push(format!("{nodes:?} catch up"));
         Ok(())
     }
 

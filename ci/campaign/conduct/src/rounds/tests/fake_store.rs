@@ -20,7 +20,7 @@ use tribunal_record::testing::report;
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{self, Miss, NodeOrder, Operator, Stage};
-use tribunal_scripts::wait::Wait;
+use tribunal_scripts::wait::{Ballast, Wait};
 
 use crate::rounds::{Round, RoundResult, RoundStage, Timing, await_true};
 
@@ -294,6 +294,14 @@ impl Stage for FakeStage {
         _: &[Node],
         _: Option<&ScheduledFault>,
     ) -> Result<(), Miss> {
+        unreachable!("no script waits for it")
+    }
+
+    async fn add_ballast(&mut self, _: Ballast, _: &[Node], _: Duration) -> Result<(), Miss> {
+        unreachable!("no script waits for it")
+    }
+
+    async fn await_catch_up(&mut self, _: &[Node], _: Duration) -> Result<(), Miss> {
         unreachable!("no script waits for it")
     }
 

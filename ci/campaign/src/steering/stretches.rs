@@ -1,0 +1,308 @@
+//! Runs at sizes and lengths that no other run has: a large state behind a slow link, many large values
+//! that a node misses, and a long silent cut.
+//!
+//! Each takes a minute or two, and has little to vary. So they come once in the middle of a short soak,
+//! and take turns now and then in a long one.
+
+use std::time::Duration;
+
+use tribunal_nemesis::FaultKind;
+use tribunal_plan::Plan;
+use tribunal_scripts::Script;
+use tribunal_scripts::scenarios::{ServiceLayout, generated_step};
+use tribunal_workload::Sizes;
+
+/// The time that a stretch may need, with the start and the end of its run.
+pub const STRETCH_TIME: Duration = Duration::from_secs(120);
+
+/// The first three begin at half of a soak's time, or after this time. Later ones are this far apart.
+const INTERVAL: Duration = Duration::from_secs(600);
+
+/// A snapshot of so many keys takes longer over a slow link than most logs keep their entries. A slow
+/// system gets those that it takes in this time.
+const MANY_KEYS: &str = "await 200000 keys --within 45s --optional";
+
+/// Most limits for a message are 64 MiB or less.
+const LARGE_VALUES: &str = "await 100 MB --within 45s --optional";
+
+/// In each direction, as between two continents.
+const SLOW_LINK: &str = "delay away --strength 50ms";
+
+/// Linux doubles the time between retransmissions from 200 ms on, so one comes after 51 s, and the next
+/// after 102 s. A node that leaves it to TCP then stays silent for 47 s after the heal.
+const SILENCE: &str = "hold 55s";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stretch {
+    LargeState,
+    LargeValues,
+    SilentCut,
+}
+
+const ALL: [Stretch; 3] = [
+    Stretch::LargeState,
+    Stretch::LargeValues,
+    Stretch::SilentCut,
+];
+
+/// The stretches of a soak, in their turns.
+pub struct StretchQueue {
+    /// Short soaks and shards begin with different ones.
+    first: usize,
+    taken: usize,
+    /// The time of the soak from which the next one is due.
+    due: Duration,
+}
+
+impl StretchQueue {
+    pub fn new(first: usize, limit: Duration) -> StretchQueue {
+        StretchQueue {
+            first: first % ALL.len(),
+            taken: 0,
+            due: INTERVAL.min(limit / 2),
+        }
+    }
+
+    pub fn take_due(&mut self, passed: Duration, time_left: Duration) -> Option<Stretch> {
+        if passed < self.due || time_left < STRETCH_TIME {
+            return None;
+        }
+
+        let stretch = ALL[(self.first + self.taken) % ALL.len()];
+        self.taken += 1;
+        if self.taken >= ALL.len() {
+            self.due = passed + INTERVAL;
+        }
+        Some(stretch)
+    }
+}
+
+/// What a system and the user's flags allow.
+struct Cast<'a> {
+    usual: &'a Plan,
+    service: &'a ServiceLayout,
+    has_switch: bool,
+    /// ` of db`, if the system has several services.
+    of: String,
+}
+
+impl Stretch {
+    /// The ballast is large by itself, but only a run with texts has a client that is known to take them.
+    pub fn sizes(self) -> Sizes {
+        match self {
+            Stretch::LargeValues => Sizes::Mixed,
+            Stretch::LargeState | Stretch::SilentCut => Sizes::Small,
+        }
+    }
+
+    /// `None` if the system, its client or the user's flags leave nothing of it.
+    pub fn write_script(self, usual: &Plan) -> Option<Script> {
+        let layout = usual.layout();
+        let service = layout.services.iter().find(|it| it.has_clients)?;
+        let mut cast = Cast {
+            usual,
+            service,
+            has_switch: layout.has_switch,
+            of: String::new(),
+        };
+        if layout.is_composed() {
+            cast.of = format!(" of {}", service.name);
+        }
+
+        let (name, steps) = match self {
+            Stretch::LargeState => ("large-state", cast.large_state()),
+            Stretch::LargeValues => ("large-values", cast.large_values()?),
+            Stretch::SilentCut => ("silent-cut", cast.silent_cut()?),
+        };
+        if !layout.has_workload || steps.is_empty() {
+            return None;
+        }
+
+        let steps = [cast.name_away()].into_iter().chain(steps);
+        Some(Script::generated(
+            name,
+            steps.map(|it| generated_step(&it)).collect(),
+        ))
+    }
+}
+
+impl Cast<'_> {
+    fn name_away(&self) -> String {
+        let role = match self.service.leader {
+            Some(_) if self.service.is_cluster => "follower",
+            _ => "any",
+        };
+        format!("away = {role}{}", self.of)
+    }
+
+    /// A paused node is back at once, so it has no time to catch up before its link is slow.
+    fn large_state(&self) -> Vec<String> {
+        let mut steps = Vec::new();
+        if self.has_ballast(None) {
+            steps = self.miss(
+                MANY_KEYS,
+                &[FaultKind::Pause, FaultKind::Partition, FaultKind::Kill],
+            );
+        }
+        if self.may_hit_packets(FaultKind::Delay) {
+            steps.extend([SLOW_LINK, "hold 10s"].map(str::to_owned));
+        }
+        if !steps.is_empty() {
+            steps.extend(self.catch_up());
+        }
+        steps
+    }
+
+    /// A killed node gets nothing of it from the buffers of its connections.
+    fn large_values(&self) -> Option<Vec<String>> {
+        if !self.has_ballast(Some("text")) {
+            return None;
+        }
+        let mut steps = self.miss(
+            LARGE_VALUES,
+            &[FaultKind::Kill, FaultKind::Partition, FaultKind::Pause],
+        );
+        steps.extend(self.catch_up());
+        Some(steps)
+    }
+
+    /// The heal of a partition wakes TCP, and that of a loss does not. Then so many other nodes go that
+    /// the cluster needs the one that was cut off.
+    fn silent_cut(&self) -> Option<Vec<String>> {
+        if !self.may_hit_packets(FaultKind::Loss) || !self.service.allows(FaultKind::Partition, 1) {
+            return None;
+        }
+        let cut = ["loss away --strength 100%", SILENCE, "heal away"];
+        let mut steps = Vec::from(cut.map(str::to_owned));
+
+        let spare = self.service.spare_nodes;
+        // A new leader would use other connections.
+        let stay = match self.service.leader {
+            Some(_) => vec!["away", "head"],
+            None => vec!["away"],
+        };
+        let has_enough = spare + stay.len() <= self.service.nodes.len();
+        if spare > 0 && has_enough && self.service.allows(FaultKind::Kill, spare) {
+            if self.service.leader.is_some() {
+                steps.insert(0, format!("head = leader{}", self.of));
+            }
+            steps.push(format!(
+                "others = any {spare}{} except {}",
+                self.of,
+                stay.join(",")
+            ));
+            steps.extend(["kill others", "await survivors"].map(str::to_owned));
+        }
+        Some(steps)
+    }
+
+    /// The node is away while the ballast comes, under the first of these faults that it may get. If the
+    /// system needs all its nodes, the node restarts afterwards instead.
+    fn miss(&self, ballast: &str, kinds: &[FaultKind]) -> Vec<String> {
+        let mut steps = Vec::from(["load off", ballast, "load on"].map(str::to_owned));
+        let kind = kinds.iter().find(|it| self.service.allows(**it, 1));
+        match kind {
+            Some(kind) if self.service.promises_failover() => {
+                // Requests to a node that is away stay open, so the load stops first.
+                steps.insert(1, format!("{kind} away"));
+                steps.push("heal away".to_owned());
+            }
+            _ if self.service.allows(FaultKind::Kill, 1) => {
+                steps.push("kill away --for 0s".to_owned())
+            }
+            _ => {}
+        }
+        steps
+    }
+
+    fn catch_up(&self) -> Option<String> {
+        // Not every system tells the positions of its replicas.
+        let step = "await catch-up at away --optional";
+        self.service.is_cluster.then(|| step.to_owned())
+    }
+
+    fn has_ballast(&self, text: Option<&str>) -> bool {
+        let Plan {
+            load,
+            system,
+            checks,
+            seed,
+            ..
+        } = self.usual;
+        // Those of a model start programs, and have no keys to spare anyway.
+        if load.workload.is_own() {
+            return false;
+        }
+        let workload = load.make_workload(system, checks, *seed);
+        load.ballast(&*workload, 0, text).is_some()
+    }
+
+    /// The usual faults lack those on packets, but a list of the user's is final.
+    fn may_hit_packets(&self, kind: FaultKind) -> bool {
+        let is_wanted = self.usual.faults.is_default || self.service.kinds.contains(&kind);
+        is_wanted && self.has_switch && self.service.is_cluster && self.service.budget.of(kind) > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use tribunal_plan::testing::resolved;
+    use tribunal_scripts::Playlist;
+
+    use super::*;
+
+    /// The steps after the first, of a script that the plan accepts.
+    fn steps(stretch: Stretch, options: Value) -> Option<String> {
+        let usual = resolved(options).unwrap();
+        let script = stretch.write_script(&usual)?;
+        let playlist = Playlist::new(vec![script.clone()]);
+        usual.with_playlist(playlist, None).load_schedule().unwrap();
+
+        let steps = Vec::from_iter(script.steps[1..].iter().map(ToString::to_string));
+        Some(steps.join("; "))
+    }
+
+    #[test]
+    fn a_stretch_has_what_the_system_its_client_and_the_flags_allow() {
+        let on_switch = |system| json!({ "system": system, "net": "switch" });
+        let state = steps(Stretch::LargeState, on_switch("raft")).unwrap();
+        assert!(
+            state.contains("pause away; await 200000 keys") && state.contains("delay away"),
+            "{state}"
+        );
+        let state = steps(Stretch::LargeState, on_switch("two-phase")).unwrap();
+        assert!(state.contains("load on; kill away --for 0s"), "{state}");
+
+        let has_values = |system| steps(Stretch::LargeValues, on_switch(system)).is_some();
+        assert_eq!(
+            ["raft", "balancer", "files", "etcd"].map(has_values),
+            [false, false, true, true]
+        );
+
+        let cut = steps(Stretch::SilentCut, on_switch("raft")).unwrap();
+        assert!(
+            cut.ends_with("any 2 except away,head; kill others; await survivors"),
+            "{cut}"
+        );
+        for options in [
+            json!({ "system": "raft", "net": "proxy" }),
+            json!({ "system": "raft", "net": "switch", "faults": "kill,partition" }),
+        ] {
+            assert_eq!(steps(Stretch::SilentCut, options), None);
+        }
+    }
+
+    #[test]
+    fn all_come_in_the_middle_of_a_short_soak_and_one_at_a_time_later() {
+        let due_minutes = |limit: u64| {
+            let minutes = |count: u64| Duration::from_secs(60 * count);
+            let mut queue = StretchQueue::new(0, minutes(limit));
+            let is_due = |at: &u64| queue.take_due(minutes(*at), minutes(limit - at)).is_some();
+            Vec::from_iter((0..limit).filter(is_due))
+        };
+        assert_eq!(due_minutes(3), [0; 0]);
+        assert_eq!(due_minutes(15), [8, 9, 10]);
+        assert_eq!(due_minutes(40), [10, 11, 12, 22, 32]);
+    }
+}
