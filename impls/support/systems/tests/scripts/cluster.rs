@@ -28,6 +28,7 @@ pub trait Scripted: Machine {
 }
 
 /// The options of `cluster`, word by word.
+#[derive(Default)]
 pub struct Words<'a>(&'a [&'a str]);
 
 impl<'a> Words<'a> {

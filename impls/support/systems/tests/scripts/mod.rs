@@ -34,6 +34,7 @@ mod cluster;
 mod paxos;
 #[path = "../../../../raft/tests/scripts.rs"]
 mod raft;
+mod sizes;
 #[path = "../../../../two-phase/tests/scripts.rs"]
 mod two_phase;
 mod walk;
