@@ -32,7 +32,7 @@ async fn an_open_transaction_keeps_its_snapshot_and_only_the_first_writer_commit
 
     step(&cluster, &undone, "write", 9).await;
     step(&cluster, &undone, "rollback", 0).await;
-    assert_eq!(step(&cluster, &undone, "commit", 0).await["code"], 11);
+    assert_eq!(step(&cluster, &undone, "commit", 0).await["code"], 13);
 
     step(&cluster, &first, "write", 7).await;
     assert_eq!(read(&cluster, &first).await, 7);

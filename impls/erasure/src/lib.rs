@@ -29,6 +29,7 @@ mod bugs;
 pub mod code;
 mod members;
 mod operation;
+mod pace;
 mod pieces;
 mod properties;
 pub mod texts;
@@ -50,6 +51,7 @@ use self::bugs::{NEVER_COMPARES, RETURNS_AFTER_REPAIRS};
 use self::code::Code;
 use self::members::{Change, Members};
 use self::operation::{Answer, Operation, Question};
+use self::pace::Pace;
 use self::pieces::{PieceStore, StoredPiece, Tag};
 use self::texts::{Text, TextCall};
 use tribunal_own::failure_detector::FailureDetector;
@@ -68,8 +70,6 @@ settings! {
     pub KEEPERS = "keepers", 0 in 0..=255:
         "number of nodes, the first ones, that keep pieces; 0 for all";
 }
-
-const REPAIRS_MAX: usize = 16;
 
 /// The most texts whose versions one heartbeat lists, in about 3 kB.
 const VERSIONS_MAX: usize = 256;
@@ -203,6 +203,7 @@ pub struct Erasure {
     back: BTreeSet<NodeId>,
     /// The first text whose version the next heartbeat lists.
     next_listed: HashedIfSet<u64>,
+    pace: HashedIfSet<Pace>,
 }
 
 impl Erasure {
@@ -284,6 +285,7 @@ impl Erasure {
                 _ => Answer::Newest(shelf.finished),
             },
             Question::Store(tag, mut piece) => {
+                self.pace.0.note_piece(&piece, host.setup());
                 if host.is("write-hole")
                     && piece_index(key, host.id(), host.setup())
                         >= Code::from_setup(host.setup()).data
@@ -340,7 +342,7 @@ impl Erasure {
             }
             let versions = Message::Ask {
                 round: Round::default(),
-                changes: 0,
+                changes: self.members.held().changes,
                 key: 0,
                 question: Question::Versions(page.clone()),
             };
@@ -459,11 +461,15 @@ impl Erasure {
         let running: BTreeSet<u64> = running.collect();
 
         // A large store is searched page by page, as its heartbeats list it.
-        let is_paged = !host.setup().has_bug(NEVER_COMPARES);
-        let page = if is_paged { VERSIONS_MAX } else { usize::MAX };
+        let (mut page, mut room) = (usize::MAX, self.pace.0.repairs_max());
+        if !host.setup().has_bug(NEVER_COMPARES) {
+            let repairs = self.operations.values().filter(|one| one.request.is_none());
+            (page, room) = (VERSIONS_MAX, room.saturating_sub(repairs.count()));
+        }
+
         let shelves = self.shelves.range(self.next_listed.0..).take(page);
         let gaps = shelves.filter(|(key, shelf)| shelf.lacks_a_piece() && !running.contains(key));
-        let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(REPAIRS_MAX).collect();
+        let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(room).collect();
         for key in keys {
             self.start_operation(Operation::new(None, key, TextCall::Read), host);
         }
@@ -496,7 +502,7 @@ impl Erasure {
         if running.is_empty() && self.repairs.1.is_empty() {
             return self.propose_change(Change::Repaired(changes, host.id()), host);
         }
-        for _ in running.len()..REPAIRS_MAX {
+        for _ in running.len()..self.pace.0.repairs_max() {
             if let Some(key) = self.repairs.1.pop_first() {
                 self.start_operation(Operation::new(None, key, TextCall::Read), host);
             }
@@ -570,7 +576,12 @@ impl Protocol for Erasure {
             repairs: (None, BTreeSet::new()),
             back: BTreeSet::new(),
             next_listed: HashedIfSet(0),
+            pace: HashedIfSet::default(),
         };
+        for piece in node.shelves.values().flat_map(|shelf| shelf.kept.values()) {
+            node.pace.0.note_piece(piece.piece(), host.setup());
+        }
+
         if !node.damaged.is_empty() {
             node.propose_change(Change::Damaged(host.id()), host);
         }
@@ -588,11 +599,17 @@ impl Protocol for Erasure {
         }
         match message {
             Message::Alive => {}
-            // A version that is finished stays so under all keepers. The next beat fills the gaps.
+            // The next beat fills the gaps.
             Message::Ask {
+                changes,
                 question: Question::Versions(page),
                 ..
             } => {
+                // An excluded node may know a version of which too few keepers have a piece.
+                let members = self.members.held();
+                if changes != members.changes || members.out.contains(&from) {
+                    return;
+                }
                 for (key, tag) in page {
                     finish_version(key, self.shelves.entry(key).or_default(), tag, host);
                 }
@@ -629,6 +646,7 @@ impl Protocol for Erasure {
                 self.update_members(host);
                 self.repair(host);
             }
+            Timer::Again if !self.pace.0.repeats() => host.set_timer(Timer::Again, Span::Retry),
             Timer::Again => {
                 let numbers: Vec<u64> = self.operations.keys().copied().collect();
                 for number in numbers {

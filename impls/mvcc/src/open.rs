@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use tribunal_own::objects::spanning::Step;
 use tribunal_own::objects::transactions::{Committed, Operation};
-use tribunal_own::{Host, RequestId};
+use tribunal_own::{Host, Outcome, RequestId};
 
 use super::Mvcc;
 use super::versions::{StoreCommand, TOO_OLD};
@@ -44,19 +44,37 @@ impl Mvcc {
         let all = &mut self.open.0.all;
         let Some(place) = all.iter().rposition(|open| open.name == name) else {
             let why = "no such transaction is open here: it has ended, or its node has restarted";
-            return host.refuse(request, why);
+            return match step {
+                // An earlier request may have committed it.
+                Step::Commit(_) => host.doubt(request, why),
+                _ => host.refuse(request, why),
+            };
         };
 
-        if let Step::Run(_, operations) = step {
-            return self.run_step(request, place, operations, host);
-        }
-        match (step, all.remove(place)) {
-            (Step::Commit(_), Some(ended)) if !ended.writes.is_empty() => {
-                let (begun, operations) = (ended.begun, ended.writes);
-                self.call_store(request, StoreCommand::Commit { begun, operations }, host);
+        match step {
+            Step::Run(_, operations) => self.run_step(request, place, operations, host),
+            Step::Commit(_) if !all[place].writes.is_empty() => self.commit(request, place, host),
+            _ => {
+                all.remove(place);
+                host.answer(request, Committed(Vec::new()));
             }
-            _ => host.answer(request, Committed(Vec::new())),
         }
+    }
+
+    /// If the log refuses the commit, the transaction stays open, so that the client can ask again.
+    fn commit(&mut self, request: RequestId, place: usize, host: &mut Host<'_, Self>) {
+        let open = &self.open.0.all[place];
+        let (begun, operations) = (open.begun, open.writes.clone());
+        let outcomes =
+            self.store
+                .on_request(request, StoreCommand::Commit { begun, operations }, host);
+
+        let is_refusal =
+            |(id, outcome): &(RequestId, _)| *id == request && matches!(outcome, Outcome::Never(_));
+        if !outcomes.iter().any(is_refusal) {
+            self.open.0.all.remove(place);
+        }
+        self.answer_clients(outcomes, host);
     }
 
     pub(super) fn begin(&mut self, request: RequestId, host: &mut Host<'_, Self>) {

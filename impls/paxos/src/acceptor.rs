@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::flow::MORE_PAGES;
+use super::flow::{MORE_PAGES, STILL_PREPARING};
 use super::{
     Accepted, Ballot, Command, Config, Message, Paxos, Record, Role, Slot, Step, Timer, Wrong,
 };
@@ -22,6 +22,13 @@ impl Paxos {
         slot: Slot,
         step: &mut Step<'_>,
     ) {
+        if slot == STILL_PREPARING {
+            if ballot == self.promised {
+                step.outputs.set_timer(Timer::Election, Span::Election);
+            }
+            return;
+        }
+
         // The holder of a lease relies on this node to promise nothing to others.
         if ballot > self.promised && self.is_bound_against(ballot.node, step) {
             return;

@@ -13,6 +13,15 @@ use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, Weigh, count_within};
 /// that it must fetch first, and so never leads with only a part of the values.
 pub(super) const MORE_PAGES: Slot = Slot::MAX;
 
+/// The slot of a `Prepare` that asks for nothing: its sender is still collecting the pages of others.
+pub(super) const STILL_PREPARING: Slot = Slot::MAX;
+
+/// Lighter pages are those of models, where no time passes.
+pub(super) const SLOW_PAGE_WEIGHT: u64 = 1 << 10;
+
+/// On average, a leader repeats so many bytes of proposals to one acceptor for each heartbeat.
+pub(super) const REPEATED_BYTES: u64 = 8 << 10;
+
 /// A node expects its link to carry at least this many bytes between two heartbeats.
 const BYTES_PER_HEARTBEAT: u64 = 256;
 

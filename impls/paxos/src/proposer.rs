@@ -11,13 +11,15 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
+use super::bugs::FETCHES_BLINDLY;
 use super::bugs::RENEWS_LEASE;
-use super::flow::MORE_PAGES;
+use super::flow::{MORE_PAGES, REPEATED_BYTES, SLOW_PAGE_WEIGHT, STILL_PREPARING};
 use super::{Accepted, Ballot, Command, Lease, Message, Paxos, Role, Slot, Step, Timer, Wrong};
 use tribunal_machine::later_bugs::HashedIfSet;
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 use tribunal_machine::quorum::Phase;
 use tribunal_machine::sorted::Map;
+use tribunal_machine::weight::Weigh;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PrepareState {
@@ -38,6 +40,8 @@ pub(super) struct Leadership {
     pub(super) waiting: VecDeque<(Command, RequestId)>,
     /// The values for the slots from `next` to `recovered`, which come before all waiting requests.
     backlog: HashedIfSet<VecDeque<Command>>,
+    /// For each acceptor that was sent a long repetition: the heartbeats until the next.
+    rests: HashedIfSet<BTreeMap<NodeId, u64>>,
     /// The nodes heard since the last [`Timer::Quorum`].
     pub(super) heard: BTreeSet<NodeId>,
     /// The end of the lease that each node has granted, by this node's clock.
@@ -126,6 +130,7 @@ impl Paxos {
         }
 
         let after_page = accepted.last_key_value().map(|(slot, _)| slot + 1);
+        let weight: u64 = accepted.values().map(|it| it.command.weight()).sum();
 
         // In each slot, only the value with the highest ballot can have been decided (PMS §2.2,
         // P2c).
@@ -143,6 +148,16 @@ impl Paxos {
                 let prepare = Message::Prepare { ballot, from: next };
                 step.outputs.send(from, prepare);
                 step.outputs.set_timer(Timer::Election, Span::Election);
+            }
+
+            // Acceptors that have sent all their pages would otherwise begin a ballot of their own.
+            for node in preparing
+                .promised_by
+                .iter()
+                .filter(|_| weight >= SLOW_PAGE_WEIGHT)
+            {
+                let from = STILL_PREPARING;
+                step.outputs.send(*node, Message::Prepare { ballot, from });
             }
             return;
         }
@@ -438,16 +453,36 @@ impl Paxos {
     }
 
     /// Sends an acceptor all proposals that it has not accepted, from the first open slot on.
-    fn propose_again(&self, to: NodeId, step: &mut Step<'_>) {
-        let Role::Leader(leadership) = &self.role else {
+    fn propose_again(&mut self, to: NodeId, step: &mut Step<'_>) {
+        let Role::Leader(leadership) = &mut self.role else {
             return;
         };
-        let mut slots = leadership.open.iter();
-        if let Some((&first, _)) = slots.find(|(_, open)| !open.accepted_by.contains(&to)) {
+        if let Some(rest) = leadership.rests.0.remove(&to) {
+            leadership
+                .rests
+                .0
+                .extend((rest > 1).then(|| (to, rest - 1)));
+            return;
+        }
+
+        let is_missing = |(_, open): &(_, &OpenSlot)| !open.accepted_by.contains(&to);
+        let missing = leadership.open.iter().find(is_missing);
+        if let Some((&first, _)) = missing {
             let last = leadership.next - 1;
             let commands = self.batch(first, last, step.config);
+            self.rest_after_repeating(to, commands.weight(), step);
             let accept = self.accept_message(first, commands);
             step.outputs.send_gated(to, accept, Gate::Now);
+        }
+    }
+
+    /// To repeat a long message at each heartbeat would fill a slow link with copies.
+    fn rest_after_repeating(&mut self, to: NodeId, weight: u64, step: &Step<'_>) {
+        if let Role::Leader(leadership) = &mut self.role
+            && weight > REPEATED_BYTES
+            && !step.config.has_bug(FETCHES_BLINDLY)
+        {
+            leadership.rests.0.insert(to, weight / REPEATED_BYTES);
         }
     }
 

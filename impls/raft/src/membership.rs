@@ -141,8 +141,10 @@ impl PeerProgress {
         }
     }
 
-    fn is_silent(&self) -> bool {
-        self.silence.0 == SILENCE_MAX
+    /// A new leader has counted no heartbeats yet, so a follower must also have taken some of its log.
+    fn is_silent(&self, config: &Config) -> bool {
+        let is_unheard = self.matched == 0 && !config.has_bug(IGNORES_SILENCE);
+        is_unheard || self.silence.0 == SILENCE_MAX
     }
 
     /// Under steady writes, a learner is always a little behind. It is close enough if one more
@@ -229,7 +231,7 @@ impl Raft {
         let next = self.membership().after(change)?;
         if let Change::Promote(node) = change {
             let is_ready = |progress: &PeerProgress| {
-                progress.has_caught_up(self.commit, config) && !progress.is_silent()
+                progress.has_caught_up(self.commit, config) && !progress.is_silent(config)
             };
             if !leadership.followers.get(&node).is_some_and(is_ready) {
                 return Err("the learner has not caught up yet");
@@ -237,7 +239,7 @@ impl Raft {
         }
 
         let followers = leadership.followers.iter();
-        let answering = followers.filter(|(_, progress)| !progress.is_silent());
+        let answering = followers.filter(|(_, progress)| !progress.is_silent(config));
         if !next.is_majority(answering.map(|(node, _)| *node).chain([config.id])) {
             return Err(
                 "too few of the voters that would be left answer; remove a silent one first",

@@ -32,6 +32,10 @@ const SLOW_LINK: &str = "delay away --strength 50ms";
 /// after 102 s. A node that leaves it to TCP then stays silent for 47 s after the heal.
 const SILENCE: &str = "hold 55s";
 
+/// A cluster that has evicted the silent node needs all the others to take it back. The rest of those
+/// 47 s is still above the usual limit for a recovery.
+const REJOIN: &str = "sleep 12s";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stretch {
     LargeState,
@@ -191,7 +195,7 @@ impl Cast<'_> {
                 self.of,
                 stay.join(",")
             ));
-            steps.extend(["kill others", "await survivors"].map(str::to_owned));
+            steps.extend([REJOIN, "kill others", "await survivors"].map(str::to_owned));
         }
         Some(steps)
     }
@@ -230,7 +234,7 @@ impl Cast<'_> {
             ..
         } = self.usual;
         // Those of a model start programs, and have no keys to spare anyway.
-        if load.workload.is_own() {
+        if load.workload.has_own_operations() {
             return false;
         }
         let workload = load.make_workload(system, checks, *seed);
@@ -282,7 +286,7 @@ mod tests {
 
         let cut = steps(Stretch::SilentCut, on_switch("raft")).unwrap();
         assert!(
-            cut.ends_with("any 2 except away,head; kill others; await survivors"),
+            cut.ends_with("any 2 except away,head; sleep 12s; kill others; await survivors"),
             "{cut}"
         );
         for options in [

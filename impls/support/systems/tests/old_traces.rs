@@ -24,6 +24,7 @@ const SHOWN: [(&str, &[&str]); 4] = [
             "learner-ahead-of-voters",
             "refusal-confirms-read-round",
             "restarted-leaver-never-stands",
+            "change-counts-silent-voters",
         ],
     ),
     ("mvcc", &["refusal-confirms-read-round"]),

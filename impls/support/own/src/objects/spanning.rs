@@ -13,7 +13,7 @@
 
 use serde_json::{Value as Json, json};
 use tribunal_runtime::client::{BEGIN, COMMIT, TRANSACTION, TXN};
-use tribunal_runtime::service::{Body, Refusal, Service, one_field};
+use tribunal_runtime::service::{Body, Code, Refusal, Service, one_field};
 use tribunal_two_phase::TwoPhase;
 
 use super::transactions::{Committed, OpResult, Operation, Transaction, Value};
@@ -80,7 +80,8 @@ pub(crate) fn parse_request(kind: &str, body: &Body) -> Result<Option<Step>, Ref
     let transaction = || {
         let name = body.get(TRANSACTION).and_then(Json::as_str);
         let number = name.and_then(|name| u64::from_str_radix(name, 16).ok());
-        number.ok_or_else(|| Refusal::malformed("the name that `begin` has returned", TRANSACTION))
+        let expected = "a whole transaction in a body of type `txn`, or the name from `begin`";
+        number.ok_or_else(|| Refusal::malformed(expected, TRANSACTION))
     };
     let number = |field: &str| {
         let number = body.get(field).filter(|it| it.is_i64() || it.is_u64());
@@ -100,8 +101,9 @@ pub(crate) fn parse_request(kind: &str, body: &Body) -> Result<Option<Step>, Ref
         COMMIT => transaction().map(Step::Commit),
         "rollback" => transaction().map(Step::Rollback),
         _ => {
-            let expected = "txn, begin, read, write, commit or rollback";
-            return Refusal::unless(expected, kind).map(|()| None);
+            let expected = "init, status, txn, begin, read, write, commit or rollback";
+            let why = format!("expected {expected}, not `{kind}`");
+            Err(Refusal::new(Code::NOT_SUPPORTED, why))
         }
     };
     step.map(Some)

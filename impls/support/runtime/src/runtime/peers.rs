@@ -377,7 +377,8 @@ fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, String> 
 
     let (from, own) = (hello.from, hub.identity.node);
     let peer = hub.directory.queues(from);
-    let peer = peer.ok_or_else(|| format!("{from} is not a peer of {own}"))?;
+    let peer =
+        peer.ok_or_else(|| format!("{from} is not a peer of {own}, or has not been added yet"))?;
     hub.incarnations
         .refusal(from, hello.incarnation)
         .map_or(Ok(peer), Err)

@@ -32,9 +32,10 @@ pub(crate) struct Claimed {
 pub(super) struct Members {
     /// None for a node that has joined.
     pub founders: BTreeSet<NodeId>,
-    /// Whether they are from the first start. A folder of release 0.5.0 gets them from the next
-    /// command line, which may differ from that of other nodes.
-    is_original: bool,
+    /// The founders of the node's cluster, by which other clusters are told from it. A node that joins
+    /// learns them from its first peer. A folder of release 0.5.0 has none: it gets its founders from the
+    /// next command line, which may differ from that of other nodes.
+    origin: BTreeSet<NodeId>,
     /// Each address with the number of times that the node was added. The highest counts.
     added: BTreeMap<NodeId, (u64, SocketAddr)>,
 }
@@ -42,11 +43,13 @@ pub(super) struct Members {
 impl Members {
     /// The stored members, or the claimed ones for a node without any data.
     fn settle(stored: Option<Members>, claimed: &Claimed, is_empty: bool) -> Result<Self, String> {
-        let first = Members {
+        let mut first = Members {
             founders: claimed.founders.clone(),
-            is_original: is_empty,
-            added: BTreeMap::new(),
+            ..Members::default()
         };
+        if is_empty {
+            first.origin = claimed.founders.clone();
+        }
         let Some(stored) = stored else {
             if claimed.founders.is_empty() && !is_empty {
                 return Err("it has data of its own, and cannot join; use an empty folder".into());
@@ -77,7 +80,8 @@ impl Members {
         }
         if claimed.founders.is_empty() {
             return Some(format!(
-                "it has founded a cluster of {founders}; leave out --join"
+                "it has founded a cluster of {founders}; leave out --join, or delete its folder if that \
+                 was a mistake"
             ));
         }
 
@@ -92,12 +96,24 @@ impl Members {
 
     /// The reason why a node with these members is of another cluster, if it is.
     pub(super) fn mismatch(&self, other: &Members) -> Option<String> {
-        let is_comparable = |it: &Members| it.is_original && !it.founders.is_empty();
-        let differ = is_comparable(self) && is_comparable(other) && self.founders != other.founders;
-        differ.then(|| {
-            let (theirs, ours) = (names(&other.founders), names(&self.founders));
+        let are_known = !self.origin.is_empty() && !other.origin.is_empty();
+        (are_known && self.origin != other.origin).then(|| {
+            let (theirs, ours) = (names(&other.origin), names(&self.origin));
             format!("founders {theirs}, not {ours}; a new node needs --join and an empty folder")
         })
+    }
+
+    /// The same members, with what a peer knows of them.
+    fn joined_with(&self, other: &Members) -> Members {
+        let mut members = self.clone();
+        if members.founders.is_empty() && members.origin.is_empty() {
+            members.origin.clone_from(&other.origin);
+        }
+        for (node, entry) in &other.added {
+            let known = members.added.entry(*node).or_insert(*entry);
+            *known = *entry.max(known);
+        }
+        members
     }
 }
 
@@ -139,23 +155,17 @@ impl Roster {
             Some((times, _)) => times + 1,
             None => 1,
         };
-        self.merge([(node, (times, address))])
-    }
-
-    /// Stores the addresses that a peer knows. Returns whether any is new.
-    pub(super) fn learn(&mut self, other: &Members) -> Result<bool, JournalError> {
-        self.merge(other.added.clone())
-    }
-
-    fn merge(
-        &mut self,
-        added: impl IntoIterator<Item = (NodeId, (u64, SocketAddr))>,
-    ) -> Result<bool, JournalError> {
         let mut members = self.members.clone();
-        for (node, entry) in added {
-            let known = members.added.entry(node).or_insert(entry);
-            *known = entry.max(*known);
-        }
+        members.added.insert(node, (times, address));
+        self.store(members)
+    }
+
+    /// Stores what a peer knows. Returns whether any of it is new.
+    pub(super) fn learn(&mut self, other: &Members) -> Result<bool, JournalError> {
+        self.store(self.members.joined_with(other))
+    }
+
+    fn store(&mut self, members: Members) -> Result<bool, JournalError> {
         if members == self.members {
             return Ok(false);
         }
@@ -222,6 +232,14 @@ mod tests {
     fn a_mistyped_first_start_can_be_corrected_until_there_is_data() {
         let corrected = Members::settle(Some(founded(&[1, 2])), &claimed(&[1, 3], false), true);
         assert_eq!(corrected, Ok(founded(&[1, 3])));
+    }
+
+    #[test]
+    fn a_node_that_has_joined_refuses_the_founder_of_another_cluster() {
+        let joined = founded(&[]).joined_with(&founded(&[1]));
+        let later = founded(&[]).joined_with(&joined);
+        assert_eq!(later.mismatch(&founded(&[1])), None);
+        assert!(later.mismatch(&founded(&[3])).is_some());
     }
 
     #[test]

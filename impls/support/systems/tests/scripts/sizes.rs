@@ -74,6 +74,37 @@ fn a_healthy_voter_is_not_removed_while_another_is_silent() {
 }
 
 #[test]
+fn a_new_leader_does_not_count_on_a_voter_that_it_has_never_heard() {
+    let mut cluster = Cluster::<Raft>::default();
+    play(&mut cluster, "cluster 3; timeout n1 election");
+    settle_without_n3(&mut cluster);
+
+    let refused = play(&mut cluster, "request n1 1 remove n2");
+    assert!(refused.contains("remove a silent one first"), "{refused}");
+}
+
+#[test]
+fn a_candidate_keeps_finished_acceptors_waiting_while_it_gets_the_pages_of_others() {
+    let mut cluster = Cluster::<Paxos>::default();
+    play(
+        &mut cluster,
+        "cluster 5 batch 40; timeout n1 election; settle",
+    );
+    write_keys(&mut cluster, "n1", 0..100);
+    play(
+        &mut cluster,
+        "settle; crash n1; crash n2; timeout n2 election; persist n2",
+    );
+
+    let page_of = |node| format!("deliver n2 {node}; persist {node}; deliver {node} n2");
+    for _ in 0..3 {
+        play(&mut cluster, &page_of("n1"));
+    }
+    let slow_page = play(&mut cluster, &page_of("n3"));
+    assert!(slow_page.contains("n2->n1 Prepare"), "{slow_page}");
+}
+
+#[test]
 fn a_transfer_to_a_silent_node_leaves_no_order_behind() {
     let mut cluster = raft_with_leader();
     play(

@@ -1,0 +1,47 @@
+//! How much a node repairs at once, and how soon it repeats a question.
+//!
+//! With large texts, repairs and repetitions would fill the links, and clients would wait behind them
+//! until they time out. A node does not know the size of a text that it lacks, so it goes by the
+//! largest piece that it has had.
+
+use tribunal_own::Setup;
+
+use super::bugs::NEVER_COMPARES;
+
+/// The most repairs at once, with small pieces.
+const REPAIRS_MAX: usize = 16;
+
+/// A piece of up to this size is small.
+const UNIT_BYTES: usize = 4 << 10;
+
+/// A question is repeated one expiry of its timer later for each so many units, but not many more.
+const UNITS_PER_EXPIRY: usize = 4;
+const EXPIRIES_MAX: usize = 10;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Pace {
+    /// The size of the largest piece.
+    units: usize,
+    /// The expiries since questions were last repeated.
+    expiries: usize,
+}
+
+impl Pace {
+    pub(super) fn note_piece(&mut self, piece: &[u8], setup: &Setup) {
+        // The releases that compared no versions had no pace either.
+        if !setup.has_bug(NEVER_COMPARES) {
+            self.units = self.units.max(piece.len() / UNIT_BYTES);
+        }
+    }
+
+    pub(super) fn repairs_max(&self) -> usize {
+        (REPAIRS_MAX / (self.units + 1)).max(1)
+    }
+
+    /// Counts an expiry of the timer, and returns whether questions are repeated now.
+    pub(super) fn repeats(&mut self) -> bool {
+        let is_due = self.expiries >= EXPIRIES_MAX.min(self.units / UNITS_PER_EXPIRY);
+        self.expiries = if is_due { 0 } else { self.expiries + 1 };
+        is_due
+    }
+}
