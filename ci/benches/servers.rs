@@ -10,7 +10,8 @@
 //! an election timeout, or if the third node does not catch up meanwhile.
 //!
 //! `OLD_TRIBUNAL` is an absolute path to an earlier release build. The benchmark then also fails if a
-//! write of the small cluster takes more processor time than there, beyond the noise of a tenth.
+//! write of a small cluster takes more processor time than there, beyond the noise of a tenth. The speed
+//! of shared cores drifts within a minute, so the programs take short turns, and the best of each counts.
 
 #[cfg(unix)]
 #[path = "support/nodes.rs"]
@@ -46,6 +47,9 @@ mod comparison {
     const OPEN_WRITES: u64 = 64;
     const FILL_BATCH: u64 = 1_000;
 
+    const TURNS: usize = 5;
+    const WRITES_PER_TURN: u64 = 150_000;
+
     const RATE_RATIO_MIN: f64 = 2.0 / 3.0;
     const COST_RATIO_MAX: f64 = 1.1;
     /// The default of the nodes.
@@ -67,8 +71,8 @@ mod comparison {
 
         let mut holds = true;
         for system in SYSTEMS {
-            let small = measure(NEW, system, FEW_KEYS)?;
-            let large = measure(NEW, system, MANY_KEYS)?;
+            let small = measure(NEW, system, FEW_KEYS, WRITES)?;
+            let large = measure(NEW, system, MANY_KEYS, WRITES)?;
             let ratio = large.writes_per_second / small.writes_per_second;
             let replica = match large.caught_up_after {
                 Some(time) => format!("caught up after {time:.1?}"),
@@ -84,9 +88,8 @@ mod comparison {
                 && large.caught_up_after.is_some();
 
             if let Some(old) = &old {
-                let before = measure(old, system, FEW_KEYS)?;
-                let ratio = small.seconds_per_write / before.seconds_per_write;
-                let micros = small.seconds_per_write * 1e6;
+                let [now, before] = least_costs([NEW, old], system)?;
+                let (micros, ratio) = (now * 1e6, now / before);
                 println!(
                     "{system}: {micros:.1} µs for a write, {ratio:.2} of the earlier program's"
                 );
@@ -96,7 +99,19 @@ mod comparison {
         Ok(ExitCode::from(u8::from(!holds)))
     }
 
-    fn measure(program: &str, system: &str, keys: u64) -> anyhow::Result<Measured> {
+    /// The processor seconds for a write, in each program's best turn.
+    fn least_costs(programs: [&str; 2], system: &str) -> anyhow::Result<[f64; 2]> {
+        let mut least = [f64::INFINITY; 2];
+        for _ in 0..TURNS {
+            for (program, least) in programs.iter().zip(&mut least) {
+                let measured = measure(program, system, FEW_KEYS, WRITES_PER_TURN)?;
+                *least = least.min(measured.seconds_per_write);
+            }
+        }
+        Ok(least)
+    }
+
+    fn measure(program: &str, system: &str, keys: u64, writes: u64) -> anyhow::Result<Measured> {
         let seconds_before = seconds_of_children()?;
         let mut cluster = Cluster::new(program, system)?;
         cluster.start(1)?;
@@ -110,11 +125,11 @@ mod comparison {
         let (began, is_over) = (Instant::now(), AtomicBool::new(false));
         let (longest_pause, caught_up_after) = thread::scope(|scope| {
             let replica = scope.spawn(|| await_replica(&cluster, &is_over));
-            let longest_pause = write_steadily(&cluster, keys);
+            let longest_pause = write_steadily(&cluster, keys, writes);
             is_over.store(true, Ordering::Relaxed);
             (longest_pause, replica.join().expect("it does not panic"))
         });
-        let writes_per_second = WRITES as f64 / began.elapsed().as_secs_f64();
+        let writes_per_second = writes as f64 / began.elapsed().as_secs_f64();
 
         // The time of a child counts when it is waited for.
         drop(cluster);
@@ -122,15 +137,15 @@ mod comparison {
             writes_per_second,
             longest_pause: longest_pause?,
             caught_up_after,
-            seconds_per_write: (seconds_of_children()? - seconds_before) / (keys + WRITES) as f64,
+            seconds_per_write: (seconds_of_children()? - seconds_before) / (keys + writes) as f64,
         })
     }
 
     /// Overwrites all keys in turn, and returns the longest time that a batch took.
-    fn write_steadily(cluster: &Cluster, keys: u64) -> anyhow::Result<Duration> {
+    fn write_steadily(cluster: &Cluster, keys: u64, writes: u64) -> anyhow::Result<Duration> {
         let mut writer = cluster.writer();
         let mut longest = Duration::ZERO;
-        for first in (0..WRITES).step_by(OPEN_WRITES as usize) {
+        for first in (0..writes).step_by(OPEN_WRITES as usize) {
             let began = Instant::now();
             writer.write((first..first + OPEN_WRITES).map(|number| number % keys))?;
             longest = longest.max(began.elapsed());
