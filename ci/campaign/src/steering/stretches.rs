@@ -28,13 +28,14 @@ const LARGE_VALUES: &str = "await 100 MB --within 45s --optional";
 /// In each direction, as between two continents.
 const SLOW_LINK: &str = "delay away --strength 50ms";
 
-/// Linux doubles the time between retransmissions from 200 ms on, so one comes after 51 s, and the next
-/// after 102 s. A node that leaves it to TCP then stays silent for 47 s after the heal.
-const SILENCE: &str = "hold 55s";
+/// Linux doubles the time between retransmissions, from 200 ms plus the round trip on. So one comes after
+/// 51 s, or up to 10 s later on a busy host, and the next after at least 102 s. A node that leaves it to TCP
+/// then stays silent for 40 s after the heal.
+const SILENCE: &str = "hold 62s";
 
 /// A cluster that has evicted the silent node needs all the others to take it back. The rest of those
-/// 47 s is still above the usual limit for a recovery.
-const REJOIN: &str = "sleep 12s";
+/// 40 s is the usual limit for a recovery.
+const REJOIN: &str = "sleep 10s";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stretch {
@@ -286,7 +287,7 @@ mod tests {
 
         let cut = steps(Stretch::SilentCut, on_switch("raft")).unwrap();
         assert!(
-            cut.ends_with("any 2 except away,head; sleep 12s; kill others; await survivors"),
+            cut.ends_with("any 2 except away,head; sleep 10s; kill others; await survivors"),
             "{cut}"
         );
         for options in [
