@@ -135,7 +135,11 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         if breakdown.symptom != Symptom::NoFailover {
             why += ", so no more faults followed";
         }
-        reasons.push(FailureKind::NoRecovery.because(why));
+        let kind = match breakdown.symptom {
+            Symptom::StaysBehind(..) => FailureKind::ReplicaBehind,
+            _ => FailureKind::NoRecovery,
+        };
+        reasons.push(kind.because(why));
     } else if let Some(why) = &course.missed_essentials {
         reasons.push(FailureKind::UnreachedStep.because(why));
     }

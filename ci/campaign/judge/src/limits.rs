@@ -64,7 +64,7 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
         (
             Some(
                 NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads
-                | OwnLoad | LateRecovery | OperationStopped(_) | SuiteLeftover,
+                | OwnLoad | LateRecovery | ReplicaBehind | OperationStopped(_) | SuiteLeftover,
             ),
             _,
         ) => "`limits.recovery`",

@@ -165,6 +165,10 @@ pub const RULES: &[Rule] = &[
         doubt!(ReplicasApart | NoAnswer),
     ),
     unknown(
+        "a replica does not gain on the others in `await catch-up`",
+        doubt!(ReplicaBehind),
+    ),
+    unknown(
         "the cluster never serves, its nodes flood each other, or the run is cut short",
         doubt!(NeverServed | Flood | Interrupted),
     ),
