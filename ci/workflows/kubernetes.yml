@@ -10,7 +10,7 @@ spec:
   completionMode: Indexed
   completions: 4
   parallelism: 4
-  # A machine that is lost starts once more, and the others go on.
+  # A machine that is lost starts once more, and goes on where it stopped.
   backoffLimitPerIndex: 1
   template:
     spec:

@@ -6,5 +6,8 @@
 #SBATCH --array=1-4
 #SBATCH --cpus-per-task=4
 #SBATCH --time=10:00:00
+# A part whose node is lost or preempted goes on where it stopped.
+#SBATCH --requeue
+#SBATCH --open-mode=append
 part=$SLURM_ARRAY_TASK_ID
 tribunal soak raft --seed 1 --shard $part/$SLURM_ARRAY_TASK_COUNT --for 8h --out runs/$part

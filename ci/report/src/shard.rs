@@ -1,4 +1,7 @@
 //! What one machine found, in a file that `merge` reads.
+//!
+//! Schedulers start a part again when its machine is lost. So a part reads its own file first, goes on from
+//! there, and never drops a violation.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,13 +9,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tribunal_terminal::exit::usage;
+use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::output::{self, shell_path};
 use tribunal_terminal::units::unix_ms;
 
 use super::files::CAMPAIGN;
-use super::summary::{ResultRow, Summary};
+use super::summary::{FailureGroup, ResultRow, Summary};
 
 const FORMAT: u32 = 1;
 
@@ -24,6 +28,9 @@ pub struct ShardResult<S = Summary> {
     pub format: u32,
     /// The command that was split, such as `suite trial.toml`.
     pub of: String,
+    /// All its words but `--shard` and `--out`, where `of` leaves some out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub words: Vec<String>,
     /// A digest of everything that all parts have in common: entries, bounds, options.
     pub plan: String,
     /// Whether the command came to its end.
@@ -41,6 +48,12 @@ pub struct ShardResult<S = Summary> {
     pub summary: S,
     /// Valid results by name. A soak only counts its valid runs.
     pub valid: Vec<ResultRow>,
+    /// The violations of earlier starts that the summary does not have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_violations: Vec<FailureGroup>,
+    /// What the command needs to go on where it has stopped.
+    #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
+    pub progress: serde_json::Value,
 }
 
 impl<S: Serialize> ShardResult<S> {
@@ -50,6 +63,7 @@ impl<S: Serialize> ShardResult<S> {
         ShardResult {
             format: FORMAT,
             of,
+            words: Vec::new(),
             plan: format!("{:016x}", hasher.finish()),
             is_complete: true,
             shard: shard.unwrap_or((1, 1)),
@@ -60,18 +74,67 @@ impl<S: Serialize> ShardResult<S> {
             missed: BTreeSet::new(),
             summary,
             valid: Vec::new(),
+            earlier_violations: Vec::new(),
+            progress: serde_json::Value::Null,
         }
     }
 
-    /// Writes it to a folder, and replaces an earlier result of the same part. A command does so when
-    /// it begins, too: if it is killed, nobody takes the earlier result for its own.
-    pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
+    pub fn file_in(&self, folder: &Path) -> PathBuf {
         let of = super::files::name_for(&self.of);
         let ((number, count), plan) = (self.shard, &self.plan[..8]);
-        let file = folder.join(format!("{of}-{plan}-{number}-of-{count}{ENDING}"));
+        folder.join(format!("{of}-{plan}-{number}-of-{count}{ENDING}"))
+    }
+
+    /// What an earlier start of the same part has left in this folder.
+    pub fn read_earlier(&self, folder: &Path) -> anyhow::Result<Option<ShardResult>> {
+        let file = self.file_in(folder);
+        if !file.exists() {
+            return Ok(None);
+        }
+        let remedy = "to begin this part anew, remove that file";
+        match read(&file) {
+            Ok(earlier) => Ok(Some(earlier)),
+            Err(error) => Err(usage(format!("{error}; {remedy}"))),
+        }
+    }
+
+    /// Keeps the violations of an earlier start, except those that this one takes over as its own.
+    pub fn keep_violations_of(
+        &mut self,
+        earlier: ShardResult,
+        is_taken_over: impl Fn(&ResultRow) -> bool,
+    ) {
+        self.earlier_violations = earlier.earlier_violations;
+        for mut group in earlier.summary.kinds {
+            group.runs.retain(|row| !is_taken_over(row));
+            if group.verdict == Conclusion::Invalid && !group.runs.is_empty() {
+                self.earlier_violations.push(group);
+            }
+        }
+    }
+
+    /// Tells the user why `merge` will not agree with this start.
+    pub fn describe_earlier_violations(&self, folder: &Path) -> Option<String> {
+        let first = self.earlier_violations.first()?.runs.first()?.title();
+        Some(format!(
+            "an earlier start of this part has found a violation ({first}), which `merge` will report; \
+             to forget it, remove {}",
+            shell_path(&self.file_in(folder))
+        ))
+    }
+
+    /// `None` if the command has left nothing to go on with.
+    pub fn read_progress<T: DeserializeOwned>(&self) -> Option<T> {
+        T::deserialize(&self.progress).ok()
+    }
+
+    /// Writes it to a folder, in place of the file of an earlier start. A command does so when it begins,
+    /// too: if it is killed, nobody takes the earlier result for its own.
+    pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
+        let file = self.file_in(folder);
         let text = serde_json::to_string(self)?;
         fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
-        output::write_atomic(&file, &text).with_context(|| format!("write {}", file.display()))
+        output::write_durable(&file, &text).with_context(|| format!("write {}", file.display()))
     }
 }
 
@@ -141,6 +204,7 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
     // The folder may come from another machine.
     let folder = file.parent().unwrap_or(Path::new(""));
     let kinds = part.summary.kinds.iter_mut();
+    let kinds = kinds.chain(&mut part.earlier_violations);
     for row in kinds.flat_map(|kind| &mut kind.runs) {
         let here = row.run.file_name().map(|name| folder.join(name));
         if let Some(here) = here.filter(|here| here.exists()) {

@@ -315,6 +315,15 @@ impl Summary {
         }
     }
 
+    /// Takes over the results of an earlier start of the same soak, before this one has any.
+    pub fn go_on_from(&mut self, mut earlier: Summary) {
+        self.time = earlier.time;
+        if earlier.verdicts.total() > 0 {
+            self.missed = std::mem::take(&mut earlier.missed);
+        }
+        self.merge(earlier);
+    }
+
     pub fn rows(&self) -> impl Iterator<Item = &ResultRow> {
         let failed = self.kinds.iter().flat_map(|kind| &kind.runs);
         failed.chain(&self.valid)

@@ -232,7 +232,7 @@ fn check(
     let mut profiles = args.profiles(system, options.bounds)?;
     let mut part = None;
     if let Some(shard) = args.shard {
-        let begun = shard::begin(args, shard, &args.command_lines(&profiles));
+        let begun = shard::begin(args, shard, &args.command_lines(&profiles))?;
         profiles = args.shard_of(profiles, shard)?;
         begun.save(&args.out)?;
         part = Some(begun);

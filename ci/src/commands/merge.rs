@@ -1,6 +1,6 @@
 //! `tribunal merge`: joins what several machines found into one table, one page and one JUnit file.
 //!
-//! Each part of a suite, a soak or a check leaves a [`shard::ShardResult`] in its folder.
+//! Each part of a suite, a soak or a check leaves a [`ShardResult`] in its folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -18,7 +18,7 @@ use tribunal_pages::summary_page::{self, PageTop};
 use tribunal_report::junit::{self, TestCase};
 use tribunal_report::moment_memory::{self, MomentMemory};
 use tribunal_report::moment_summary::MomentSummary;
-use tribunal_report::shard::{self, ShardFile};
+use tribunal_report::shard::{self, ShardFile, ShardResult};
 use tribunal_report::summary::{FailureGroup, ResultRow, Summary, VerdictCounts};
 use tribunal_terminal::exit::{Conclusion, write_error};
 use tribunal_terminal::output::{self, CliOutput, OutputFormat, joined};
@@ -159,12 +159,13 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
             let same: Vec<&ShardFile> = same.collect();
             let name = format!("part {number}/{count} of {of}");
             match &same[..] {
-                [] => problems.push(format!(
-                    "{name} is missing: {} {of} --shard {number}/{count}",
-                    program::name()
-                )),
-                [(_, part)] if !part.is_complete => {
-                    problems.push(format!("{name} did not come to its end"));
+                [] => {
+                    let command = command_for(shard, &parts[0]);
+                    problems.push(format!("{name} is missing: {command}"));
+                }
+                [unfinished @ (_, part)] if !part.is_complete => {
+                    let command = command_for(shard, unfinished);
+                    problems.push(format!("{name} did not come to its end: {command}"));
                 }
                 [(_, part)] => {
                     if let Some(needed) = part.summary.time_for_first_run() {
@@ -191,6 +192,45 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
     problems
 }
 
+/// Adds the violations that the last start of a part has not found again.
+fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
+    let file = output::shell_path(file);
+    for mut group in std::mem::take(&mut part.earlier_violations) {
+        let known = part.summary.kinds.iter().filter(|it| it.verdict == group.verdict);
+        let known = BTreeSet::from_iter(known.flat_map(|it| &it.runs).map(ResultRow::title));
+        group.runs.retain(|row| !known.contains(&row.title()));
+        for row in &mut group.runs {
+            row.why += &format!(" (in an earlier start; to forget it, remove {file} and start again)");
+        }
+        if !group.runs.is_empty() {
+            part.summary.add_group(group);
+        }
+    }
+}
+
+/// The command that writes this part next to the file of a part of the same plan.
+fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> String {
+    let folder = file.parent().filter(|it| *it != Path::new(""));
+    let out = output::shell_path(folder.unwrap_or(Path::new(".")));
+    let (program, flags) = (
+        program::name(),
+        format!("--shard {number}/{count} --out {out}"),
+    );
+
+    // The words may end with a test, after which no flag can follow.
+    match other.words.split_first() {
+        Some((command, rest)) => {
+            let rest = joined(rest.iter().map(output::shell_word), " ");
+            format!("{program} {command} {flags} {rest}")
+        }
+        None if other.of.starts_with("soak ") => format!(
+            "{program} {} {flags}, with the other options of its parts, which their version has not saved",
+            other.of
+        ),
+        None => format!("{program} {} {flags}", other.of),
+    }
+}
+
 impl MergeReport {
     fn add_split(&mut self, of: String, parts: Vec<ShardFile>, is_whole: bool) {
         let mut split = SplitCommand {
@@ -203,7 +243,8 @@ impl MergeReport {
         let is_check = parts.iter().any(|(_, part)| part.states > 0);
         split.states = is_check.then(|| parts.iter().map(|(_, part)| part.states).sum());
         let mut assertions = Vec::new();
-        for (_, part) in parts {
+        for (file, mut part) in parts {
+            add_earlier_violations(&mut part, &file);
             for total in part.summary.assertions.clone() {
                 total.add_to(&mut assertions);
             }

@@ -8,12 +8,14 @@
 //! | [`bug_table`] | in how many seeds a bug was found, and how soon |
 //! | [`shrink`] | the smallest settings that still find a bug |
 //! | [`baseline`] | earlier results, for comparisons and for balanced shards |
+//! | [`restart`] | the results that a shard keeps when it is started again |
 //! | [`show`] | the results on the terminal |
 
 mod baseline;
 mod bug_table;
 mod file;
 mod filter;
+mod restart;
 mod runner;
 mod show;
 mod shrink;
@@ -41,6 +43,7 @@ use tribunal_terminal::units::{Time, in_range, parse_shard};
 
 use self::baseline::Baseline;
 use self::file::SuiteEntry;
+use self::restart::SuitePart;
 use self::runner::EntryResult;
 
 const TABLE_HELP: &str = "\
@@ -159,11 +162,12 @@ pub fn run(
     for path in baselines.chain(args.junit.clone()).chain(page) {
         output::can_write(&path).map_err(|error| write_error(&path, &error))?;
     }
-    part.save(&args.out)?;
+    let mut part = SuitePart::begin(part, &entries, &args)?;
     let compared = args.compare.then_some(&before);
     let left_out = all - entries.len();
-    let items = block_on(run_all(entries, left_out, &args, compared, format))??;
-    let saved = save(&items, part, &args, validate, began.elapsed());
+    let running = run_all(entries, left_out, &args, compared, &mut part, format);
+    let items = block_on(running)??;
+    let saved = save(&items, &mut part, &args, validate, began.elapsed());
     // Report a failed write last, after the results.
     let drawn = write_page(&items, &args);
     let page = drawn.as_ref().ok().cloned().flatten();
@@ -202,7 +206,7 @@ fn write_page(items: &[EntryResult], args: &SuiteArgs) -> anyhow::Result<Option<
 /// Writes all requested files, even if one of them fails.
 fn save(
     items: &[EntryResult],
-    part: ShardResult,
+    part: &mut SuitePart,
     args: &SuiteArgs,
     validate: file::Validator,
     time: Duration,
@@ -215,18 +219,7 @@ fn save(
         true => Baseline::new(items).write(&args.files, validate),
         false => Ok(()),
     };
-    let mut summary = Summary::default();
-    for item in items {
-        summary.add_group(item.to_group());
-    }
-    let part = ShardResult {
-        is_complete: true,
-        seconds: time.as_secs_f64(),
-        valid: summary.valid.clone(),
-        summary,
-        ..part
-    };
-    junit.and(baseline).and(part.save(&args.out))
+    junit.and(baseline).and(part.finish(items))
 }
 
 /// The results for `merge`, before there are any. `plan` is what all parts must have in common.
@@ -249,14 +242,21 @@ async fn run_all(
     left_out: usize,
     args: &SuiteArgs,
     compared: Option<&Baseline>,
+    part: &mut SuitePart,
     format: OutputFormat,
 ) -> anyhow::Result<Vec<EntryResult>> {
     let interrupt = Interrupt::listen("stopping the running entries, and starting no more", "")?;
     eprintln!("{}", show::start_line(entries.len(), left_out));
+    let mut items = std::mem::take(&mut part.taken_over);
+    for item in &items {
+        show::print_result(item, format);
+    }
+    let mut failed = count(&items, Conclusion::Invalid) as u32;
+
     let mut waiting: VecDeque<(usize, SuiteEntry)> = entries.into_iter().enumerate().collect();
+    waiting.retain(|(place, _)| items.iter().all(|it| it.place != *place));
     let shared = Arc::new(args.clone());
     let mut running = JoinSet::new();
-    let (mut items, mut failed) = (Vec::new(), 0);
     loop {
         let may_begin = !interrupt.is_set() && args.max_fail.is_none_or(|most| failed < most);
         if may_begin
@@ -279,12 +279,16 @@ async fn run_all(
         failed += u32::from(item.conclusion() == Conclusion::Invalid);
         show::print_result(&item, format);
         items.push(item);
+        part.save_so_far(&items)?;
     }
     items.extend(waiting.iter().map(|(index, entry)| EntryResult {
         place: *index,
         ..EntryResult::not_run(entry)
     }));
     items.sort_by_key(|item| item.place);
+    if interrupt.is_set() {
+        part.note_interrupt();
+    }
     if let Some(limit) = args.shrink {
         shrink::shrink_all(&mut items, limit, &args.out, &interrupt).await;
     }

@@ -192,6 +192,15 @@ fn write_line(text: &str) -> anyhow::Result<()> {
 
 /// Writes a file atomically: if the disk is full, the old content stays.
 pub fn write_atomic(path: &Path, text: &str) -> io::Result<()> {
+    replace_file(path, text, |_| Ok(()))
+}
+
+/// The same for a file that must also be whole after its machine has lost power.
+pub fn write_durable(path: &Path, text: &str) -> io::Result<()> {
+    replace_file(path, text, fs::File::sync_all)
+}
+
+fn replace_file(path: &Path, text: &str, sync: fn(&fs::File) -> io::Result<()>) -> io::Result<()> {
     // Keep symbolic links, and write directly to pipes.
     let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     if target.exists() && !target.is_file() {
@@ -199,7 +208,11 @@ pub fn write_atomic(path: &Path, text: &str) -> io::Result<()> {
     }
     let mut part = target.clone().into_os_string();
     part.push(".part");
-    let written = fs::write(&part, text).and_then(|()| fs::rename(&part, &target));
+    let written = fs::File::create(&part).and_then(|mut file| {
+        io::Write::write_all(&mut file, text.as_bytes())?;
+        sync(&file)
+    });
+    let written = written.and_then(|()| fs::rename(&part, &target));
     written.inspect_err(|_| drop(fs::remove_file(&part)))
 }
 

@@ -6,6 +6,7 @@
 //! | [`run`] | `run`, `soak` and `replay` |
 //! | [`mod@replay`] | the runs of `replay` for a failure, and its answer |
 //! | [`single`], [`series`] | one run with its pages; seed after seed |
+//! | [`soak_part`] | the file of a soak for `merge`, from which a shard goes on |
 //! | [`cut_run`] | the run of a soak that `--for` has cut short |
 //! | [`shrink`], [`crashes`], [`adapter_check`] | the commands of these names |
 //! | [`up`], [`control`] | `up`, and the commands that act on its system |
@@ -34,6 +35,8 @@ mod series;
 mod shrink;
 #[cfg(unix)]
 mod single;
+#[cfg(unix)]
+mod soak_part;
 #[cfg(windows)]
 mod unsupported;
 #[cfg(unix)]

@@ -18,13 +18,13 @@ use tribunal_plan::{Plan, folder};
 use tribunal_report::coverage::{self, Choice, DrawnOption};
 use tribunal_report::files::{CAMPAIGN, LATEST, SCHEDULE, VERDICT};
 use tribunal_report::run::RunReport;
-use tribunal_report::shard::ShardResult;
 use tribunal_report::summary::{self, Summary};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::interrupt::{Interrupt, OutOfTime};
 use tribunal_terminal::output::{self, CliOutput};
-use tribunal_terminal::units::{HumanTime, unix_ms};
+use tribunal_terminal::units::{HumanTime, Time};
 
+use super::soak_part::SoakPart;
 use super::{SoakArgs, cut_run, single};
 
 /// How many runs with the same failure are kept completely. Later ones only allow a `replay`.
@@ -103,6 +103,8 @@ pub async fn soak(
 ) -> anyhow::Result<CliOutput<RunSeries>> {
     let out = &args.common.out;
     let (part, parts) = args.shard.unwrap_or((1, 1));
+    let (saved, earlier) = SoakPart::begin(plan, args)?;
+    let limit = Time(saved.limit);
     let mut series = RunSeries {
         summary: out.join("summary.txt"),
         page: out.join("summary.html"),
@@ -111,7 +113,7 @@ pub async fn soak(
     let mut steering = None;
     if args.swarm {
         let swarm = Swarm::new(args.common.options()?, plan.clone())?;
-        steering = Some(Steering::new(swarm, out, (part, parts), args.limit.0)?);
+        steering = Some(Steering::new(swarm, out, (part, parts), limit.0)?);
     }
     let swarm = steering.as_ref().map(Steering::swarm);
     for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {
@@ -121,33 +123,27 @@ pub async fn soak(
     if !swarm.is_some_and(Swarm::draws_faults) {
         series.what.missed = needed_faults(plan)?;
     }
+    if let Some(earlier) = earlier {
+        series.what.go_on_from(earlier);
+    }
+    let time_before = series.what.time;
     // Another part may meet them: `merge` knows.
     series.what.needs_assertions = args.shard.is_none();
     let keeps = match args.keeps_all() {
         false => "; folders of valid runs are removed (--keep all keeps them)",
         true => "",
     };
-    let nth = |number: usize| plan.in_series((part - 1 + number * parts) as u64);
-    let (first, second, limit) = (nth(0).seed, nth(1).seed, args.limit);
+    let nth = |number| plan.in_series((part - 1 + (saved.runs_before + number) * parts) as u64);
+    let (first, second) = (nth(0).seed, nth(1).seed);
     eprintln!("seeds {first}, {second}, … for {limit}{keeps}");
-    let (began, began_unix_ms) = (Instant::now(), unix_ms());
+    let began = Instant::now();
     let interrupt = interrupt.with_time_limit(began, limit.0);
-    let bug = plan.system.bug.iter().map(|bug| format!(" --bug {bug}"));
-    let (system, seed) = (&plan.system.info.name, plan.seed);
-    let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
-    // The options as typed, since a machine may lack a network that another has.
-    let as_typed = format!("{:?} {limit} {}", args.common.options()?, args.swarm);
-    let save = |series: &RunSeries, is_complete| {
-        let part = ShardResult {
-            began_unix_ms,
-            is_complete,
-            seconds: series.what.time.as_secs_f64(),
-            missed: series.what.missed.clone(),
-            ..ShardResult::new(of.clone(), &as_typed, args.shard, &series.what)
-        };
-        part.save(out)
+    let total_time = || time_before + began.elapsed();
+    let save = |series: &RunSeries, runs: usize, is_complete| {
+        let progress = (saved.runs_before + runs, began.elapsed());
+        saved.save(&series.what, progress, is_complete)
     };
-    save(&series, false)?;
+    save(&series, 0, false)?;
     let (mut number, mut failures, mut printed) = (0, 0, began);
     loop {
         let chosen = choose_run(steering.as_mut(), nth(number));
@@ -181,7 +177,7 @@ pub async fn soak(
             }
             Ok((report, _)) if cut_run::is_cut(&report) => {
                 let cut = cut_run::describe(plan, Some(&report), run_began.elapsed());
-                series.what.add_cut_run(cut, began.elapsed());
+                series.what.add_cut_run(cut, total_time());
                 if !args.keeps_all() {
                     folder::remove(out, &report.run);
                 }
@@ -193,11 +189,11 @@ pub async fn soak(
                     series.what.moments = Vec::from_iter(steering.summary());
                 }
                 series.add_choices(choices, plan, &report)?;
-                series.add_run(&report, choices, began.elapsed(), args);
+                series.add_run(&report, choices, total_time(), args);
             }
             Err(error) if error.is::<OutOfTime>() => {
                 let cut = cut_run::describe(plan, None, run_began.elapsed());
-                series.what.add_cut_run(cut, began.elapsed());
+                series.what.add_cut_run(cut, total_time());
             }
             Err(error) if number == 1 => return Err(error),
             Err(error) => {
@@ -211,8 +207,8 @@ pub async fn soak(
                 }
             }
         }
+        save(&series, number, false)?;
         series.save()?;
-        save(&series, false)?;
 
         if printed.elapsed() > STATUS_INTERVAL {
             eprintln!("{}", series.what.heading());
@@ -228,7 +224,7 @@ pub async fn soak(
     let blind_runs = steering.as_ref().map_or(u32::MAX, Steering::blind_runs);
     series.what.estimate_untried(blind_runs);
     series.save()?;
-    save(&series, !interrupt.is_signalled())?;
+    save(&series, number, !interrupt.is_signalled())?;
     if args.shard.is_some() {
         // Another part may have them: `merge` knows.
         series.what.missed.clear();

@@ -10,16 +10,29 @@ use super::CheckArgs;
 use super::show::to_conclusion;
 use super::stages::CheckResults;
 
-/// A part that has just begun. `searches` are those of all parts.
-pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> ShardResult {
+/// A part that has just begun. `searches` are those of all parts. They have the same results each time,
+/// so another start repeats them.
+pub fn begin(
+    args: &CheckArgs,
+    shard: (usize, usize),
+    searches: &[String],
+) -> anyhow::Result<ShardResult> {
     let command = args.command_line("");
     let of = command.strip_prefix(&program::name()).unwrap_or(&command);
     let plan = searches.join("\n");
-    ShardResult {
+    let mut part = ShardResult {
         is_complete: false,
         pieces: searches.len(),
         ..ShardResult::new(of.trim().to_owned(), plan, Some(shard), Summary::default())
+    };
+
+    if let Some(earlier) = part.read_earlier(&args.out)? {
+        part.keep_violations_of(earlier, |_| false);
     }
+    if let Some(note) = part.describe_earlier_violations(&args.out) {
+        eprintln!("note: {note}");
+    }
+    Ok(part)
 }
 
 /// The same part when it has ended.

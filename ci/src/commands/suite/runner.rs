@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Instant;
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use tribunal_plan::folder;
 use tribunal_report::files::CAMPAIGN;
 use tribunal_report::junit::TestCase;
@@ -110,7 +110,7 @@ pub struct EntryResult {
     pub words: Vec<String>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct SeedsMet {
     pub met: usize,
     /// The number of seeds with a verdict. The others were not needed.

@@ -1,0 +1,151 @@
+//! The file of a soak for `merge`. A shard that is started again keeps its results, and takes its next seeds:
+//! for the rest of its time, or for all of it if it had come to its end.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tribunal_plan::{Plan, UserOptions};
+use tribunal_report::shard::ShardResult;
+use tribunal_report::summary::Summary;
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::units::format_utc;
+
+use super::SoakArgs;
+
+/// The flags in which the parts of one soak differ, or that only concern its output. Each has a value.
+const OWN_FLAGS: [&str; 4] = ["--shard", "--out", "-o", "--format"];
+
+pub struct SoakPart {
+    /// All but the results.
+    head: ShardResult<()>,
+    folder: PathBuf,
+    /// The number of runs that earlier starts have had.
+    pub runs_before: usize,
+    /// The time of this start.
+    pub limit: Duration,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SoakProgress {
+    runs: usize,
+    seconds_left: u64,
+}
+
+impl SoakPart {
+    /// Returns the results of its earlier starts, too.
+    pub fn begin(plan: &Plan, args: &SoakArgs) -> anyhow::Result<(SoakPart, Option<Summary>)> {
+        let bug = plan.system.bug.iter().map(|bug| format!(" --bug {bug}"));
+        let (system, seed) = (&plan.system.info.name, plan.seed);
+        let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
+
+        // The options as typed, since a machine may lack a network that another has.
+        let typed = args.common.options()?;
+        let mut words = shared_words(std::env::args_os().map(|it| it.to_string_lossy().into_owned()));
+        if typed.seed.is_none() {
+            words.insert(1, format!("--seed={seed}"));
+        }
+        let options = UserOptions {
+            seed: Some(seed),
+            ..typed
+        };
+        let as_typed = format!("{options:?} {} {}", args.limit, args.swarm);
+
+        let mut part = SoakPart {
+            head: ShardResult {
+                words,
+                ..ShardResult::new(of, as_typed, args.shard, ())
+            },
+            folder: args.common.out.clone(),
+            runs_before: 0,
+            limit: args.limit.0,
+        };
+        let mut earlier = None;
+        if args.shard.is_some() {
+            earlier = part.head.read_earlier(&part.folder)?;
+        }
+        let results = earlier.map(|it| part.go_on_from(it));
+        Ok((part, results))
+    }
+
+    fn go_on_from(&mut self, earlier: ShardResult) -> Summary {
+        self.head.began_unix_ms = earlier.began_unix_ms;
+        self.runs_before = earlier.summary.verdicts.total() as usize;
+        if let Some(SoakProgress { runs, seconds_left }) = earlier.read_progress() {
+            self.runs_before = runs;
+            if !earlier.is_complete {
+                self.limit = Duration::from_secs(seconds_left);
+            }
+        }
+        eprintln!(
+            "note: this part began at {}, and goes on after {}; to begin anew, remove {}",
+            format_utc(earlier.began_unix_ms),
+            earlier.summary.verdicts,
+            shell_path(&self.head.file_in(&self.folder))
+        );
+
+        Summary {
+            missed: earlier.missed,
+            time: Duration::try_from_secs_f64(earlier.seconds).unwrap_or_default(),
+            ..earlier.summary
+        }
+    }
+
+    /// Saves the results after so many runs of all starts, and so much time of this one.
+    pub fn save(
+        &self,
+        results: &Summary,
+        (runs, passed): (usize, Duration),
+        is_complete: bool,
+    ) -> anyhow::Result<()> {
+        let seconds_left = self.limit.saturating_sub(passed).as_secs();
+        let head = &self.head;
+        let part = ShardResult {
+            words: head.words.clone(),
+            plan: head.plan.clone(),
+            began_unix_ms: head.began_unix_ms,
+            is_complete,
+            seconds: results.time.as_secs_f64(),
+            missed: results.missed.clone(),
+            progress: json!(SoakProgress { runs, seconds_left }),
+            ..ShardResult::new(head.of.clone(), (), Some(head.shard), results)
+        };
+        part.save(&self.folder)
+    }
+}
+
+/// The words of a command line that all its parts have, from `soak` on.
+fn shared_words(typed: impl Iterator<Item = String>) -> Vec<String> {
+    let mut typed = typed.skip(1).skip_while(|word| word != "soak");
+    let mut words = Vec::new();
+    while let Some(word) = typed.next() {
+        let flag = word.split('=').next().unwrap_or_default();
+        if word == "--" {
+            words.push(word);
+            words.extend(typed.by_ref());
+        } else if OWN_FLAGS.contains(&&*word) {
+            typed.next();
+        } else if !OWN_FLAGS.contains(&flag) && !word.starts_with("-o") {
+            words.push(word);
+        }
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_share_all_words_but_their_number_and_their_output() {
+        for (typed, shared) in [
+            ("tribunal soak kv --shard 1/2 -n 1 --out a", "soak kv -n 1"),
+            ("tribunal --format json soak -oa --shard=1/2 kv", "soak kv"),
+            ("tribunal soak kv -o a -- t --out b", "soak kv -- t --out b"),
+        ] {
+            let words = shared_words(typed.split(' ').map(str::to_owned));
+            assert_eq!(words.join(" "), shared);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! The file of a suite for `merge`. It is written after each entry, so that a shard which loses its machine
+//! goes on with the next one. A shard that came to its end runs all entries again, because that is how a
+//! fix is tried.
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tribunal_report::shard::ShardResult;
+use tribunal_report::summary::Summary;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::units::{format_utc, plural};
+
+use super::SuiteArgs;
+use super::file::SuiteEntry;
+use super::runner::{Ending, EntryResult, SeedsMet};
+
+pub struct SuitePart {
+    result: ShardResult,
+    folder: PathBuf,
+    began: Instant,
+    seconds_before: f64,
+    is_interrupted: bool,
+    /// The results of an earlier start that count as those of this one.
+    pub taken_over: Vec<EntryResult>,
+}
+
+/// An entry that has passed or failed. An unknown one is tried again.
+#[derive(Serialize, Deserialize)]
+struct DecidedEntry {
+    name: String,
+    /// `None` after an error.
+    verdict: Option<Conclusion>,
+    seconds: f64,
+    began_unix_ms: u64,
+    run: Option<PathBuf>,
+    command: String,
+    reason: Option<String>,
+    seeds: Option<SeedsMet>,
+    changed: Vec<String>,
+    failure_kind: Option<String>,
+}
+
+impl SuitePart {
+    /// `entries` are those of this shard.
+    pub fn begin(
+        empty: ShardResult,
+        entries: &[SuiteEntry],
+        args: &SuiteArgs,
+    ) -> anyhow::Result<SuitePart> {
+        let mut part = SuitePart {
+            result: empty,
+            folder: args.out.clone(),
+            began: Instant::now(),
+            seconds_before: 0.0,
+            is_interrupted: false,
+            taken_over: Vec::new(),
+        };
+        if args.shard.is_some()
+            && let Some(earlier) = part.result.read_earlier(&args.out)?
+        {
+            part.go_on_from(earlier, entries, args.save_baseline);
+        }
+
+        part.save_so_far(&part.taken_over.clone())?;
+        Ok(part)
+    }
+
+    fn go_on_from(&mut self, earlier: ShardResult, entries: &[SuiteEntry], needs_figures: bool) {
+        let decided: Vec<DecidedEntry> = earlier.read_progress().unwrap_or_default();
+        for (place, entry) in entries.iter().enumerate() {
+            // The file has no figures for a baseline, or for the table of bugs.
+            if let Some(known) = decided.iter().find(|it| it.name == entry.name)
+                && !needs_figures
+                && !entry.every_seed
+            {
+                self.taken_over.push(known.to_result(place, entry));
+            }
+        }
+
+        if !self.taken_over.is_empty() {
+            self.result.began_unix_ms = earlier.began_unix_ms;
+            self.seconds_before = earlier.seconds;
+            eprintln!(
+                "note: this part began at {}, and goes on after {}; to begin anew, remove {}",
+                format_utc(earlier.began_unix_ms),
+                plural(self.taken_over.len() as u64, "result"),
+                shell_path(&self.result.file_in(&self.folder))
+            );
+        }
+
+        let is_taken_over = |name: &str| self.taken_over.iter().any(|it| it.name == name);
+        self.result
+            .keep_violations_of(earlier, |row| is_taken_over(&row.name));
+        if let Some(note) = self.result.describe_earlier_violations(&self.folder) {
+            eprintln!("note: {note}");
+        }
+    }
+
+    pub fn save_so_far(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
+        self.result.progress = json!(Vec::from_iter(items.iter().filter_map(DecidedEntry::of)));
+        self.save(items)
+    }
+
+    /// Learns that a signal has ended the entries.
+    pub fn note_interrupt(&mut self) {
+        self.is_interrupted = true;
+    }
+
+    /// Saves all results. Only an interrupt leaves something to go on with.
+    pub fn finish(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
+        self.result.is_complete = true;
+        if !self.is_interrupted {
+            self.result.progress = serde_json::Value::Null;
+        }
+        self.save(items)
+    }
+
+    fn save(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
+        let mut summary = Summary::default();
+        for item in items {
+            summary.add_group(item.to_group());
+        }
+
+        self.result.seconds = self.seconds_before + self.began.elapsed().as_secs_f64();
+        self.result.valid = summary.valid.clone();
+        self.result.summary = summary;
+        self.result.save(&self.folder)
+    }
+}
+
+impl DecidedEntry {
+    fn of(result: &EntryResult) -> Option<DecidedEntry> {
+        if result.conclusion() == Conclusion::Unknown {
+            return None;
+        }
+        Some(DecidedEntry {
+            name: result.name.clone(),
+            verdict: match result.verdict {
+                Ending::Verdict(verdict) => Some(verdict),
+                _ => None,
+            },
+            seconds: result.seconds,
+            began_unix_ms: result.began_unix_ms,
+            run: result.run.clone(),
+            command: result.command.clone(),
+            reason: result.reason.clone(),
+            seeds: result.seeds,
+            changed: result.changed.clone(),
+            failure_kind: result.failure_kind.clone(),
+        })
+    }
+
+    fn to_result(&self, place: usize, entry: &SuiteEntry) -> EntryResult {
+        EntryResult {
+            place,
+            verdict: self.verdict.map_or(Ending::Error, Ending::Verdict),
+            seconds: self.seconds,
+            began_unix_ms: self.began_unix_ms,
+            run: self.run.clone(),
+            command: self.command.clone(),
+            reason: self.reason.clone(),
+            seeds: self.seeds,
+            changed: self.changed.clone(),
+            failure_kind: self.failure_kind.clone(),
+            notes: vec!["this result is from an earlier start of the part".to_owned()],
+            ..EntryResult::not_run(entry)
+        }
+    }
+}
