@@ -26,7 +26,7 @@ use tribunal_machine::sorted::Map;
 
 /// A follower that has not answered so many heartbeats counts as down. With a server's default
 /// timers, that is an election timeout.
-pub(super) const SILENCE_MAX: u8 = 6;
+const SILENCE_MAX: u8 = 6;
 
 /// The members of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

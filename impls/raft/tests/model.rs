@@ -338,3 +338,13 @@ mod core_sweeps {
         assert_eq!(counts, [33_011, 11_495]);
     }
 }
+
+/// A search for a recovery has other bounds, and must get the same nodes.
+#[test]
+fn many_heartbeats_do_not_change_the_configuration() {
+    let bounds = Bounds::of(1)
+        .with(Limit::Elections, 1)
+        .with(Limit::Operations, 1)
+        .with(Limit::Timers, 6);
+    assert_eq!(checked(&CheckOptions::new(bounds)).verdict, Verdict::Valid);
+}

@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use crate::bugs::{IGNORES_SILENCE, LATER_BUGS};
-use crate::membership::SILENCE_MAX;
 use crate::{
     Change, Command, Config, Durable, Entry, Membership, Message, Raft, Request, Timer, Wrong,
 };
@@ -85,6 +84,8 @@ settings! {
             "number of committed entries after which a node compacts its log, 0 for never";
         KEEP = "keep", 0 in 0..=255:
             "number of committed entries that such a compaction leaves in the log";
+        COUNT_SILENCE = "count-silence", 0 in 0..=1:
+            "a leader counts unanswered heartbeats, and refuses changes that need a silent node, 0 or 1";
     ];
 }
 
@@ -133,10 +134,9 @@ fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     let spares = set(&SPARES).min(bounds.nodes - 1);
 
-    // Unless a follower can miss enough heartbeats to count as down, their number changes nothing
-    // but the number of states.
+    // The count only makes a leader refuse more, and multiplies the number of states.
     let mut keep = set(&KEEP).into();
-    if bounds.get(Limit::Timers) < SILENCE_MAX {
+    if set(&COUNT_SILENCE) == 0 {
         keep = IGNORES_SILENCE.mark(keep);
     }
 
