@@ -27,7 +27,14 @@ const SHOWN: [(&str, &[&str]); 4] = [
             "change-counts-silent-voters",
         ],
     ),
-    ("mvcc", &["refusal-confirms-read-round"]),
+    (
+        "mvcc",
+        &[
+            "refusal-confirms-read-round",
+            "change-counts-silent-voters",
+            "reads-right-after-a-restart",
+        ],
+    ),
     (
         "paxos",
         &[
