@@ -37,6 +37,10 @@ missing_for() { # missing_for STEP: prints names of Debian's packages
     lints) has shellcheck || echo shellcheck ;;
     core) has_browser || echo chromium ;;
     campaigns) missing_servers ;;
+    slurm)
+        has slurmctld || printf '%s\n' slurmctld slurmd slurm-client munge
+        has ip || echo iproute2
+        ;;
     findings)
         missing_servers
         has etcdctl || echo etcd-client

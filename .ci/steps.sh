@@ -43,7 +43,7 @@ step_lints() {
     if has shellcheck; then
         shellcheck ci/tests/compose/*.sh ci/tests/compose/*/*.sh
         shellcheck --external-sources ci/{action,archive,release} ci/image/*.sh \
-            .ci/{api,bare,repository,run,try-release} .ci/*.sh .ci/release/* docs/make-pictures
+            .ci/{api,bare,repository,run,slurm,try-release} .ci/*.sh .ci/release/* docs/make-pictures
     else
         echo "skipped: shellcheck is not installed"
     fi
@@ -217,6 +217,16 @@ step_classics() {
 step_regression() {
     use_release
     suite regression --compare
+}
+
+# The manual's recipe on a real Slurm, with a requeue in the middle.
+step_slurm() {
+    if ! has slurmctld || ! unshare --net true 2>/dev/null; then
+        echo "skipped: the trial of Slurm, which needs its daemons and root"
+        return
+    fi
+    cargo build "${profile[@]}"
+    .ci/slurm "$tribunal"
 }
 
 # What no earlier night has tried. Each failure prints the command that repeats it.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{TestFolder, command, done, json, object};
+use crate::support::{TestFolder, command, done, json, object, run_in};
 
 fn merged(folders: &[&Path], out: &Path) -> (i32, Value) {
     let folders = folders.iter().map(|folder| folder.to_str().unwrap());
@@ -61,8 +61,61 @@ fn failures_come_first_with_their_command_and_whatever_a_name_holds_is_text() {
     assert!(told.contains(replay), "{told}");
 }
 
+#[test]
+fn a_part_of_a_suite_that_starts_again_keeps_its_violation() {
+    let root = TestFolder::new();
+    let write_history = |seen: u32| {
+        let write = r#"{"process": 0, "f": "write", "value": 1, "start": 1, "end": 2}"#;
+        let read =
+            format!(r#"{{"process": 0, "f": "read", "value": {seen}, "start": 3, "end": 4}}"#);
+        fs::write(root.path().join("log.jsonl"), format!("{write}\n{read}\n")).unwrap();
+    };
+    let suite = "[[entry]]\nname = 'log'\ncommand = ['verify', 'log.jsonl']";
+    fs::write(root.path().join("trial.toml"), suite).unwrap();
+
+    for (seen, code) in [(2, 1), (1, 0)] {
+        write_history(seen);
+        let (found, answer) = run_in(&root, "suite trial.toml --shard 1/1 --out runs");
+        assert_eq!(found, code, "{answer}");
+    }
+
+    let (code, answer) = run_in(&root, "merge runs");
+    assert_eq!(code, 1, "{answer}");
+}
+
 mod sweeps {
+    use std::time::Duration;
+
     use super::*;
+    use crate::support::{start, until};
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
+    fn a_part_of_a_soak_that_is_killed_goes_on_with_its_next_seeds() {
+        let root = TestFolder::new();
+        let out = root.path().to_str().unwrap();
+        let soak =
+            "soak raft --seed 1 --shard 1/2 --swarm=false --faults none --time 1s --for 15s --out";
+        let words = Vec::from_iter(soak.split(' ').chain([out]));
+        let count_runs = || merged(&[root.path()], root.path()).1["verdicts"]["valid"].as_u64();
+
+        let mut first = start(&words);
+        let has_run = until(Duration::from_secs(60), || count_runs() > Some(0));
+        first.kill().unwrap();
+        first.wait().unwrap();
+        assert!(has_run);
+        let runs_before = count_runs().unwrap();
+
+        let (code, _, stderr) = json(&words);
+        assert_eq!(code, 0, "{stderr}");
+        let next_seeds = format!("seeds {}, ", 1 + 2 * runs_before);
+        assert!(stderr.contains(&next_seeds), "{stderr}");
+        assert!(count_runs() > Some(runs_before));
+
+        let (_, answer) = merged(&[root.path()], root.path());
+        let missing = answer["reason"].as_str().unwrap();
+        assert!(missing.contains("--faults none --time 1s"), "{missing}");
+    }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]

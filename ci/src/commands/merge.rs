@@ -196,11 +196,16 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
 fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
     let file = output::shell_path(file);
     for mut group in std::mem::take(&mut part.earlier_violations) {
-        let known = part.summary.kinds.iter().filter(|it| it.verdict == group.verdict);
+        let known = part
+            .summary
+            .kinds
+            .iter()
+            .filter(|it| it.verdict == group.verdict);
         let known = BTreeSet::from_iter(known.flat_map(|it| &it.runs).map(ResultRow::title));
         group.runs.retain(|row| !known.contains(&row.title()));
         for row in &mut group.runs {
-            row.why += &format!(" (in an earlier start; to forget it, remove {file} and start again)");
+            row.why +=
+                &format!(" (in an earlier start; to forget it, remove {file} and start again)");
         }
         if !group.runs.is_empty() {
             part.summary.add_group(group);

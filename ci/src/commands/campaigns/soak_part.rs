@@ -42,7 +42,8 @@ impl SoakPart {
 
         // The options as typed, since a machine may lack a network that another has.
         let typed = args.common.options()?;
-        let mut words = shared_words(std::env::args_os().map(|it| it.to_string_lossy().into_owned()));
+        let mut words =
+            shared_words(std::env::args_os().map(|it| it.to_string_lossy().into_owned()));
         if typed.seed.is_none() {
             words.insert(1, format!("--seed={seed}"));
         }
