@@ -60,6 +60,10 @@ def perform(node, f, key, value):
         return {"type": "ok", "value": poll(key, value)}
     if f == "txn":
         return {"type": "ok", "value": [step(*it) for it in value]}
+    if f == "cas":
+        if flaw == "refuses" or registers.get(key) != value[0]:
+            return {"type": "fail"}
+        registers[key] = value[1]
     if f == "write":
         registers[key] = value
     return {"type": "ok", "value": registers.get(key)}

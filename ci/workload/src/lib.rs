@@ -884,8 +884,8 @@ impl WorkloadInfo {
         }
     }
 
-    /// The header of its histories. A cas fails by mismatch, but also when a node refuses it. Only
-    /// a mismatch would be an observation, so a failed cas says nothing.
+    /// The header of its histories. A cas that has found another value is recorded as `ok` with
+    /// `false`, so a failed one says nothing.
     pub fn header(&self, initial: Value) -> Header {
         Header {
             initial,

@@ -46,6 +46,7 @@ pub struct RunState {
     pub promised_settle: Duration,
     pub options: ClientOptions,
     has_mixed_clients: bool,
+    checks_refused_cas: bool,
     pub header: Header,
     pub recorder: Recorder,
     pub progress: Arc<RunProgress>,
@@ -120,6 +121,7 @@ impl RunState {
                 retry: load.retry == Some(true),
             },
             has_mixed_clients: plan.has_mixed_clients(),
+            checks_refused_cas: plan.checks_refused_cas(),
             timeline: Mutex::new(Timeline::new(progress.began, began, recorder.started())),
             header,
             recorder,
@@ -343,7 +345,11 @@ impl RunState {
         let latency = began.elapsed();
         fd_limit::check()?;
 
+        // A failure proves nothing, but a cas that has found another value is an answer, like a read.
+        let is_mismatch =
+            self.checks_refused_cas && f == "cas" && matches!(completion, Completion::Refused(_));
         let (kind, value, error) = match completion {
+            _ if is_mismatch => (Kind::Ok, &Value::Bool(false), None),
             Completion::Ok(seen) => (Kind::Ok, self.entry.recorded_value(invocation, seen), None),
             Completion::Fail(why) | Completion::Refused(why) => (Kind::Fail, value, Some(&**why)),
             Completion::Info(why) => (Kind::Info, value, Some(&**why)),
@@ -361,7 +367,7 @@ impl RunState {
         self.exposure()
             .record_operation(&met_faults, completion, at);
         let invoked_at = began.duration_since(self.recorder.started());
-        if kind == Kind::Ok {
+        if matches!(completion, Completion::Ok(_)) {
             if !self.entry.has_own_operations() {
                 self.unread_writes()
                     .add_acknowledged(invocation, invoked_at..at);
@@ -379,7 +385,7 @@ impl RunState {
         if let Some(request) = &request {
             self.note_response(request, f, completion, latency);
         }
-        if is_write && kind != Kind::Fail {
+        if is_write && kind != Kind::Fail && !is_mismatch {
             self.written_keys().extend(self.entry.keys_of(invocation));
         }
 

@@ -20,7 +20,7 @@ use tribunal_record::digests::Digests;
 use tribunal_record::meter::LoadMeter;
 use tribunal_report::counts::ByOperation;
 use tribunal_report::note::NoteText;
-use tribunal_report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
+use tribunal_report::run::{Check, PhaseReport, RunNote, ThinKind, ThinNote};
 use tribunal_scripts::Step;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
@@ -88,6 +88,21 @@ pub fn collect(
     let without_effect = ineffective_faults(&faults).into_iter();
     notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
     notes
+}
+
+/// The mistake may be in a driver that reports a conflict like a mismatch.
+pub fn note_on_refused_cas(plan: &Plan, checks: &[Check]) -> Option<String> {
+    plan.system.info.manifest()?;
+    let mut refuted = checks
+        .iter()
+        .filter_map(|it| it.witness.as_ref()?.get("refuted"));
+    refuted
+        .any(|it| it["f"] == "cas" && it["seen"] == false)
+        .then(|| {
+            "a cas that fails without an error claims that it found another value; if your driver also \
+             reports conflicts that way, give them an error, or add `failed-cas = \"fail\"` to the manifest"
+                .to_owned()
+        })
 }
 
 fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {

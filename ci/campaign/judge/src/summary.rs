@@ -39,6 +39,7 @@ pub fn summarize(
 
     let mut notes = notes::collect(plan, folder.absolute(), record, live, load);
     notes.extend(overload::shortage_note(&checks, record).map(RunNote::Telling));
+    notes.extend(notes::note_on_refused_cas(plan, &checks).map(RunNote::Telling));
 
     // A worker answers no client, so only this shows that it has lost its connections.
     let stack = plan.system.info.stack();

@@ -65,6 +65,7 @@ use tribunal_adapter::node_names::with_names;
 use tribunal_adapter::service::Placement;
 use tribunal_adapter::template::Template;
 use tribunal_catalog::lookup;
+use tribunal_histories::FailedCas;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultKind, node_name};
@@ -216,6 +217,16 @@ impl Plan {
     /// Half of the clients may only read, so with too few of them no write reaches the leader.
     pub fn has_writers_everywhere(&self) -> bool {
         self.load.concurrency >= 2 * u16::from(self.system.client_nodes())
+    }
+
+    /// Whether a cas that is refused without an error must have found another value.
+    pub fn checks_refused_cas(&self) -> bool {
+        let declared = self
+            .system
+            .info
+            .manifest()
+            .and_then(|it| it.says.failed_cas);
+        self.load.workload.is_register() && declared != Some(FailedCas::Fail)
     }
 
     /// Whether the run itself uses the system, with a workload or with the user's tests.

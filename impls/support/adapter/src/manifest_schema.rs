@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
+use tribunal_histories::FailedCas;
 
 use crate::contract::Contract;
 use crate::service::Service;
@@ -79,6 +80,9 @@ pub struct ManifestSchema {
     pub level: Option<String>,
     /// The consistency model that it promises for registers, if that is weaker than linearizability.
     pub spec: Option<String>,
+    /// What it means if the driver refuses a cas without an error; by default, that the key held another value.
+    #[serde(rename = "failed-cas")]
+    pub failed_cas: Option<FailedCas>,
     /// Time limits.
     #[serde(default)]
     pub limits: LimitsTable,

@@ -133,6 +133,7 @@ impl ManifestSchema {
             client: _,
             level: _,
             spec: _,
+            failed_cas: _,
             settings: _,
             vary: _,
             workloads: _,

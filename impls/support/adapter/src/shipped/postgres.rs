@@ -18,6 +18,8 @@ mod login;
 const PORT: u16 = 5432;
 const DEFAULT_NAME: &str = "postgres";
 
+const CONFLICT: &str = "it had a conflict with another transaction";
+
 /// Somebody may be creating it as well, or may have, or nobody may here.
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS tribunal (key text PRIMARY KEY, value text)";
 
@@ -30,7 +32,11 @@ pub fn client(access: Access, address: &str) -> OpHandler {
             Some(connection) => connection,
             None => log_in(&access, &at)?,
         };
-        let done = transaction(&mut connection, &access, op);
+        let done = match transaction(&mut connection, &access, op) {
+            // The refusal of a cas says that the key held another value, which a conflict does not show.
+            Err(OpError::Failed(why)) if why == CONFLICT && op.f != "cas" => Err(OpError::Refused),
+            done => done,
+        };
         let is_over = match &done {
             Ok(_) => true,
             // Who does not know what came of it does not know what comes next.
@@ -66,16 +72,24 @@ fn transaction(on: &mut PgConnection, access: &Access, op: &DriverOp) -> Result<
         Ok(QueryResult { tag: done, .. }) if done == "ROLLBACK" => {
             Err(OpError::Failed("it was rolled back".to_owned()))
         }
+        // After a cancelled wait for its standby, a commit is only local (syncrep.c in PostgreSQL).
+        Ok(QueryResult {
+            warning: Some(why), ..
+        }) => Err(OpError::Unknown(format!("committed with a warning: {why}"))),
         Ok(_) => Ok(value),
-        Err(PgError::Refused(state, _)) if is_rolled_back(&state) => Err(OpError::Refused),
+        Err(PgError::Refused(state, _)) if is_rolled_back(&state) => Err(conflict()),
         Err(PgError::Refused(_, why) | PgError::Lost(why)) => Err(OpError::Unknown(why)),
     }
+}
+
+fn conflict() -> OpError {
+    OpError::Failed(CONFLICT.to_owned())
 }
 
 /// Has a statement carried out before the COMMIT, without which nothing lasts.
 fn execute(on: &mut PgConnection, statement: &str) -> Result<QueryResult, OpError> {
     on.query(statement).map_err(|error| match error {
-        PgError::Refused(state, _) if is_rolled_back(&state) => OpError::Refused,
+        PgError::Refused(state, _) if is_rolled_back(&state) => conflict(),
         PgError::Refused(_, why) | PgError::Lost(why) => OpError::Failed(why),
     })
 }
@@ -251,7 +265,7 @@ mod tests {
     }
 
     /// Answers a connection that comes until a statement begins with `at`, which is
-    /// answered with a SQLSTATE, with what was done, or not at all.
+    /// answered with a SQLSTATE, with a warning, with what was done, or not at all.
     fn serve(server: &TcpListener, at: &str, answer: &str) {
         let (mut stream, _) = server.accept().unwrap();
         hear(&mut stream);
@@ -264,6 +278,10 @@ mod tests {
                 "" if is_it => return,
                 state if is_it && state.len() == 5 => {
                     say(&mut stream, 'E', &format!("SERROR\0C{state}\0Mno\0\0"));
+                }
+                "WARNING" if is_it => {
+                    say(&mut stream, 'N', "SWARNING\0C01000\0Monly locally\0\0");
+                    say(&mut stream, 'C', "COMMIT\0");
                 }
                 done if is_it => say(&mut stream, 'C', &format!("{done}\0")),
                 _ => say(&mut stream, 'C', "INSERT 0 1\0"),
@@ -286,6 +304,7 @@ mod tests {
         for (at, answer, expected) in [
             ("COMMIT", "COMMIT", "Ok"),
             ("COMMIT", "ROLLBACK", "Never"),
+            ("COMMIT", "WARNING", "Unknown"),
             ("COMMIT", "40001", "No"),
             ("COMMIT", "40003", "Unknown"),
             ("COMMIT", "57P01", "Unknown"),
@@ -310,6 +329,29 @@ mod tests {
                     Err(OpError::Unknown(_)) => "Unknown",
                 };
                 assert_eq!(came_of_it, expected, "{at}: {answer}");
+            });
+        }
+    }
+
+    #[test]
+    fn a_conflict_does_not_claim_that_a_cas_found_another_value() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let node = server.local_addr().unwrap().to_string();
+        let cas = DriverOp {
+            f: "cas".to_owned(),
+            value: Value::List(vec![Value::Int(4), Value::Int(5)].into()),
+            ..DriverOp::default()
+        };
+
+        for (answer, is_mismatch) in [("40001", false), ("UPDATE 0", true)] {
+            std::thread::scope(|scope| {
+                scope.spawn(|| serve(&server, "UPDATE", answer));
+                let done = client(Access::default(), &node)(&cas);
+                assert_eq!(
+                    matches!(done, Err(OpError::Refused)),
+                    is_mismatch,
+                    "{done:?}"
+                );
             });
         }
     }

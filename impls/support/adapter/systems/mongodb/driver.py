@@ -60,6 +60,11 @@ def change_to(value: Any) -> dict[str, Any]:
     return {"$set": {"value": value}, "$inc": {"updates": 1}}
 
 
+def read(documents: Any, key: int) -> Any:
+    found = documents.find_one({"_id": key}, max_time_ms=ANSWER_MS)
+    return found and found["value"]
+
+
 def compare_and_set(documents: Any, key: int, old: Any, new: Any) -> bool:
     if old is not None:
         changed = documents.update_one({"_id": key, "value": old}, change_to(new))
@@ -84,10 +89,12 @@ def perform(client: Any, f: str, key: int, value: Any) -> tuple[str, Any]:
     )
     try:
         if f == "read":
-            found = documents.find_one({"_id": key}, max_time_ms=ANSWER_MS)
-            return "ok", found and found["value"]
+            return "ok", read(documents, key)
         if f == "cas":
-            return "ok" if compare_and_set(documents, key, *value) else "fail", None
+            if compare_and_set(documents, key, *value):
+                return "ok", None
+            # A deposed primary also finds no match, so only a linearizable read shows another value.
+            return "fail", "the value changed meanwhile" if read(documents, key) == value[0] else None
         documents.update_one({"_id": key}, change_to(value), upsert=True)
         return "ok", None
     except PyMongoError as error:

@@ -7,7 +7,9 @@ use std::net::TcpStream;
 
 use bytes::BytesMut;
 use fallible_iterator::FallibleIterator;
-use postgres_protocol::message::backend::{self, DataRowBody, ErrorResponseBody, Header, Message};
+use postgres_protocol::message::backend::{
+    self, DataRowBody, ErrorFields, ErrorResponseBody, Header, Message,
+};
 use postgres_protocol::message::frontend;
 
 use super::login::Login;
@@ -21,7 +23,8 @@ const MESSAGE_BYTES_MAX: i32 = 1 << 28;
 
 /// The kinds of messages that matter. All others are skipped unread, so that the extensions of
 /// compatible servers do no harm.
-const PARSED_TAGS: [u8; 5] = [
+const PARSED_TAGS: [u8; 6] = [
+    backend::NOTICE_RESPONSE_TAG,
     backend::AUTHENTICATION_TAG,
     backend::COMMAND_COMPLETE_TAG,
     backend::DATA_ROW_TAG,
@@ -43,6 +46,8 @@ pub struct QueryResult {
     pub rows: Vec<Option<String>>,
     /// What was done, such as `UPDATE 1`.
     pub tag: String,
+    /// The last notice that does not belong to the class of successes.
+    pub warning: Option<String>,
 }
 
 /// Why a statement has no answer.
@@ -91,6 +96,7 @@ impl PgConnection {
             match self.receive()? {
                 Message::ErrorResponse(error) => return Err(parse_error(&error)),
                 Message::ReadyForQuery(_) => return Ok(()),
+                Message::NoticeResponse(_) => {}
                 request => {
                     if let Some(reply) = login.reply_to(&request)? {
                         self.send(&reply)?;
@@ -121,6 +127,12 @@ impl PgConnection {
                 Ok(Message::DataRow(row)) => answer.rows.push(first_column(&row)?),
                 Ok(Message::CommandComplete(done)) => answer.tag = done.tag()?.to_owned(),
                 Ok(Message::ErrorResponse(error)) => failure = Some(parse_error(&error)),
+                Ok(Message::NoticeResponse(notice)) => {
+                    let state = error_field(notice.fields(), b'C');
+                    if !state.is_empty() && !state.starts_with("00") {
+                        answer.warning = Some(error_field(notice.fields(), b'M'));
+                    }
+                }
                 Ok(Message::ReadyForQuery(_)) => {
                     self.is_lost = false;
                     return failure.map_or(Ok(answer), Err);
@@ -173,14 +185,14 @@ fn first_column(row: &DataRowBody) -> io::Result<Option<String>> {
 }
 
 fn parse_error(error: &ErrorResponseBody) -> PgError {
-    let state = error_field(error, b'C');
-    let why = format!("{} (SQLSTATE {state})", error_field(error, b'M'));
+    let state = error_field(error.fields(), b'C');
+    let why = format!("{} (SQLSTATE {state})", error_field(error.fields(), b'M'));
     PgError::Refused(state, why)
 }
 
 /// The field with this letter, or an empty text.
-fn error_field(error: &ErrorResponseBody, letter: u8) -> String {
-    match error.fields().find(|field| Ok(field.type_() == letter)) {
+fn error_field(mut fields: ErrorFields<'_>, letter: u8) -> String {
+    match fields.find(|field| Ok(field.type_() == letter)) {
         Ok(Some(field)) => String::from_utf8_lossy(field.value_bytes()).into_owned(),
         _ => String::new(),
     }
