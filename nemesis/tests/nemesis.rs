@@ -1525,3 +1525,42 @@ mod sweeps {
         );
     }
 }
+
+#[tokio::test]
+async fn a_node_is_down_until_it_is_ready_and_a_second_kill_waits_for_that() {
+    let run = run().await;
+    let asked = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&asked);
+    run.nemesis.set_contract(move |faults| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        faults.len() <= 1
+    });
+
+    *run.cluster.unready.lock().unwrap() = Some(1);
+    let first = run.start(
+        r#"{"at":"0s","for":"1ms","fault":"kill","targets":["n1"]}"#,
+        DEADLINE,
+    );
+    wait_until(|| run.nemesis.unready_nodes() == [1]).await;
+    let second = schedule(r#"{"at":"0s","for":"1ms","fault":"kill","targets":["n2"]}"#);
+    let second = &second.faults[0];
+
+    let impatient = run.nemesis.begin(second.clone(), 1, Duration::ZERO);
+    impatient.await_end().await;
+    let report = run.nemesis.report(1).unwrap();
+    assert_eq!(report.outcome, Outcome::Skipped);
+    assert!(
+        report
+            .reason
+            .unwrap()
+            .contains("the kill of n1 was not over")
+    );
+
+    let patient = run.nemesis.begin(second.clone(), 2, DEADLINE);
+    wait_until(|| asked.load(Ordering::Relaxed) > 3).await;
+    assert_eq!(run.nemesis.report(2), None);
+
+    *run.cluster.unready.lock().unwrap() = None;
+    patient.await_end().await;
+    assert!(run.heal(first).await[2].effective);
+}

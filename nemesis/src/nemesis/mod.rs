@@ -4,6 +4,7 @@
 //!
 //! | module | holds |
 //! |---|---|
+//! | `admission` | keeps a fault back while the contract has no room for it |
 //! | `gate` | suspends all faults for a while |
 //! | `held` | faults that last until their caller releases them |
 //! | `moment` | waits for a call on files, or a line of a log |
@@ -35,6 +36,7 @@ use crate::schedule::services::nodes_named;
 use crate::schedule::{self, ScheduledFault, Targets};
 use crate::vocabulary::{Edge, FaultKind, Node, Role, node_name};
 
+mod admission;
 mod gate;
 pub(crate) mod held;
 mod moment;
@@ -43,6 +45,7 @@ mod start;
 mod takeover;
 mod trigger;
 
+use self::admission::{AdmittedFault, ContractRule};
 pub use self::gate::FaultGate;
 pub use self::held::HeldFault;
 pub(crate) use self::moment::Absence;
@@ -158,6 +161,9 @@ pub(crate) struct NemesisState {
     pub has_exact_targets: bool,
     /// See [`Nemesis::keep_nodes_down`].
     pub keeps_nodes_down: bool,
+    /// See [`Nemesis::set_contract`].
+    contract: Option<ContractRule>,
+    admitted: BTreeMap<u64, AdmittedFault>,
 }
 
 impl NemesisState {
@@ -227,11 +233,11 @@ impl Nemesis {
             };
             let pass = core.gate.enter();
 
-            let (mut it, checked) = core.prepare(id, fault);
+            let (mut it, checked) = core.prepare(id, fault.clone());
             let healed = match checked {
                 Ok(_) if !is_due => Err("the load ended before the fault was due".to_owned()),
                 Ok(_) if pass.is_none() => Err(SKIPPED_AT_GATE.to_owned()),
-                Ok(fault) => core.inject(&mut it, fault, begin, latest).await,
+                Ok(checked) => core.inject(&mut it, (checked, fault), begin, latest).await,
                 Err(why) => Err(why),
             };
             if is_due && (pass.is_none() || core.gate.is_closed()) {
@@ -240,6 +246,7 @@ impl Nemesis {
                 it.end_or_skip(healed);
             }
             drop(pass);
+            core.lock().note_over(id);
 
             join_all(it.reads).await;
             core.lock().requested.remove(&id);
@@ -346,7 +353,7 @@ impl NemesisCore {
     async fn inject(
         &self,
         it: &mut Injection<'_>,
-        fault: Fault,
+        (fault, written): (Fault, ScheduledFault),
         begin: Instant,
         latest: LatestStart,
     ) -> HealResult {
@@ -400,6 +407,7 @@ impl NemesisCore {
         if self.await_starts(kind, &nodes).await {
             last_call = last_call.max(Instant::now());
         }
+        self.admit(id, written, &nodes, last_call).await?;
         if self.gate.is_closed() {
             return Err(SKIPPED_AT_GATE.to_owned());
         }

@@ -46,6 +46,17 @@ impl Budget {
 
     /// The positions of faults that exceed the limit together with those that overlap them.
     pub fn exceeded(&self, faults: &[ScheduledFault], nodes: usize) -> Vec<usize> {
+        self.exceeded_apart(faults, nodes, &[])
+    }
+
+    /// The same if the limits of the kinds `by_themselves` count only faults of their own kind. All faults that
+    /// end processes are of one kind here, because each takes the memory of its nodes.
+    pub fn exceeded_apart(
+        &self,
+        faults: &[ScheduledFault],
+        nodes: usize,
+        by_themselves: &[FaultKind],
+    ) -> Vec<usize> {
         let all: Vec<&ScheduledFault> = faults.iter().collect();
         let exceeds = |place: &usize| {
             let fault = all[*place];
@@ -53,8 +64,17 @@ impl Budget {
             if self.of(fault.fault) >= nodes {
                 return !self.admits(fault, &[fault], nodes);
             }
+
+            let kind = fault.fault;
+            let counts = |other: FaultKind| {
+                let is_alike = other == kind || other.ends_processes() && kind.ends_processes();
+                is_alike || !by_themselves.contains(&kind)
+            };
             let mut moments = overlaps(fault, &all, Duration::ZERO).into_iter();
-            !moments.all(|now| self.admits(fault, &now, nodes))
+            !moments.all(|mut now| {
+                now.retain(|other| counts(other.fault));
+                self.admits(fault, &now, nodes)
+            })
         };
         (0..all.len()).filter(exceeds).collect()
     }

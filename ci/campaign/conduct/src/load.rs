@@ -125,6 +125,10 @@ impl Conductor<'_> {
         };
         let (nemesis, errors) = create_nemesis(&self.running.live);
         nemesis.set_seed(self.schedule.seed);
+        if !self.plan.faults.is_beyond_contract {
+            let system = self.plan.system.clone();
+            nemesis.set_contract(move |faults| system.allows_together(faults));
+        }
         LoadTasks {
             workers,
             drivers,

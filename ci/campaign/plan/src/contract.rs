@@ -26,12 +26,13 @@ pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String 
 }
 
 impl SystemPlan {
-    /// How many nodes each kind of fault may hit, according to the system's contract.
+    /// How many nodes each kind of fault may hit, according to the system's contract. Faults that keep to
+    /// this, with all other nodes that are away, also keep to a limit that counts its fault by itself.
     pub fn fault_budget(&self) -> Budget {
-        let stands = self.info.contract.stands.iter();
-        let limited = stands.filter(|(_, extent)| **extent != Extent::All);
-        let with = limited.filter_map(|(name, extent)| {
-            let most = extent.of(self.nodes.into());
+        let limits = self.info.contract.limits();
+        let limited = limits.filter(|(_, limit)| limit.extent != Extent::All);
+        let with = limited.filter_map(|(name, limit)| {
+            let most = limit.extent.of(self.nodes.into());
             Some((name.parse().ok()?, most))
         });
         Budget {
@@ -40,6 +41,32 @@ impl SystemPlan {
             once: self.info.cluster_faults().into_iter().collect(),
             clocks: self.info.contract.clocks_within,
         }
+    }
+
+    pub fn kinds_limited_by_themselves(&self) -> Vec<FaultKind> {
+        let limits = self.info.contract.limits();
+        let own = limits.filter(|(_, limit)| limit.is_by_itself && limit.extent != Extent::All);
+        own.filter_map(|(name, _)| name.parse().ok()).collect()
+    }
+
+    /// The positions of the faults that go beyond its contract, together with those that they overlap.
+    pub(crate) fn find_exceeding(&self, faults: &[ScheduledFault]) -> Vec<usize> {
+        let by_themselves = self.kinds_limited_by_themselves();
+        self.fault_budget()
+            .exceeded_apart(faults, self.nodes.into(), &by_themselves)
+    }
+
+    /// Whether the contract allows these faults at the same time.
+    pub fn allows_together(&self, faults: &[ScheduledFault]) -> bool {
+        let mut together = Schedule {
+            faults: faults.to_vec(),
+            ..Schedule::default()
+        };
+        for fault in &mut together.faults {
+            fault.at = Duration::ZERO;
+            fault.lasts = fault.lasts.max(Duration::from_millis(1));
+        }
+        self.is_promised(&together)
     }
 
     /// Refuses faults and targets outside the contract.
@@ -114,9 +141,9 @@ impl SystemPlan {
     fn check_own_contract(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
         let path = path.display();
         let budget = self.fault_budget();
-        if let Some(index) = budget.exceeded(&schedule.faults, self.nodes.into()).first() {
+        if let Some(index) = self.find_exceeding(&schedule.faults).first() {
             let fault = &schedule.faults[*index];
-            let alone = budget.exceeded(std::slice::from_ref(fault), self.nodes.into());
+            let alone = self.find_exceeding(std::slice::from_ref(fault));
             let together = if alone.is_empty() {
                 ", together with other faults"
             } else {
@@ -149,14 +176,13 @@ impl SystemPlan {
 
     /// The positions of a schedule's faults outside the contract; `last` comes after all others.
     pub fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
-        let budget = self.fault_budget();
-        let mut indices = budget.exceeded(&schedule.faults, self.nodes.into());
+        let mut indices = self.find_exceeding(&schedule.faults);
         for (service, alone) in &self.services_alone() {
             let numbered = schedule.faults.iter().enumerate();
             let (positions, own): (Vec<usize>, Vec<ScheduledFault>) = numbered
                 .filter_map(|(index, fault)| Some((index, fault.within(service)?)))
                 .unzip();
-            let exceeded = alone.fault_budget().exceeded(&own, service.count.into());
+            let exceeded = alone.find_exceeding(&own);
             indices.extend(exceeded.into_iter().map(|index| positions[index]));
         }
         indices.sort_unstable();

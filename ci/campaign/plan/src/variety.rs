@@ -119,8 +119,7 @@ pub fn choose_maintenance(
         refuse!("{name} has no commands under [maintenance]; leave out --maintenance");
     }
 
-    // Until a37c0ec0, `shrink` left the key out of a test that needs it.
-    let has_own_steps = !options.scenario.is_empty() && options.failed.is_none();
+    let has_own_steps = !options.scenario.is_empty() && !options.is_first_version();
 
     // The user's tests and steps may not expect them: a compaction takes old revisions away.
     let is_usual = has_commands && !workload.has_only_tests() && !has_own_steps;

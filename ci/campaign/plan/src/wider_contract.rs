@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use tribunal_adapter::{Contract, Extent};
+use tribunal_adapter::{Contract, Extent, FaultLimit};
 use tribunal_catalog::lookup::faults_named;
 use tribunal_terminal::units::Time;
 
@@ -15,7 +15,7 @@ use tribunal_terminal::units::Time;
     expecting = "a table, as in `contract.loses-disks = true`"
 )]
 pub struct WiderContract {
-    pub stands: BTreeMap<String, Extent>,
+    pub stands: BTreeMap<String, FaultLimit>,
     pub serves_without: Option<Extent>,
     pub clocks_within: Option<Time>,
     pub damaged_nodes: Option<Extent>,
@@ -31,11 +31,11 @@ impl WiderContract {
     }
 
     pub fn apply_to(&self, contract: &mut Contract) {
-        for (name, extent) in &self.stands {
+        for (name, limit) in &self.stands {
             for kind in faults_named(name).unwrap_or_default() {
                 // A kind that is listed itself outranks its package.
-                let extent = self.stands.get(kind.name()).unwrap_or(extent);
-                contract.stands.insert(kind.name().to_owned(), *extent);
+                let limit = self.stands.get(kind.name()).unwrap_or(limit);
+                contract.set_limit(kind.name(), *limit);
             }
         }
 
@@ -48,8 +48,8 @@ impl WiderContract {
     /// Its lines in a campaign file.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for (name, extent) in &self.stands {
-            lines.push(format!("contract.stands.{name} = \"{extent}\""));
+        for (name, limit) in &self.stands {
+            lines.push(format!("contract.stands.{}", limit.to_line(name)));
         }
         lines.extend(
             self.serves_without

@@ -15,7 +15,8 @@ use crate::toml_fields::TextVisitor;
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct Contract {
-    /// The number of nodes that each listed fault can hit at the same time.
+    /// The number of nodes that each listed fault can hit at the same time. A limit that counts its fault
+    /// by itself has a second key, `FAULT.by-itself`; [`Contract::limits`] reads both.
     #[serde(deserialize_with = "by_fault")]
     pub stands: BTreeMap<String, Extent>,
     /// The number of nodes that can be down forever while the others serve.
@@ -45,7 +46,65 @@ tribunal_histories::named_enum! {
     }
 }
 
+/// The entry of one fault in `stands`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FaultLimit {
+    /// The number of nodes.
+    pub extent: Extent,
+    /// Whether only the nodes under this fault count, and not those that others have taken away.
+    pub is_by_itself: bool,
+}
+
+const BY_ITSELF: &str = ".by-itself";
+
+const EXTENTS: &str = r#""none", "one", "minority" or "all""#;
+
+impl FaultLimit {
+    /// Its line below `stands`, in TOML.
+    pub fn to_line(self, fault: &str) -> String {
+        let ending = if self.is_by_itself { BY_ITSELF } else { "" };
+        format!("{fault}{ending} = \"{}\"", self.extent)
+    }
+}
+
+impl From<Extent> for FaultLimit {
+    fn from(extent: Extent) -> FaultLimit {
+        FaultLimit {
+            extent,
+            is_by_itself: false,
+        }
+    }
+}
+
 impl Contract {
+    /// The listed faults, each with its limit.
+    pub fn limits(&self) -> impl Iterator<Item = (&str, FaultLimit)> {
+        let faults = self.stands.keys().filter(|it| !it.ends_with(BY_ITSELF));
+        faults.filter_map(|fault| Some((fault.as_str(), self.limit(fault)?)))
+    }
+
+    /// `None` if this fault is not listed.
+    pub fn limit(&self, fault: &str) -> Option<FaultLimit> {
+        Some(FaultLimit {
+            extent: *self.stands.get(fault)?,
+            is_by_itself: self.stands.contains_key(&format!("{fault}{BY_ITSELF}")),
+        })
+    }
+
+    /// Lists a fault, or replaces its limit.
+    pub fn set_limit(&mut self, fault: &str, limit: FaultLimit) {
+        // A reader that knows only the first key keeps to a stricter contract.
+        self.stands.insert(fault.to_owned(), limit.extent);
+
+        let second_key = format!("{fault}{BY_ITSELF}");
+        if limit.is_by_itself {
+            self.stands.insert(second_key, limit.extent);
+        } else {
+            self.stands.remove(&second_key);
+        }
+    }
+
     /// The number of nodes that this fault can hit at the same time.
     pub fn stands(&self, fault: &str) -> Extent {
         self.stands.get(fault).copied().unwrap_or(Extent::All)
@@ -66,8 +125,40 @@ impl Extent {
 
 impl<'de> Deserialize<'de> for Extent {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let expected = r#""none", "one", "minority" or "all""#;
-        deserializer.deserialize_any(TextVisitor(expected, Extent::named))
+        deserializer.deserialize_any(TextVisitor(EXTENTS, Extent::named))
+    }
+}
+
+impl<'de> Deserialize<'de> for FaultLimit {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(serde::Deserialize)]
+        #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+        struct LimitTable {
+            by_itself: Extent,
+        }
+
+        struct LimitVisitor;
+        impl<'de> Visitor<'de> for LimitVisitor {
+            type Value = FaultLimit;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(EXTENTS)
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<FaultLimit, E> {
+                let extent = TextVisitor(EXTENTS, Extent::named).visit_str(text);
+                extent.map(FaultLimit::from)
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, keys: A) -> Result<FaultLimit, A::Error> {
+                let table = LimitTable::deserialize(MapAccessDeserializer::new(keys))?;
+                Ok(FaultLimit {
+                    extent: table.by_itself,
+                    is_by_itself: true,
+                })
+            }
+        }
+        deserializer.deserialize_any(LimitVisitor)
     }
 }
 
@@ -93,7 +184,18 @@ fn by_fault<'de, D: Deserializer<'de>>(
         }
 
         fn visit_map<A: MapAccess<'de>>(self, faults: A) -> Result<Self::Value, A::Error> {
-            BTreeMap::deserialize(MapAccessDeserializer::new(faults))
+            let limits = BTreeMap::<String, _>::deserialize(MapAccessDeserializer::new(faults))?;
+            let mut contract = Contract::default();
+            for (fault, limit) in limits {
+                // In quotes, it would pass for the second key, and limit nothing.
+                if fault.ends_with(BY_ITSELF) {
+                    return Err(de::Error::custom(format!(
+                        "expected `{fault}` without quotes"
+                    )));
+                }
+                contract.set_limit(&fault, limit);
+            }
+            Ok(contract.stands)
         }
     }
     deserializer.deserialize_any(ExtentsVisitor)
@@ -120,6 +222,9 @@ mod tests {
                 r#"expected "none", "one", "minority" or "all""#,
             ),
             ("stands = \"minority\"", r#"as in { kill = "minority" }"#),
+            ("stands.kill.by-itself = 1", r#"expected "none", "one""#),
+            ("stands.kill.alone = 'one'", "by-itself"),
+            ("stands.'kill.by-itself' = 'one'", "without quotes"),
             ("clocks-within = 250", "a length of time with its unit"),
             ("clocks-within = \"0s\"", "expected at least 1ms"),
         ] {

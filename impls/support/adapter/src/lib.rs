@@ -107,7 +107,7 @@ pub mod template;
 pub mod toml_fields;
 mod unclosed;
 
-pub use contract::{Contract, Extent};
+pub use contract::{Contract, Extent, FaultLimit};
 pub use manifest::Manifest;
 pub use manifest_system::ManifestSystem;
 pub use system::*;

@@ -57,7 +57,7 @@ impl Plan {
             .iter()
             .find_map(|(service, alone)| {
                 let own = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
-                let exceeded = alone.fault_budget().exceeded(&own, service.count.into());
+                let exceeded = alone.find_exceeding(&own);
                 let fault = &own[*exceeded.last()?];
                 Some(with_remedy(
                     &alone.describe_promise(fault.fault),
@@ -174,7 +174,7 @@ fn widen_for(fault: &ScheduledFault, system: &SystemPlan) -> WiderContract {
             let seconds = clock.farthest(fault.lasts).as_secs_f64().ceil();
             wider.clocks_within = Some(Time(Duration::from_secs_f64(seconds)));
         }
-        _ => wider.stands = [(kind.to_owned(), Extent::All)].into(),
+        _ => wider.stands = [(kind.to_owned(), Extent::All.into())].into(),
     }
     wider
 }
