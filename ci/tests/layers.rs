@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The Rust files below a folder of `ci/`, each with its code: no comments, and no tests.
-fn code_in(folder: &str) -> Vec<(PathBuf, String)> {
+pub fn code_in(folder: &str) -> Vec<(PathBuf, String)> {
     let mut waiting = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];
     let mut files = Vec::new();
     while let Some(path) = waiting.pop() {

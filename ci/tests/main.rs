@@ -2,6 +2,7 @@
 //! linked once.
 
 mod adapters;
+mod advice;
 mod browser;
 mod campaign;
 mod compose;

@@ -8,7 +8,7 @@ use super::{LATE_MIN, NemesisCore};
 use crate::cluster::Leader;
 use crate::inject::{Injection, within};
 use crate::report::{MISSED_MOMENT, MOMENT};
-use crate::schedule::{AwaitedLeader, TriggerEvent};
+use crate::schedule::{AwaitedLeader, Targets, TriggerEvent};
 
 /// The time between two checks of fast counters. It misses at most a few operations.
 const COUNTER_POLL: Duration = Duration::from_millis(2);
@@ -25,7 +25,13 @@ impl NemesisCore {
         let (id, plan, began) = (it.report.id, it.plan.clone(), Instant::now());
         let of = plan.file.iter().map(|file| format!(" of {file}"));
         let after: String = [event.to_string()].into_iter().chain(of).collect();
-        let in_vain = format!("waited in vain until {after}");
+        let in_vain = match (event, &plan.targets) {
+            (TriggerEvent::Log(pattern), targets @ Targets::Nodes(_)) => format!(
+                "waited in vain for `{pattern}` in the log of {targets}; a fault watches only its targets, \
+                 and the step `await log` any node"
+            ),
+            _ => format!("waited in vain until {after}"),
+        };
 
         if event.is_moment() {
             let fault = AimedFault {

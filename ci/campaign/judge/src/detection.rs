@@ -32,7 +32,7 @@ use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::Check;
 use tribunal_runtime::adapter::DetectionBound;
-use tribunal_terminal::units::HumanTime;
+use tribunal_terminal::units::{HumanTime, Time};
 
 use self::figures::{DetectionStats, DetectorPromise, StatsByFault, figures};
 use self::replies::{NodeReply, Replies, replies};
@@ -343,8 +343,9 @@ impl DetectionRun<'_> {
         Some(match unasked {
             0 => format!(
                 "no fault lasted for {} without overlapping another, and nodes have that long to notice \
-                 it; try --faults kill, so that faults do not overlap",
-                HumanTime::nanos(self.limit_ns())
+                 it; try --faults kill --fault-lasts {}, so that faults are long and do not overlap",
+                HumanTime::nanos(self.limit_ns()),
+                Time::rounded_up(2 * Duration::from_nanos(self.limit_ns()))
             ),
             _ => "no node answered throughout a fault, until the time by which it had to notice it"
                 .to_owned(),

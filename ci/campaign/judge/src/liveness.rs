@@ -123,8 +123,11 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
 
     let mut says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
     if !course.faults.is_empty() && course.faults.iter().all(|it| !it.effective) {
-        says +=
-            " No fault had an effect, so the load alone may have stopped it: try --faults none.";
+        says += if course.rounds.iter().all(|it| it.commands.is_empty()) {
+            " No fault had an effect, so the load alone may have stopped it: try --faults none."
+        } else {
+            " No fault had an effect, so a command or the load may have stopped it."
+        };
     }
     let says = FailureKind::NoRecovery.because(says);
     let waited = Waited::During(Phase::Recovery);

@@ -217,7 +217,12 @@ fn low_rate_note(plan: &Plan, record: &RunRecord, load: &PhaseReport) -> Option<
     let busy_cores = cpu_seconds / record.timeline.began.elapsed().as_secs_f64();
 
     let by_operation = record.clients.meter.by_operation();
-    let text = rate_note(plan, load, &by_operation, useful_clients(cores, busy_cores))?;
+    let useful = match super::overload::shortage_of_run(record) {
+        // More clients would only wait for the same cores.
+        Some(_) => 0.0,
+        None => useful_clients(cores, busy_cores),
+    };
+    let text = rate_note(plan, load, &by_operation, useful)?;
     Some(ThinKind::LowRate.note(text))
 }
 

@@ -14,7 +14,6 @@ use tribunal_report::anomaly::Anomaly;
 use tribunal_report::failure::{Failure, FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::Check;
-use tribunal_terminal::exit::Conclusion;
 
 const REMEDY: &str = "repeat the run when the host is less busy";
 
@@ -36,9 +35,9 @@ pub fn excuse(check: &Check, record: &RunRecord) -> Option<Failure> {
     Some(kind.because(format!("{}, but {shortage}; {REMEDY}", check.finding())))
 }
 
-/// Names a shortage in the whole run, which may explain a verdict that no deadline has caused.
+/// Names a shortage in the whole run, which may explain a verdict that no deadline has caused, and
+/// lets a valid run find less.
 pub fn shortage_note(checks: &[Check], record: &RunRecord) -> Option<String> {
-    let is_valid = checks.iter().all(|it| it.verdict == Conclusion::Valid);
     let mut kinds = checks.iter().filter_map(|check| check.kind.as_ref());
     let is_reported = kinds.any(|kind| {
         matches!(
@@ -46,13 +45,16 @@ pub fn shortage_note(checks: &[Check], record: &RunRecord) -> Option<String> {
             FailureKind::HarnessStalled | FailureKind::MachineOverloaded
         )
     });
-    if is_valid || is_reported {
+    if is_reported {
         return None;
     }
 
+    Some(format!("during this run, {}", shortage_of_run(record)?))
+}
+
+pub fn shortage_of_run(record: &RunRecord) -> Option<Shortage> {
     let whole_run = record.timeline.time_of(Phase::Start..=Phase::Digests)?;
-    let shortage = record.machine.shortage(&whole_run)?;
-    Some(format!("during this run, {shortage}"))
+    record.machine.shortage(&whole_run)
 }
 
 /// The time in which the run waited in vain. `None` if the violation does not rest on a deadline.

@@ -10,7 +10,7 @@ use tribunal_checker::transactions::Level;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::{Size, Time};
-use tribunal_workload::{Judge, ObjectKind, WorkloadInfo};
+use tribunal_workload::{Judge, ObjectKind, WORKLOADS, WorkloadInfo};
 
 use super::UserOptions;
 use super::load::LoadPlan;
@@ -48,7 +48,7 @@ impl CheckPlan {
 
         let mut judge = workload.judge_of_run();
         if let Some(level) = &level {
-            check_level(level, workload)?;
+            check_level(level, info, workload)?;
             judge = judge.at_level(level);
         }
 
@@ -131,7 +131,7 @@ fn choose_spec(
 }
 
 /// Refuses unknown isolation levels, and those that do not apply to the workload.
-fn check_level(name: &str, workload: &WorkloadInfo) -> anyhow::Result<()> {
+fn check_level(name: &str, info: &SystemInfo, workload: &WorkloadInfo) -> anyhow::Result<()> {
     let level = lookup::level(name)?;
     if let Some(why) = workload.level_error(level) {
         return Err(usage(why));
@@ -145,10 +145,17 @@ fn check_level(name: &str, workload: &WorkloadInfo) -> anyhow::Result<()> {
         _ if workload.object == ObjectKind::Transactions => refuse!(
             "the workload {workload_name} can only be checked with --level snapshot-isolation"
         ),
-        _ => refuse!(
-            "--level {name} applies to transactions, and the workload {workload_name} has none; leave \
-             it out, or try --workload list-append"
-        ),
+        _ => {
+            let fitting = WORKLOADS.iter().find(|it| {
+                matches!(it.judge, Judge::History(Checker::Level(_))) && info.supports(it)
+            });
+            let other = fitting.map(|it| format!(", or try --workload {}", it.name));
+            refuse!(
+                "--level {name} applies to transactions, and the workload {workload_name} has none; leave \
+                 it out{}",
+                other.unwrap_or_default()
+            )
+        }
     }
 }
 

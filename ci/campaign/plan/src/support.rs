@@ -15,7 +15,7 @@ use super::fault_flags::FaultOptions;
 use super::load::LoadPlan;
 use super::types::List;
 
-/// Refuses kinds of fault that cannot be injected.
+/// Refuses kinds of fault that cannot be injected. For several kinds, it may advise `--faults`.
 pub fn check_faults(
     info: &SystemInfo,
     adapter: &dyn System,
@@ -110,15 +110,31 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
     };
 
     let name = adapter.name();
+    let mut remedies = Vec::new();
+    if let FaultKind::Membership | FaultKind::Upgrade = kind
+        && let Some(file) = adapter.described_in()
+    {
+        let service = adapter.stack().map_or("", |_| "service.NAME.");
+        let table = format!("add the table [{service}{kind}] to");
+        remedies.push(if file.is_file() {
+            format!("{table} {}", file.display())
+        } else {
+            let copy = format!("{} adapter new my-{name} --copy {name}", program::name());
+            format!("{table} a copy (`{copy}`)")
+        });
+    }
+
+    // A run without any fault would be valid, and would not have tested what the user asked for.
     let fits = List(faults.iter().copied().filter(|kind| !lacks(kind)).collect());
-    let table = match (kind, adapter.described_in().filter(|it| it.is_file())) {
-        (FaultKind::Membership | FaultKind::Upgrade, Some(file)) => {
-            let service = adapter.stack().map_or("", |_| "service.NAME.");
-            format!("add the table [{service}{kind}] to {}, or ", file.display())
-        }
-        _ => String::new(),
-    };
-    refuse!("{name} does not support the fault {kind}; {table}try --faults {fits}")
+    remedies.push(if fits.0.is_empty() {
+        "choose another fault".to_owned()
+    } else {
+        format!("try --faults {fits}")
+    });
+    refuse!(
+        "{name} does not support the fault {kind}; {}",
+        remedies.join(", or ")
+    )
 }
 
 /// Refuses a run of containers in which nothing would use them.

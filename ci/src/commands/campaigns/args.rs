@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
+use tribunal_nemesis::netns::is_inside;
 use tribunal_plan::SEED_MAX;
 use tribunal_plan::node_counts::NodesArg;
 use tribunal_plan::types::List;
@@ -200,6 +201,16 @@ impl CampaignArgs {
     }
 
     pub fn campaign(&self) -> anyhow::Result<Plan> {
-        Plan::resolve(&self.options()?)
+        let options = self.options()?;
+
+        // In a network namespace, the outer process has already printed this.
+        if let Some(file) = &options.scenario_file
+            && options.scenario.is_empty()
+            && !is_inside()
+        {
+            let file = file.display();
+            eprintln!("note: the flags choose the faults, so no scenario of {file} is played");
+        }
+        Plan::resolve(&options)
     }
 }

@@ -141,8 +141,8 @@ fn the_reason_names_the_shortage() {
 }
 
 #[test]
-fn a_shortage_that_excuses_nothing_is_a_note_unless_the_run_is_valid() {
-    for (run, has_note) in [(diverged(), true), (stuck(), false), (run(), false)] {
+fn a_shortage_that_excuses_nothing_is_a_note() {
+    for (run, has_note) in [(diverged(), true), (stuck(), false), (run(), true)] {
         let notes = format!("{:?}", run.stalled_in(Phase::Recovery).judge().notes);
         assert_eq!(
             notes.contains("during this run, the harness"),
