@@ -249,7 +249,7 @@ fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) 
     let completed = round.missed_step.unwrap_or(begun).saturating_sub(1);
     for step in script.steps.iter_mut().skip(completed) {
         match step {
-            Step::Await(wait) if wait.condition == Condition::Failover && needs_failovers => {}
+            Step::Await(wait) if wait.condition.is_takeover() && needs_failovers => {}
             Step::Await(wait) => wait.is_optional = wait.condition != Condition::Survivors,
             Step::Fault(fault) => fault.order.is_optional |= !round.cut_short,
             _ => {}

@@ -1,12 +1,12 @@
 //! Everything that a run knows about a system before it starts.
 
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
+use tribunal_adapter::manifest_schema::LimitsTable;
 use tribunal_adapter::manifest_schema::{ComposeKeys, FaultTable, NodeCounts, Program, Restarts};
 use tribunal_adapter::service::{Placement, Service};
 use tribunal_adapter::settings::Settings;
@@ -263,25 +263,26 @@ fn default_faults(
 /// all faults that end nodes, unless they are listed themselves.
 fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
     let declared = service.contract;
-    let mut stands = BTreeMap::new();
-    for (name, extent) in &declared.stands {
+    let mut contract = declared.clone();
+    contract.stands.clear();
+    for (name, limit) in declared.limits() {
         let faults = faults_named(name);
         let faults = faults.map_err(|error| usage(manifest.mistake("stands", error)))?;
         for fault in faults.iter().map(|fault| fault.name()) {
-            if fault == name || !declared.stands.contains_key(fault) {
-                stands.insert(fault.to_owned(), *extent);
+            if fault == name || declared.limit(fault).is_none() {
+                contract.set_limit(fault, limit);
             }
         }
     }
-    if let Some(kill) = stands.get(FaultKind::Kill.name()).copied() {
+
+    if let Some(kill) = contract.limit(FaultKind::Kill.name()) {
         for fault in FaultKind::ALL.iter().filter(|it| it.ends_processes()) {
-            stands.entry(fault.name().to_owned()).or_insert(kill);
+            if contract.limit(fault.name()).is_none() {
+                contract.set_limit(fault.name(), kill);
+            }
         }
     }
-    Ok(Contract {
-        stands,
-        ..declared.clone()
-    })
+    Ok(contract)
 }
 
 /// The faults that a manifest adds. They are declared, so that `--faults` accepts them.
@@ -461,6 +462,17 @@ impl SystemInfo {
             source: SystemSource::File(Arc::new(manifest)),
             ..self
         })
+    }
+
+    /// The same system with other time limits, if it has a manifest.
+    pub fn with_limits(self, limits: &LimitsTable) -> SystemInfo {
+        let Some(manifest) = self.manifest() else {
+            return self;
+        };
+        SystemInfo {
+            source: SystemSource::File(Arc::new(manifest.with_limits(limits))),
+            ..self
+        }
     }
 
     /// The files of the programs that its nodes run.

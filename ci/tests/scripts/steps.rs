@@ -17,6 +17,7 @@ client.command = ["python3", "{here}/driver.py"]
 command = ["sh", "start.sh"]
 ports = [7000]
 ready.log = "started"
+environment.COOKIE = "for-{node}"
 files."start.sh" = """
 printf '%s;' "$(echo {set:mode} "$@")" >>'{data}/starts'
 echo started
@@ -91,6 +92,18 @@ mod core_sweeps {
             (0, &2.into()),
             "{report}"
         );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_command_has_the_environment_of_its_node_and_the_placeholders_of_named_ones() {
+        let steps = [
+            "other = n2",
+            "expect n1 '^for-n1$' -- printenv COOKIE",
+            "expect n1 '^n2 2 .*/nodes/2/data$' -- echo {node@other} {number@other} {data@other}",
+        ];
+        let (_folder, code, report) = play("", &steps);
+        assert_eq!(code, 0, "{report}");
     }
 
     #[test]

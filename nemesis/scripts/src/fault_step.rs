@@ -34,7 +34,7 @@ pub struct FaultStep {
     #[arg(long, requires = "lasts")]
     sync: Option<u64>,
     #[arg(long)]
-    quiet: bool,
+    pub(crate) quiet: bool,
     #[arg(long)]
     crash: Option<CrashChoice>,
     #[arg(long, value_parser = parse_time, requires = "crash")]

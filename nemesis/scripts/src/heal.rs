@@ -46,6 +46,11 @@ impl FaultFilter {
         has_targets && self.has_kind_of(fault)
     }
 
+    /// Follows its fault, which has got another kind.
+    pub(crate) fn replace_kind(&mut self, kind: FaultKind) {
+        self.kind = self.kind.and(Some(kind));
+    }
+
     /// The filter with only the targets that these steps hold. `None` if those are all, or none.
     pub fn narrowed_to(&self, steps: &[Step]) -> Option<FaultFilter> {
         let faults = steps.iter().filter_map(Step::fault);

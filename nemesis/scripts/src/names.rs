@@ -5,6 +5,8 @@ mod round_names;
 use std::fmt;
 use std::num::NonZero;
 
+use tribunal_adapter::template::NODE_PLACEHOLDERS;
+
 pub(crate) use self::round_names::RoundNames;
 use crate::fault_order::{parse_nodes, parse_targets};
 use crate::step::write_option;
@@ -142,7 +144,8 @@ pub(crate) fn is_taken(word: &str) -> bool {
     parse_targets(word).is_ok()
 }
 
-/// The placeholder for the address of a named node.
-pub(crate) fn address_of(name: &str) -> String {
-    format!("{{address@{name}}}")
+/// The placeholders of a named node, each with its text.
+pub(crate) fn placeholders_of(name: &str) -> impl Iterator<Item = (&'static str, String)> {
+    let all = ["address"].into_iter().chain(NODE_PLACEHOLDERS);
+    all.map(move |placeholder| (placeholder, format!("{{{placeholder}@{name}}}")))
 }

@@ -388,6 +388,7 @@ mod tests {
             ("kill n1,n2 --after sync; start n1", 1, "together"),
             ("kill n1; await leader at n1", 1, "too few"),
             ("a = all; run n1 -- join {address@a}", 1, "one node"),
+            ("old = n2; run n1 -- ls {data@olf}", 1, "named `olf`"),
             ("load on", 0, "in turn"),
             ("load off; kill n1; await failover", 2, "`load on`"),
             ("hold 1s", 0, "earlier step"),

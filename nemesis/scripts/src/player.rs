@@ -56,7 +56,6 @@ struct Round<'a, S: Stage> {
     former_leader: Option<Node>,
     leader: Option<Node>,
     load_pause: Option<S::LoadPause>,
-    has_strict_failovers: bool,
     /// It is a violation only if all earlier steps turn out to have done what they say.
     unmet: Option<UnmetExpectation>,
 }
@@ -78,7 +77,6 @@ pub async fn play(
         former_leader: None,
         leader: None,
         load_pause: None,
-        has_strict_failovers: script.has_strict_failovers,
         unmet: None,
     };
     let taken = round.take_steps().await;
@@ -134,7 +132,8 @@ fn tests_promise(step: &Step) -> bool {
     let Step::Await(wait) = step else {
         return false;
     };
-    matches!(wait.condition, Condition::Survivors | Condition::Failover) && wait.within.is_none()
+    (wait.condition == Condition::Survivors || wait.condition.is_takeover())
+        && wait.within.is_none()
 }
 
 impl<'a, S: Stage> Round<'a, S> {

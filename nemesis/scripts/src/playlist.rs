@@ -25,9 +25,6 @@ pub struct Script {
     pub has_drawn_nodes: bool,
     /// Whether each round is a run of its own, on new nodes.
     pub is_fresh: bool,
-    /// Whether `await failover` needs another leader. The generators also use that step to wait for the
-    /// others after the loss of a follower.
-    pub has_strict_failovers: bool,
     /// The nodes that first run at a `start`. Only new nodes can.
     pub down: Vec<Node>,
     pub steps: Vec<Step>,
@@ -66,7 +63,6 @@ impl Script {
             is_quiet: false,
             has_drawn_nodes: false,
             is_fresh: false,
-            has_strict_failovers: false,
             down: Vec::new(),
             steps,
         }

@@ -13,7 +13,7 @@ use crate::command_step::CommandStep;
 use crate::fault_order::{parse_kind, parse_time};
 use crate::fault_step::FaultStep;
 use crate::heal::FaultFilter;
-use crate::names::{Naming, address_of};
+use crate::names::{Naming, placeholders_of};
 use crate::start_step::StartStep;
 use crate::wait::Wait;
 
@@ -127,11 +127,10 @@ impl Step {
 
     /// Whether it refers to the nodes with this name.
     pub fn mentions(&self, name: &str) -> bool {
-        let has_address = self
-            .templates()
-            .iter()
-            .any(|it| it.contains(&address_of(name)));
-        has_address || self.node_words().any(|it| it == name)
+        let templates = self.templates();
+        let has_placeholder =
+            placeholders_of(name).any(|(_, text)| templates.iter().any(|it| it.contains(&text)));
+        has_placeholder || self.node_words().any(|it| it == name)
     }
 }
 

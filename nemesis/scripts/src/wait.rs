@@ -12,7 +12,7 @@ use crate::fault_order::parse_time;
 use crate::step::{parse_flags, quote, write_option};
 
 const EXPECTED: &str = "expected `25 writes [at NODES]`, `3 requests at NODE`, `open-write [at NODE]`, \
-                        `write-traffic at NODES`, `responses`, `success`, `failover`, \
+                        `write-traffic at NODES`, `responses`, `success`, `service`, `failover`, \
                         `survivors`, `5000 keys`, `100 MB`, `catch-up at NODES`, \
                         `effect`, `leader [at NODES]` or `log 'PATTERN' [at NODES]` after `await`";
 
@@ -39,7 +39,9 @@ pub enum Condition {
     Success,
     /// Some nodes get a write from a client, or data from any side while a write is under way.
     WriteTraffic,
-    /// The nodes that are left have taken over the keys or the role of the others.
+    /// The nodes that are left have taken over the keys or the role of those that are away, if these had any.
+    Service,
+    /// The same, and the leader must have changed.
     Failover,
     /// Each node that is left serves, as the contract promises.
     Survivors,
@@ -106,6 +108,10 @@ impl Wait {
 }
 
 impl Condition {
+    pub fn is_takeover(self) -> bool {
+        matches!(self, Condition::Service | Condition::Failover)
+    }
+
     pub(crate) fn needs_load(self) -> bool {
         !matches!(
             self,
@@ -122,6 +128,7 @@ impl Condition {
             (["write-traffic"], true) => Condition::WriteTraffic,
             (["responses"], false) => Condition::Responses,
             (["success"], false) => Condition::Success,
+            (["service"], false) => Condition::Service,
             (["failover"], false) => Condition::Failover,
             (["survivors"], false) => Condition::Survivors,
             ([number, "keys"], false) => Condition::Ballast(Ballast::Keys(count(number)?)),
@@ -145,6 +152,7 @@ impl fmt::Display for Wait {
             Condition::WriteTraffic => f.write_str("write-traffic"),
             Condition::Responses => f.write_str("responses"),
             Condition::Success => f.write_str("success"),
+            Condition::Service => f.write_str("service"),
             Condition::Failover => f.write_str("failover"),
             Condition::Survivors => f.write_str("survivors"),
             Condition::Ballast(Ballast::Keys(count)) => write!(f, "{count} keys"),

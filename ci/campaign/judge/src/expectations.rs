@@ -5,7 +5,7 @@ use tribunal_nemesis::node_name;
 use tribunal_record::course::Course;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::{Check, EXPECT};
-use tribunal_scripts::player::{CommandEnd, CommandOutcome, UnmetExpectation};
+use tribunal_scripts::player::{CommandOutcome, UnmetExpectation};
 use tribunal_terminal::units::{HumanTime, plural};
 
 /// These fit on a screen next to the verdict. The file has all.
@@ -46,8 +46,9 @@ pub fn check(course: &Course) -> Option<Check> {
         "lines": lines,
     });
 
+    // A command that exits with 0 has got its answer, and a wrong answer is wrong on any host.
     let mut waited = Waited::Never;
-    if unmet.within.is_some() || unmet.outcome.end == CommandEnd::Stopped {
+    if unmet.has_failed_try {
         waited = Waited::Between(began..*at);
     }
     let kind = FailureKind::AssertionFailed(format!("expect {}", unmet.expected.pattern));

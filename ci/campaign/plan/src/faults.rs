@@ -499,6 +499,9 @@ impl FaultPlan {
             DrawError::NoTarget { .. } => {
                 let mut kinds = self.kinds.clone();
                 kinds.0.retain(|kind| self.has_nodes_for(*kind, setting));
+                if kinds.0.is_empty() {
+                    return Some("try more nodes".to_owned());
+                }
                 Some(format!("try more nodes, or --faults {kinds}"))
             }
             DrawError::NoPlace { .. } => Some(

@@ -13,6 +13,7 @@ use tribunal_terminal::units::Time;
 
 use super::checkout::working_folder;
 use super::fault_flags::{FaultOptions, FaultsArg};
+use super::file_version::FileVersion;
 use super::scenarios::tables;
 use super::system::SystemPlan;
 use super::types::{List, NetKind};
@@ -90,8 +91,8 @@ impl Plan {
                 .collect(),
         );
 
-        // The key must still hold if the user removes `failed`.
-        usual.load.maintenance &= !self.load.maintenance;
+        // In a file with scripts, the default is to have none.
+        usual.load.maintenance = false;
 
         // Clients hurry only for a trigger point.
         let mut defaults = usual.write_options(folder)?;
@@ -128,13 +129,11 @@ impl Plan {
         let folder = folder.canonicalize().context("find the run's folder")?;
         options.make_relative(&folder, &working_folder());
         let mut text = toml_fields::write(&options).context("write the campaign as TOML")?;
-        text.extend(
-            self.system
-                .wider_contract
-                .lines()
-                .into_iter()
-                .map(|line| line + "\n"),
-        );
+        let tables = [
+            self.system.wider_contract.lines(),
+            self.system.limits.lines(),
+        ];
+        text.extend(tables.concat().into_iter().map(|line| line + "\n"));
         Ok(text)
     }
 
@@ -147,6 +146,7 @@ impl Plan {
     fn to_options(&self) -> UserOptions {
         let (system, load, faults, checks) = (&self.system, &self.load, &self.faults, &self.checks);
         UserOptions {
+            version: Some(FileVersion::default()),
             seed: Some(self.seed),
             time: Some(self.time.length),
             deadline: Some(Time(self.deadlines.service())),
@@ -202,6 +202,7 @@ impl Plan {
             // These depend on the folder, or on scripts.
             checkout: None,
             contract: None,
+            limits: None,
             scenario: Vec::new(),
             scenario_file: None,
             repeat: None,

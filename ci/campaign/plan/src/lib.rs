@@ -6,7 +6,7 @@
 //! |---|---|
 //! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
 //! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
-//! | [`wider_contract`] | the promises that a campaign file adds |
+//! | [`wider_contract`], `limits` | the promises and the time limits that a campaign file adds |
 //! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
 //! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
 //! | [`scenarios`] | the shape of a system for generated scripts, and the scripts of a file |
@@ -14,7 +14,7 @@
 //! | `fault_order` | one fault that the user asks for during a run |
 //! | [`edges`], [`places`] | among several services: who connects to whom, and where faults go |
 //! | [`swarm`] | the options that each run of a soak draws |
-//! | [`folder`], `file`, `checkout` | a run's folder, the campaign file in it, and the paths in that |
+//! | [`folder`], `file`, `file_version`, `checkout` | a run's folder, the campaign file in it, and the version and the paths in that |
 //! | [`testing`] | plans for tests |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
@@ -33,7 +33,9 @@ pub mod fault_flags;
 mod fault_order;
 pub mod faults;
 mod file;
+mod file_version;
 pub mod folder;
+mod limits;
 pub mod load;
 pub mod node_counts;
 mod options;
@@ -193,7 +195,14 @@ impl Plan {
         support::check_use(self)?;
         self.check_script_support(adapter)?;
         let kinds = self.faults.requested_kinds(schedule);
-        support::check_faults(&self.system.info, adapter, &kinds)?;
+        if self.faults.is_drawn() {
+            support::check_faults(&self.system.info, adapter, &kinds)?;
+        } else {
+            // `--faults` would drop the user's schedule, so it must not be advised.
+            for kind in kinds {
+                support::check_faults(&self.system.info, adapter, &[kind])?;
+            }
+        }
         support::check_load(&self.system.info, &self.load)?;
         support::check_compaction(adapter, self.system.compact_after)?;
         support::check_crashes(adapter, &self.faults.draw, schedule)?;

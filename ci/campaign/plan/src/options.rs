@@ -19,6 +19,8 @@ use tribunal_workload::Sizes;
 
 use super::checkout::{CampaignPaths, working_folder};
 use super::fault_flags::{FaultOptions, FaultsArg};
+use super::file_version::FileVersion;
+use super::limits::CampaignLimits;
 use super::node_counts::NodesArg;
 use super::scenarios::tables::{ScenarioTable, find_idle_key};
 use super::types::{NetKind, SettingArg};
@@ -29,6 +31,8 @@ use super::{CONCURRENCY_MAX, SEED_MAX};
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct UserOptions {
+    #[arg(skip)]
+    pub version: Option<FileVersion>,
     #[arg(skip)]
     pub system: Option<String>,
     /// The root of the project that the other paths of a file lead into.
@@ -193,6 +197,10 @@ pub struct UserOptions {
     #[arg(skip)]
     #[serde(skip_serializing)]
     pub contract: Option<WiderContract>,
+    /// Time limits in place of those in the manifest.
+    #[arg(skip)]
+    #[serde(skip_serializing)]
+    pub limits: Option<CampaignLimits>,
     /// The scripts of a file, and that file.
     #[arg(skip)]
     #[serde(skip_serializing)]
@@ -225,6 +233,10 @@ impl UserOptions {
         self.rate.is_some() || self.concurrency.is_some()
     }
 
+    pub(crate) fn is_first_version(&self) -> bool {
+        self.version == Some(FileVersion::First)
+    }
+
     /// Reads a campaign file. Paths in it are relative to its own folder.
     pub fn read(path: &Path) -> anyhow::Result<UserOptions> {
         let text = std::fs::read_to_string(path)
@@ -249,6 +261,7 @@ impl UserOptions {
                 .map(|it| it.system);
         }
         options.relocate_missing(&working_folder());
+        options.version.get_or_insert(FileVersion::First);
 
         // Scenarios are younger than all of these, and `shrink` leaves out defaults.
         if !options.scenario.is_empty() {
@@ -264,6 +277,15 @@ impl UserOptions {
 
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
+
+        // A later version may have any other key.
+        #[derive(Deserialize)]
+        struct OnlyVersion {
+            #[serde(rename = "version")]
+            _version: Option<FileVersion>,
+        }
+        toml_fields::read::<OnlyVersion>(text)?;
+
         let names = flags.get_arguments().filter_map(Arg::get_long);
         let names = ["system"].into_iter().chain(names).chain([
             "all-faults",
@@ -278,6 +300,8 @@ impl UserOptions {
             "contract",
             "repeat",
             "failed",
+            "limits",
+            "version",
         ]);
         toml_fields::check_fields(&table, &Vec::from_iter(names))?;
 
@@ -331,8 +355,8 @@ impl UserOptions {
                 });
             }
 
-            // It is no flag, and its type has its range.
-            if name.get_ref() == "repeat" {
+            // They are no flags, and their types have their ranges.
+            if ["repeat", "version"].contains(&&**name.get_ref()) {
                 continue;
             }
 
@@ -391,12 +415,14 @@ impl UserOptions {
     /// Returns these options, with those of `other` for missing ones.
     fn or(self, other: UserOptions) -> UserOptions {
         UserOptions {
+            version: self.version.or(other.version),
             system: self.system.or(other.system),
             checkout: self.checkout.or(other.checkout),
             system_name: self.system_name.or(other.system_name),
             scenario: [self.scenario, other.scenario].concat(),
             scenario_file: self.scenario_file.or(other.scenario_file),
             contract: self.contract.or(other.contract),
+            limits: self.limits.or(other.limits),
             repeat: self.repeat.or(other.repeat),
             failed: self.failed.or(other.failed),
             bug: self.bug.or(other.bug),

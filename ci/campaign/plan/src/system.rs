@@ -15,6 +15,7 @@ use tribunal_terminal::units::Time;
 use tribunal_workload::WORKLOADS;
 
 use super::UserOptions;
+use super::limits::CampaignLimits;
 use super::node_counts::NodesArg;
 use super::refusals::{first_given, require_whole_milliseconds};
 use super::types::{NetKind, SettingArg};
@@ -33,6 +34,8 @@ pub struct SystemPlan {
     pub without: Vec<String>,
     /// The contract in `info` has these changes already.
     pub wider_contract: WiderContract,
+    /// And its manifest has these.
+    pub limits: CampaignLimits,
 
     // Only built-in systems have these.
     pub election_timeout: Option<Time>,
@@ -63,7 +66,8 @@ impl SystemPlan {
             info.bug(bug)?;
         }
 
-        let (mut info, nodes) = choose_nodes(options.nodes.as_ref(), info)?;
+        let limits = options.limits.clone().unwrap_or_default();
+        let (mut info, nodes) = choose_nodes(options.nodes.as_ref(), limits.apply_to(info)?)?;
         let wider_contract = options.contract.clone().unwrap_or_default();
         if info.stack().is_none() {
             wider_contract.apply_to(&mut info.contract);
@@ -81,6 +85,7 @@ impl SystemPlan {
             set: options.set.clone(),
             without: options.without.clone(),
             wider_contract,
+            limits,
             election_timeout: options.election_timeout,
             heartbeat: options.heartbeat,
             disk_delay: options.disk_delay,

@@ -11,7 +11,6 @@ use tribunal_plan::types::List;
 use tribunal_scripts::names::NodeChoice;
 use tribunal_scripts::outline::Outline;
 use tribunal_scripts::timed::rename_target;
-use tribunal_scripts::wait::Condition;
 use tribunal_scripts::{Playlist, Script, Step};
 use tribunal_terminal::units::Time;
 use tribunal_workload::Sizes;
@@ -225,7 +224,7 @@ fn start_timed_faults_early(steps: &mut [Step]) {
 }
 
 fn awaits_failover(step: &Step) -> bool {
-    matches!(step, Step::Await(wait) if wait.condition == Condition::Failover)
+    matches!(step, Step::Await(wait) if wait.condition.is_takeover())
 }
 
 /// `None` for services, whose nodes stay as they are.

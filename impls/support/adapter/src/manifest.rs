@@ -2,12 +2,13 @@
 //! which program is the client. Errors have a line and a column. Unknown fields are refused, so
 //! that no option is silently ignored.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::{
-    Command, ManifestSchema, NodeCounts, add_compose_services, expand_shipped_services,
-    take_services,
+    Command, LimitsTable, ManifestSchema, NodeCounts, add_compose_services,
+    expand_shipped_services, take_services,
 };
 use crate::service::Service;
 use crate::settings::{Settings, apply_settings, check_chosen};
@@ -208,6 +209,25 @@ impl Manifest {
     ) -> Result<PathBuf, String> {
         let name = command.0[0].fill_without_node(&self.here);
         self.service_program(service, &name)
+    }
+
+    /// The same manifest, in which every service has these limits in place of its own.
+    pub fn with_limits(&self, limits: &LimitsTable) -> Manifest {
+        let mut manifest = self.clone();
+        let says = &mut manifest.says;
+        says.limits = limits.or(&says.limits);
+        for service in &mut says.service_tables {
+            service.own.limits = limits.or(&service.own.limits);
+        }
+        manifest
+    }
+
+    /// The variables that the manifest sets for the program of a node.
+    pub fn node_environment(&self, plan: &NodePlan) -> BTreeMap<String, String> {
+        let program = self.says.service_of(plan.node).program();
+        let variables = program.iter().flat_map(|it| &it.environment);
+        let filled = variables.map(|(name, value)| (name.clone(), value.fill(self.context(plan))));
+        filled.collect()
     }
 
     /// A command with the placeholders of a node replaced. Its program is empty if it is not found.

@@ -186,7 +186,7 @@ pub struct LimitsTable {
 
 impl LimitsTable {
     /// These limits, with those of `other` for missing ones.
-    fn or(&self, other: &LimitsTable) -> LimitsTable {
+    pub(crate) fn or(&self, other: &LimitsTable) -> LimitsTable {
         LimitsTable {
             start: self.start.or(other.start),
             restart: self.restart.or(other.restart),

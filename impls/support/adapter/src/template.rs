@@ -6,6 +6,7 @@
 //! | `{address}`, `{port}` | its address, and its port for clients |
 //! | `{host}` | its host name |
 //! | `{n2}` | the address at which this node reaches another one |
+//! | `{host@n2}`, `{data@n2}`, … | its other placeholders |
 //! | `{peers}` | all nodes, `n1=ADDRESS,n2=ADDRESS` |
 //! | `{peers:…}` | the text after the colon, once for each node, separated by commas |
 //! | `{others:…}` | the same for all nodes except this one |
@@ -51,6 +52,8 @@ enum Token {
     Host,
     AddressOf(NodeNumber),
     AddressOfService(String),
+    /// One of [`NODE_PLACEHOLDERS`], for the node with this number.
+    OfNode(NodeNumber, Template),
     Each(NodeList),
     Data,
     Folder,
@@ -67,6 +70,10 @@ struct NodeList {
     between: String,
     of: Template,
 }
+
+/// The placeholders, besides the address, that can be those of another node.
+pub const NODE_PLACEHOLDERS: [&str; 7] =
+    ["node", "number", "index", "port", "host", "data", "folder"];
 
 /// Placeholders that do not depend on a node.
 const ANYWHERE: &str = "{here}";
@@ -223,7 +230,7 @@ impl Template {
             Token::Index | Token::Port | Token::Data | Token::Folder => true,
             Token::Each(list) => list.skips_self,
             Token::Text(_) | Token::AddressOf(_) | Token::AddressOfService(_) => false,
-            Token::Run | Token::Here | Token::Tribunal => false,
+            Token::OfNode(..) | Token::Run | Token::Here | Token::Tribunal => false,
         };
         self.tokens.iter().any(about_one)
     }
@@ -231,7 +238,7 @@ impl Template {
     /// The highest node that it names, as in `{n3}`.
     pub fn highest_node(&self) -> Option<NodeNumber> {
         let named = self.tokens.iter().filter_map(|token| match token {
-            Token::AddressOf(node) => Some(*node),
+            Token::AddressOf(node) | Token::OfNode(node, _) => Some(*node),
             _ => None,
         });
         named.max()
@@ -250,6 +257,7 @@ impl Template {
     pub fn has_host(&self) -> bool {
         self.tokens.iter().any(|token| match token {
             Token::Each(list) => list.of.has_host(),
+            Token::OfNode(_, of) => of.has_host(),
             token => *token == Token::Host,
         })
     }
@@ -332,6 +340,11 @@ impl Template {
                 (Token::AddressOf(node), Some(plan), _) => context.address_at(None, *node, plan),
                 (Token::AddressOfService(name), Some(plan), _) => {
                     context.address_at(Some(name), 1, plan)
+                }
+                (Token::OfNode(number, of), Some(plan), _) => {
+                    let mut nodes = context.addresses_in(None, plan).into_iter();
+                    let named = nodes.find(|(node, _)| context.number_of(*node) == *number);
+                    of.expand(context, named.as_ref())
                 }
                 (Token::Data, Some(plan), Some((node, _))) => {
                     context.data_of(*node, plan).to_string_lossy().into_owned()
@@ -423,6 +436,12 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         ("address", Some(service)) => Token::AddressOfService(service.to_owned()),
         ("peers", Some(service)) => {
             parse_token(&format!("{{peers@{service}:{{node}}={{address}}}}"))?.0
+        }
+        (_, Some(other))
+            if NODE_PLACEHOLDERS.contains(&name)
+                && let Ok(Token::AddressOf(node)) = parse_placeholder(other) =>
+        {
+            Token::OfNode(node, Template::parse(&format!("{{{name}}}"))?)
         }
         // Such as an address for mail.
         (_, Some(_)) => return brace,

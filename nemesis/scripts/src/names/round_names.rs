@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use tribunal_adapter::node_names::declared_stack;
+use tribunal_adapter::template::NODE_PLACEHOLDERS;
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, Node};
 
-use super::{Naming, NodeChoice, address_of};
+use super::{Naming, NodeChoice, placeholders_of};
 use crate::Step;
 use crate::command_step::{CommandStep, StepProgram};
 use crate::fault_order::{parse_nodes, parse_targets};
@@ -180,7 +181,7 @@ impl RoundNames {
         if let StepProgram::Words(words) = &mut step.program {
             words
                 .iter_mut()
-                .try_for_each(|word| self.insert_addresses(node, word))?;
+                .try_for_each(|word| self.number_placeholders(node, word))?;
         }
         Ok(step)
     }
@@ -191,23 +192,41 @@ impl RoundNames {
         let values = step.settings.iter_mut().map(|(_, value)| value);
         values
             .chain(&mut step.arguments)
-            .try_for_each(|word| self.insert_addresses(node, word))?;
+            .try_for_each(|word| self.number_placeholders(node, word))?;
         Ok(step)
     }
 
-    /// Turns `{address@old}` into `{n2}`, which counts within the service of this node.
-    fn insert_addresses(&self, node: Node, text: &mut String) -> Result<(), String> {
+    /// Turns `{address@old}` into `{n2}`, and `{host@old}` into `{host@n2}`. These count within the service of
+    /// this node.
+    fn number_placeholders(&self, node: Node, text: &mut String) -> Result<(), String> {
         for name in self.bound.keys() {
-            if text.contains(&address_of(name)) {
-                let named = self.one_node(name)?;
-                let index = self.peers_of(node).iter().position(|it| *it == named);
-                let index = index.ok_or(format!(
-                    "`{name}` is in another service; write `{{address@SERVICE}}`"
-                ))?;
-                *text = text.replace(&address_of(name), &format!("{{n{}}}", index + 1));
+            for (placeholder, named) in placeholders_of(name) {
+                if !text.contains(&named) {
+                    continue;
+                }
+                let number = self.number_next_to(node, name)?;
+                let numbered = match placeholder {
+                    "address" => format!("{{n{number}}}"),
+                    _ => format!("{{{placeholder}@n{number}}}"),
+                };
+                *text = text.replace(&named, &numbered);
             }
         }
-        Ok(())
+
+        // It would reach the command as text, whose wrong output would look like a violation.
+        match find_unknown_name(text) {
+            Some(name) => Err(format!(
+                "no earlier step has named `{name}`; name it first, as in `{name} = leader`"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn number_next_to(&self, node: Node, name: &str) -> Result<usize, String> {
+        let named = self.one_node(name)?;
+        let index = self.peers_of(node).iter().position(|it| *it == named);
+        let why = || format!("`{name}` is in another service; write `{{address@SERVICE}}`");
+        index.map(|it| it + 1).ok_or_else(why)
     }
 
     /// The nodes of the same service, with this one.
@@ -231,6 +250,22 @@ impl RoundNames {
         }
         Ok(words.join(","))
     }
+}
+
+/// The first word after `{host@` or the like that is not the number of a node.
+fn find_unknown_name(text: &str) -> Option<&str> {
+    let is_numbered = |name: &str| {
+        name.strip_prefix('n')
+            .is_some_and(|it| it.parse::<Node>().is_ok())
+    };
+    NODE_PLACEHOLDERS.iter().find_map(|placeholder| {
+        let start = format!("{{{placeholder}@");
+        let mut names = text
+            .split(&start)
+            .skip(1)
+            .filter_map(|it| Some(it.split_once('}')?.0));
+        names.find(|name| !is_numbered(name))
+    })
 }
 
 /// The nemesis finds the leader of a fault that comes later or that has a shape, and the successor in

@@ -65,7 +65,7 @@ impl<S: Stage> Round<'_, S> {
 
     async fn run_at(&mut self, node: Node, step: &CommandStep) -> Result<(), Miss> {
         let began = Instant::now();
-        let Err(outcome) = self.try_until_success(node, step).await else {
+        let Err((outcome, has_failed_try)) = self.try_until_success(node, step).await else {
             return Ok(());
         };
 
@@ -81,6 +81,7 @@ impl<S: Stage> Round<'_, S> {
                 is_node_running: self.stage.is_running(node),
                 within: step.within,
                 outcome,
+                has_failed_try,
             });
             return Ok(());
         }
@@ -91,13 +92,14 @@ impl<S: Stage> Round<'_, S> {
         Err(describe_failure(node, &outcome))
     }
 
-    /// The error is the last try.
+    /// The error is the last try, and whether any has failed.
     async fn try_until_success(
         &mut self,
         node: Node,
         step: &CommandStep,
-    ) -> Result<(), CommandOutcome> {
+    ) -> Result<(), (CommandOutcome, bool)> {
         let deadline = Instant::now() + step.within.unwrap_or_default();
+        let mut has_failed_try = false;
         loop {
             // The last try must have time for an answer too.
             let limit = match step.within {
@@ -110,8 +112,9 @@ impl<S: Stage> Round<'_, S> {
                 return Ok(());
             }
 
+            has_failed_try |= outcome.end != CommandEnd::Succeeded;
             if Instant::now() >= deadline || self.stage.is_broken() {
-                return Err(outcome);
+                return Err((outcome, has_failed_try));
             }
             sleep(RETRY_INTERVAL).await;
         }

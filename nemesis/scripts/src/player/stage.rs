@@ -184,6 +184,8 @@ pub struct UnmetExpectation {
     /// The time of all tries, and the last of them.
     pub time: Range<Instant>,
     pub outcome: CommandOutcome,
+    /// Whether any try has failed or was stopped. It may have given up only because the host was slow.
+    pub has_failed_try: bool,
 }
 
 impl CommandOutcome {

@@ -11,10 +11,7 @@ use crate::outline::Outline;
 
 async fn played_with(script: &str, turn: usize, faults_max: usize) -> String {
     let steps = Vec::from_iter(script.split(';').map(|it| it.parse().unwrap()));
-    let script = Script {
-        has_strict_failovers: true,
-        ..Script::generated("test", steps)
-    };
+    let script = Script::generated("test", steps);
     Outline::of(&script, 3).unwrap();
     let mut stage = FakeStage::new(&script, faults_max);
     let nodes = vec![2, 3, 1];
@@ -204,14 +201,30 @@ async fn a_failover_needs_another_leader() {
         ),
         (
             "pause follower --for 1s; await failover",
-            "0s pause n2; step 2: the leader n3 is not away, and no node took its role",
+            "0s pause n2; step 2: the leader n3 is not away, and no node took its role; to wait for writes alone, write `await service`",
         ),
         (
             "kill n1; await failover",
-            "0s kill n1; 6s heal n1; step 2: the leader n3 is not away, and no node took its role",
+            "0s kill n1; 6s heal n1; step 2: the leader n3 is not away, and no node took its role; to wait for writes alone, write `await service`",
         ),
     ])
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn service_needs_no_other_leader() {
+    assert_eq!(
+        played("kill follower; await service").await,
+        "0s kill n2; failover [2] true; 0s heal n2"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_at_one_node_does_not_call_the_others_away() {
+    assert_eq!(
+        played("pause n2; await 9 writes at n2 --within 1s").await,
+        "0s pause n2; 1s heal n2; step 2: fewer than 9 writes succeeded at n2"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -243,6 +256,11 @@ async fn a_failed_command_is_a_miss_and_a_wrong_output_a_violation() {
             "0s loss n1; 0s n2: get; 1s heal n1; step 1: no effect",
         ),
         ("expect n1 0 --not -- get", "0s n1: get; unmet by 0"),
+        ("expect n1 9 --within 1s -- get", "0s n1: get; unmet by 0"),
+        (
+            "expect n1 2 -- false",
+            "0s n1: false; unmet by 0, which may have given up",
+        ),
         (
             "expect n1 2 --not -- false",
             "0s n1: false; step 1: at n1, it failed: 0",

@@ -43,7 +43,7 @@ impl<S: Stage> Round<'_, S> {
             }
             Condition::Effect => return self.await_effect(wait).await,
             Condition::Survivors => return self.await_survivors().await,
-            Condition::Failover => return self.await_failover(wait).await,
+            Condition::Service | Condition::Failover => return self.await_failover(wait).await,
             Condition::Leader => {
                 return self
                     .await_leader_at(&at, wait.within.unwrap_or(recovery))
@@ -60,15 +60,23 @@ impl<S: Stage> Round<'_, S> {
         if self.stage.await_goal(goal, &away, limit).await {
             return Ok(());
         }
-        Err(Miss::Goal(goal.describe_miss(&away)))
+        Err(Miss::Goal(match (goal, &wait.at) {
+            // The other nodes are not away. Their writes only do not count.
+            (Goal::Writes(_), Some(_)) => {
+                format!("{} at {}", goal.describe_miss(&[]), Targets::Nodes(at))
+            }
+            _ => goal.describe_miss(&away),
+        }))
     }
 
     async fn await_failover(&mut self, wait: &Wait) -> Result<(), Miss> {
         let away = self.away();
-        if !wait.is_optional && (away.is_empty() || self.has_spared_leader(&away)) {
-            self.await_other_leader(wait, &away).await?;
-        }
         if !wait.is_optional {
+            let is_leader_present = away.is_empty() || self.has_spared_leader(&away);
+            if wait.condition == Condition::Failover && is_leader_present {
+                self.await_other_leader(wait, &away).await?;
+            }
+
             // One change of the leader meets one wait.
             self.leader.take_if(|leader| away.contains(leader));
             self.former_leader = self.leader;
@@ -91,7 +99,7 @@ impl<S: Stage> Round<'_, S> {
             .any(|it| matches!(it, Step::Await(wait) if wait.condition == Condition::Failover));
 
         let is_one_service = self.names.peers_of(1).len() == self.order.nodes.len();
-        if self.leader.is_none() && self.has_strict_failovers && is_needed && is_one_service {
+        if self.leader.is_none() && is_needed && is_one_service {
             self.leader = self.stage.leader_among(&self.present_peers_of(1)).await;
         }
         self.former_leader = self.leader;
@@ -103,7 +111,7 @@ impl<S: Stage> Round<'_, S> {
             return false;
         };
         let peers = self.names.peers_of(leader);
-        self.has_strict_failovers && away.iter().all(|it| *it != leader && peers.contains(it))
+        away.iter().all(|it| *it != leader && peers.contains(it))
     }
 
     /// If the leader is not away, only another leader shows a failover.
@@ -125,7 +133,7 @@ impl<S: Stage> Round<'_, S> {
         else {
             let name = node_name(former);
             return Err(Miss::Goal(format!(
-                "the leader {name} is not away, and no node took its role"
+                "the leader {name} is not away, and no node took its role; to wait for writes alone, write `await service`"
             )));
         };
         self.leader = Some(leader);

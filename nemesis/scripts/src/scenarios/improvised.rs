@@ -44,6 +44,7 @@ pub fn improvise(layout: &Layout, mut rng: ChaCha8Rng) -> Option<Script> {
         turn: 0,
         has_leader: layout.services[position].leader.is_some(),
         calls: Vec::new(),
+        longest_failover: None,
         rng,
         steps: Vec::new(),
     };
@@ -107,7 +108,7 @@ fn take_away(
 
 fn wait(script: &mut ScriptWriter<'_>, absences: &[Absence]) {
     if can_serve(script, absences) && script.rng.random() {
-        steps!(script, "await failover --optional");
+        steps!(script, "await service --optional");
         if script.rng.random() {
             steps!(script, "await {MORE_WRITES}");
         }

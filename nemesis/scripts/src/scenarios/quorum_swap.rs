@@ -58,7 +58,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 fn kill_minority(script: &mut ScriptWriter<'_>) -> (String, String) {
     let head = script.name_leader("head");
     let late = name_minority(script, "late", &head);
-    steps!(script, "kill {late}", "await failover");
+    steps!(script, "kill {late}", "await service");
     (head, late)
 }
 

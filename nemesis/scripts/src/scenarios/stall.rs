@@ -126,6 +126,6 @@ fn stall_quorum(script: &mut ScriptWriter<'_>) {
     }
     script.outlast_timeouts(QUORUM_STALL);
     if !script.service().is_unreplicated {
-        steps!(script, "heal {needed}", "await failover --optional");
+        steps!(script, "heal {needed}", "await service --optional");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_nemesis::nemesis::HeldFault;
-use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduledFault, Targets};
+use tribunal_nemesis::schedule::{FaultWindow, ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome};
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
@@ -105,16 +105,8 @@ impl Stage for LiveStage<'_> {
     }
 
     fn allows(&self, faults: Vec<ScheduledFault>) -> bool {
-        let mut together = Schedule {
-            faults,
-            ..Schedule::default()
-        };
-        for fault in &mut together.faults {
-            fault.at = Duration::ZERO;
-            fault.lasts = fault.lasts.max(Duration::from_millis(1));
-        }
         let plan = self.load.plan;
-        plan.faults.is_beyond_contract || plan.system.is_promised(&together)
+        plan.faults.is_beyond_contract || plan.system.allows_together(&faults)
     }
 
     fn start(&mut self, mut fault: ScheduledFault, step: &FaultStep) -> u64 {

@@ -1,5 +1,6 @@
 //! The commands and starts of a script: whether this system can have them, and their words for a node.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use tribunal_adapter::template::{Template, TemplateContext};
@@ -23,15 +24,15 @@ impl Plan {
 
     pub fn step_command(&self, words: &[String], node: &NodePlan) -> Result<CommandLine, String> {
         let command = self.find_step_command(words)?;
-        let path = self
-            .system
-            .info
-            .manifest()
-            .and_then(|it| it.path_variable());
+        let mut environment = BTreeMap::new();
+        if let Some(manifest) = self.system.info.manifest() {
+            environment = manifest.node_environment(node);
+            environment.extend(manifest.path_variable());
+        }
         Ok(CommandLine {
             program: command.program,
             arguments: self.fill_arguments(&command.arguments, node),
-            environment: path.into_iter().collect(),
+            environment,
         })
     }
 

@@ -9,6 +9,7 @@ use tribunal_nemesis::{FaultKind, Node, node_name};
 use tribunal_scripts::fault_order::{parse_kind, parse_nodes};
 use tribunal_scripts::outline::WrongStep;
 use tribunal_scripts::scenarios::{LAST_JOBS, MINORITY_DOWN, RANDOM};
+use tribunal_scripts::wait::Condition;
 use tribunal_scripts::{Playlist, Script, Step};
 use tribunal_terminal::exit::usage;
 use tribunal_workload::WorkloadInfo;
@@ -76,7 +77,7 @@ pub fn read_playlist(
             ));
         }
 
-        let script = table.parse(workload, system, is_saved(options));
+        let script = table.parse(workload, system, options.is_first_version());
         let mut script = script.map_err(|wrong| refusal(file, index, &table.name, wrong))?;
         script.down = table
             .parse_down(system)
@@ -133,7 +134,7 @@ impl ScenarioTable {
         &self,
         workload: &WorkloadInfo,
         system: &SystemPlan,
-        is_saved: bool,
+        is_first_version: bool,
     ) -> Result<Script, WrongStep> {
         let mut steps = Vec::new();
         // A scenario without steps gets the error of an empty step.
@@ -141,17 +142,22 @@ impl ScenarioTable {
             let text = self.steps.get(position).map_or("", String::as_str);
             steps.push(parse_step(text, system).map_err(|why| WrongStep { position, why })?);
         }
+        if is_first_version {
+            steps.iter_mut().for_each(weaken_failover);
+        }
+
         Ok(Script {
             name: self.name.clone(),
             rounds: self.rounds.map_or(1, NonZero::get),
             is_optional: self.optional,
             is_quiet: workload.has_jobs()
-                && self.quiet.unwrap_or(is_saved && self.name == LAST_JOBS),
+                && self
+                    .quiet
+                    .unwrap_or(is_first_version && self.name == LAST_JOBS),
             has_drawn_nodes: self
                 .drawn
-                .unwrap_or(is_saved && was_drawn(&self.name, self.optional)),
+                .unwrap_or(is_first_version && was_drawn(&self.name, self.optional)),
             is_fresh: self.fresh.unwrap_or(!self.down.is_empty()),
-            has_strict_failovers: !is_saved,
             down: Vec::new(),
             steps,
         })
@@ -176,10 +182,12 @@ fn parse_step(text: &str, system: &SystemPlan) -> Result<Step, String> {
     step
 }
 
-/// Whether `shrink` or a run has written the file. Until a37c0ec0, the names in those stood for `quiet` and
-/// `drawn`, so later ones spell both keys out under these names.
-fn is_saved(options: &UserOptions) -> bool {
-    options.failed.is_some() || options.bursts.is_some() && options.check_memory.is_some()
+fn weaken_failover(step: &mut Step) {
+    if let Step::Await(wait) = step
+        && wait.condition == Condition::Failover
+    {
+        wait.condition = Condition::Service;
+    }
 }
 
 fn was_drawn(name: &str, is_optional: bool) -> bool {
@@ -195,11 +203,11 @@ pub fn write(script: &Script) -> String {
     if script.is_optional {
         text += "optional = true\n";
     }
-    if script.is_quiet || script.name == LAST_JOBS {
-        text += &format!("quiet = {}\n", script.is_quiet);
+    if script.is_quiet {
+        text += "quiet = true\n";
     }
-    if script.has_drawn_nodes || was_drawn(&script.name, script.is_optional) {
-        text += &format!("drawn = {}\n", script.has_drawn_nodes);
+    if script.has_drawn_nodes {
+        text += "drawn = true\n";
     }
     if !script.down.is_empty() {
         let names = Vec::from_iter(script.down.iter().copied().map(node_name));
@@ -250,9 +258,9 @@ mod tests {
 
     use super::*;
 
-    const SAVED: &str = "bursts = true\ncheck-memory = '1GiB'\n";
+    const LIKE_SAVED: &str = "bursts = true\ncheck-memory = '1GiB'\nfailed = '1 of 2'\n";
     const SCRIPTS: &str = "scenario = [
-        { name = 'random', optional = true, steps = ['kill n1'] },
+        { name = 'random', optional = true, steps = ['kill n1', 'await failover'] },
         { name = 'last-jobs', optional = true, steps = ['kill n1'] },
     ]";
 
@@ -272,7 +280,8 @@ mod tests {
         for (key, expected) in [
             ("", false),
             ("maintenance = true", true),
-            ("failed = '1 of 2'", true),
+            ("failed = '1 of 2'", false),
+            ("version = 1", true),
         ] {
             let plan =
                 crate::Plan::resolve(&toml::from_str(&format!("{key}\n{scenario}")).unwrap())
@@ -288,17 +297,34 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stands_for_a_key_only_in_the_file_of_an_older_run() {
-        for (head, expected) in [(SAVED, true), ("", false)] {
+    fn only_the_version_gives_names_and_failovers_their_old_meaning() {
+        for (head, is_old) in [("version = 1\n", true), (LIKE_SAVED, false), ("", false)] {
             let scripts = read(&format!("{head}{SCRIPTS}"));
+            let is_weak = scripts[0].steps[1].to_string() == "await service";
             assert_eq!(
-                [scripts[0].has_drawn_nodes, scripts[1].is_quiet],
-                [expected; 2]
+                [scripts[0].has_drawn_nodes, scripts[1].is_quiet, is_weak],
+                [is_old; 3]
             );
 
             let written = String::from_iter(scripts.iter().map(write));
-            let again = read(&format!("{SAVED}{written}"));
-            assert_eq!(String::from_iter(again.iter().map(write)), written);
+            assert_eq!(read(&written), scripts);
         }
+    }
+
+    #[test]
+    fn the_record_of_a_run_without_a_version_has_the_first_and_a_later_one_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("campaign.toml");
+        std::fs::write(&file, format!("system = 'raft'\n{SCRIPTS}")).unwrap();
+        assert!(
+            UserOptions::read_recorded(&file)
+                .unwrap()
+                .is_first_version()
+        );
+        assert!(!UserOptions::read(&file).unwrap().is_first_version());
+
+        std::fs::write(&file, "new-key = 1\nversion = 3").unwrap();
+        let error = UserOptions::read(&file).unwrap_err().to_string();
+        assert!(error.contains(":2:") && error.contains("newer"), "{error}");
     }
 }

@@ -327,8 +327,13 @@ impl Operator for FakeStage {
     }
 
     fn note_unmet(&mut self, unmet: UnmetExpectation) {
+        let excuse = if unmet.has_failed_try {
+            ", which may have given up"
+        } else {
+            ""
+        };
         self.events
-            .push(format!("unmet by {}", unmet.outcome.output));
+            .push(format!("unmet by {}{excuse}", unmet.outcome.output));
         self.is_unmet = true;
     }
 

@@ -49,7 +49,6 @@ fn step_texts() -> impl Strategy<Value = String> {
 fn accepted(texts: &[String], down: Vec<Node>) -> Script {
     let mut script = Script {
         down,
-        has_strict_failovers: true,
         ..Script::generated("test", Vec::new())
     };
     let completed = |script: &Script| {
