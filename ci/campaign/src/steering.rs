@@ -7,7 +7,8 @@
 //! ```
 //!
 //! Before all that, a soak makes the run of `tribunal run`. Unless that has all kinds of fault, it is
-//! repeated while it reaches scenarios that were missing. Later, one run of each round has random scripts.
+//! repeated while it reaches scenarios that were missing. Later, one run of each round has random scripts,
+//! and two go through the scenarios with a third fault.
 //! A short soak limits the opening, and then has those scripts and the aimed faults first.
 //!
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
@@ -61,8 +62,8 @@ use tribunal_report::moments::{LoadChoice, MomentLead};
 use tribunal_report::run::RunReport;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
 use tribunal_report::summary::system_label;
-use tribunal_scripts::Playlist;
-use tribunal_scripts::scenarios::improvise;
+use tribunal_scripts::scenarios::{Layout, crossed_scripts, improvise};
+use tribunal_scripts::{Playlist, Script};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
@@ -83,16 +84,19 @@ enum Turn {
     Aim,
     /// Becomes a blind turn if the soak has no scripts.
     Improvise,
+    /// The same.
+    Cross,
     /// Becomes a usual turn to aim if no such drill waits.
     Drill(DrillKind),
 }
 
 /// The runs of a soak repeat this order. Blind runs have all that no moment leads to: the other kinds
 /// of fault and of workload, and faults on many nodes.
-const ROUND: [Turn; 11] = [
+const ROUND: [Turn; 13] = [
     Turn::Blind,
     Turn::Explore,
     Turn::Aim,
+    Turn::Cross,
     Turn::Blind,
     Turn::Aim,
     Turn::Drill(DrillKind::Rollover),
@@ -101,6 +105,7 @@ const ROUND: [Turn; 11] = [
     Turn::Drill(DrillKind::CatchUp),
     Turn::Explore,
     Turn::Aim,
+    Turn::Cross,
 ];
 
 /// If the time after the opening is too short for a whole round, these come first.
@@ -118,6 +123,9 @@ const SCRIPT_PERIOD: usize = 3;
 
 /// A quick cluster plays about so many in a usual load. A slow one leaves out the rest.
 const IMPROVISED_SCRIPTS: usize = 16;
+
+/// A quick cluster plays these in about a minute.
+const CROSSED_SCRIPTS: usize = 16;
 
 /// A single start may fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
@@ -149,6 +157,8 @@ pub struct Steering {
     runs: usize,
     blind_runs: usize,
     explorations: usize,
+    /// The number of runs that have had crossings.
+    crossed_runs: usize,
     /// The turns to aim in which the best attack had no untried pair.
     stale_turns: usize,
     /// The series of outages that is not over.
@@ -245,6 +255,7 @@ impl Steering {
             runs: 0,
             blind_runs: 0,
             explorations: 0,
+            crossed_runs: 0,
             stale_turns: 0,
             ladder: None,
             drills: DrillQueue::default(),
@@ -253,6 +264,12 @@ impl Steering {
             time_left: limit,
             urgent_turns: VecDeque::new(),
         })
+    }
+
+    /// Leaves out the crossings that so many runs of earlier starts have had.
+    pub fn go_on_after(&mut self, runs: usize) {
+        let turns = ROUND.iter().cycle().take(runs);
+        self.crossed_runs = turns.filter(|turn| **turn == Turn::Cross).count();
     }
 
     pub fn swarm(&self) -> &Swarm {
@@ -288,6 +305,7 @@ impl Steering {
         let steered = match urgent.unwrap_or_else(|| self.next_turn()) {
             Turn::Blind => None,
             Turn::Improvise => self.improvise(seed),
+            Turn::Cross => self.cross(seed),
             Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
             Turn::Aim => self.aim(seed),
             Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
@@ -322,7 +340,7 @@ impl Steering {
         let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
         match ROUND[self.runs % ROUND.len()] {
             Turn::Blind => Turn::Blind,
-            Turn::Improvise => Turn::Improvise,
+            turn @ (Turn::Improvise | Turn::Cross) => turn,
             _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
             Turn::Explore if self.explorations < due => Turn::Explore,
             Turn::Explore | Turn::Aim => Turn::Aim,
@@ -351,18 +369,41 @@ impl Steering {
     }
 
     fn improvise(&self, seed: u64) -> Option<ChosenRun> {
-        let mut drawn = self.swarm.opening(seed);
+        let drawn = self.swarm.opening(seed);
+        let time = drawn.plan.time.at_least(self.least_load()).length;
+        self.with_scripts(drawn, Some(time), |layout| {
+            let write = |number| improvise(layout, stream(seed, &format!("improvised/{number}")));
+            (0..IMPROVISED_SCRIPTS).map(write).collect()
+        })
+    }
+
+    /// Takes the next crossings, and begins again after the last. The soak's seed orders them for all shards.
+    fn cross(&mut self, seed: u64) -> Option<ChosenRun> {
+        let (usual, first) = (self.swarm.usual(), self.among_shards(self.crossed_runs));
+        self.crossed_runs += 1;
+
+        let time = (!usual.time.can_grow).then_some(usual.time.length);
+        self.with_scripts(self.swarm.opening(seed), time, |layout| {
+            let all = Vec::from_iter(crossed_scripts(layout, usual.seed));
+            let parts = Vec::from_iter(all.chunks(CROSSED_SCRIPTS));
+            Some(parts[first.checked_rem(parts.len())?].to_vec())
+        })
+    }
+
+    /// `None` if the soak has no scripts, or `write` has none.
+    fn with_scripts(
+        &self,
+        mut drawn: DrawnPlan,
+        time: Option<Time>,
+        write: impl FnOnce(&Layout) -> Option<Vec<Script>>,
+    ) -> Option<ChosenRun> {
         if !drawn.plan.faults.has_scripts() {
             return None;
         }
 
         let layout = drawn.plan.layout();
-        let write = |number| improvise(&layout, stream(seed, &format!("improvised/{number}")));
-        let scripts = with_names(drawn.plan.system.names(), || {
-            (0..IMPROVISED_SCRIPTS).map(write).collect::<Option<_>>()
-        })?;
-        let time = drawn.plan.time.at_least(self.least_load()).length;
-        drawn.plan = drawn.plan.with_playlist(Playlist::new(scripts), Some(time));
+        let scripts = with_names(drawn.plan.system.names(), || write(&layout))?;
+        drawn.plan = drawn.plan.with_playlist(Playlist::new(scripts), time);
         drawn.choices = self.swarm.list_workload_and_faults(&drawn.plan);
 
         // Like a drill, it may miss its waits without making the soak unknown.
@@ -755,13 +796,13 @@ mod tests {
         let mut steering = steering_of_raft(out.path());
         steering.interception = Interception::InDoubt { failed_starts: 0 };
 
-        let excused = (0..6).map(|seed| {
+        let excused = (0..7).map(|seed| {
             let run = steering.choose(seed);
             steering.excuse_failed_start(&run).is_some()
         });
         assert_eq!(
             Vec::from_iter(excused),
-            [false, true, true, true, false, false]
+            [false, true, true, false, true, false, false]
         );
     }
 }

@@ -40,6 +40,7 @@ pub fn script_block(name: &str) -> String {
             is_rare: false,
             is_frequent: true,
         }],
+        longest_failover: None,
         rng: stream(1, "manual"),
         steps: Vec::new(),
     };
@@ -105,6 +106,7 @@ fn service(name: &str, nodes: &[Node]) -> ServiceLayout {
         nodes: nodes.to_vec(),
         kinds: fault_kinds(),
         budget: Budget::default(),
+        by_themselves: Vec::new(),
         has_clients: false,
         is_cluster: false,
         is_unreplicated: false,

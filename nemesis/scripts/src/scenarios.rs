@@ -8,6 +8,8 @@
 //! | `layout` | the services and edges of a system, with the faults that each may get |
 //! | `attempt`, `writer` | a scenario at one place, and what it knows when it writes its steps |
 //! | `pass` | the order of their turns |
+//! | `substitutes` | the faults that take the place of those that a contract forbids |
+//! | `third_fault` | every other scenario, crossed with one more fault |
 //! | the others | one scenario each |
 
 /// Adds steps to a [`ScriptWriter`]. Each is a format string.
@@ -33,6 +35,8 @@ mod quorum_swap;
 mod restart_all;
 mod stale_node;
 mod stall;
+mod substitutes;
+mod third_fault;
 mod writer;
 
 use tribunal_nemesis::FaultKind;
@@ -41,6 +45,7 @@ pub use self::attempt::{Attempt, Evidence, Rank};
 pub use self::improvised::improvise;
 pub use self::layout::{EdgeLayout, Layout, Obstacle, ServiceLayout};
 pub use self::pass::{PlannedAttempt, plan_pass};
+pub use self::third_fault::crossed_scripts;
 pub use self::writer::{FileCall, ScriptWriter, generated_step};
 
 /// The kinds of fault that a scenario can need. All others depend on the random faults for their turn.
@@ -84,7 +89,7 @@ pub enum Essential {
 }
 
 /// In the order of the report.
-pub const SCRIPTED: [Scenario; 12] = [
+pub const SCRIPTED: [Scenario; 13] = [
     crash::SCENARIO,
     crash_at_call::SCENARIO,
     crash_at_output::SCENARIO,
@@ -95,6 +100,7 @@ pub const SCRIPTED: [Scenario; 12] = [
     connections::SCENARIO,
     stall::SCENARIO,
     clock_jump::SCENARIO,
+    third_fault::SCENARIO,
     restart_all::SCENARIO,
     last_jobs::SCENARIO,
 ];

@@ -270,8 +270,11 @@ impl RecoveryRule {
     pub fn awaited(&self, start: WaitStart, now: Duration) -> Vec<Debt> {
         let mut debts = self.debts(now);
         debts.retain(|debt| {
+            // A node that only refuses has resting clients, which take long to try every operation.
+            let is_usual = self.is_frequent(&debt.kind)
+                && !(debt.kind.is_named() && debt.node.is_some() && self.has_roles());
             debt.last_paid < Some(start.first_request)
-                && (self.is_frequent(&debt.kind) || debt.is_suspicious() || self.absence.is_some())
+                && (is_usual || debt.is_suspicious() || self.absence.is_some())
                 && now < self.next_try_by(debt, start)
         });
         debts

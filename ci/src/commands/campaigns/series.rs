@@ -113,7 +113,8 @@ pub async fn soak(
     let mut steering = None;
     if args.swarm {
         let swarm = Swarm::new(args.common.options()?, plan.clone())?;
-        steering = Some(Steering::new(swarm, out, (part, parts), limit.0)?);
+        let steering = steering.insert(Steering::new(swarm, out, (part, parts), limit.0)?);
+        steering.go_on_after(saved.runs_before);
     }
     let swarm = steering.as_ref().map(Steering::swarm);
     for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {

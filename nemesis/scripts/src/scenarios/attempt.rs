@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use tribunal_nemesis::FaultKind;
-use tribunal_nemesis::schedule::Targets;
+use tribunal_nemesis::schedule::{Targets, stream};
 
-use super::{ScriptWriter, ServiceLayout};
+use super::third_fault::Crossing;
+use super::{Layout, ScriptWriter, ServiceLayout};
+use crate::Step;
 
 /// The default size of a third-party cluster.
 pub(super) const SMALL_CLUSTER: usize = 3;
@@ -64,6 +66,10 @@ pub struct Attempt {
     pub evidence: Option<Evidence>,
     /// No steps mean that there is nothing more to try.
     pub script: fn(&mut ScriptWriter<'_>),
+    /// Whether every run also crosses its script where one node leaves as another returns.
+    pub has_handover: bool,
+    /// The third fault that is added to its script.
+    pub crossing: Option<Crossing>,
 }
 
 impl Attempt {
@@ -82,7 +88,36 @@ impl Attempt {
             repeats_for: Duration::ZERO,
             evidence: None,
             script,
+            has_handover: false,
+            crossing: None,
         }
+    }
+
+    pub(super) fn with_handover(self) -> Attempt {
+        Attempt {
+            has_handover: true,
+            ..self
+        }
+    }
+
+    /// The steps of its first turn, as far as they are known before the run.
+    pub(super) fn sample_steps(&self, layout: &Layout) -> Vec<Step> {
+        let service = &layout.services[self.service];
+        let writer = ScriptWriter {
+            layout,
+            attempt: self,
+            turn: 0,
+            has_leader: service.leader.is_some() && service.is_cluster,
+            calls: Vec::new(),
+            longest_failover: None,
+            rng: stream(0, "sample"),
+            steps: Vec::new(),
+        };
+        writer.write()
+    }
+
+    pub(super) fn fits(&self, layout: &Layout) -> bool {
+        !self.sample_steps(layout).is_empty()
     }
 
     pub(super) fn repeated_for(self, repeats_for: Duration) -> Attempt {

@@ -1,21 +1,17 @@
 //! A leader is cut off with writes that it never acknowledged. It returns as its successor goes, and so
 //! gets the chance to lead again, as in figure 8 of the Raft paper (§5.4.2).
 //!
-//! In the variants, nodes restart before it returns, and must remember what they have promised.
+//! In the variants, it restarts before it returns. With [a third fault](super::third_fault), its successor's
+//! voters do, and must remember what they have promised.
 
 mod steered;
 
-use std::time::Duration;
+use tribunal_nemesis::FaultKind::{Kill, Partition, Pause};
 
-use tribunal_nemesis::FaultKind::{Kill, Partition, Pause, PowerLoss};
-
-use super::writer::MORE_WRITES;
+use super::writer::{MORE_WRITES, RESTART_TIME};
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario::new("deposed-leader", attempts);
-
-/// A restart, and then a few requests.
-const RESTART_TIME: Duration = Duration::from_millis(1500);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let clusters = layout.replicated_clusters(3)?;
@@ -26,35 +22,33 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         if !service.allows(Partition, 2) {
             continue;
         }
-        attempts.push(
-            Attempt::new(Rank::Basic, position, Partition, without_restart)
-                .for_likely_leader(service),
-        );
-        if service.allows(Kill, 2) {
-            let attempt = |rank, script| Attempt::new(rank, position, Partition, script);
-            for script in [restart_old_leader, restart_voters] {
-                attempts.push(attempt(Rank::Basic, script).for_likely_leader(service));
-            }
+        let attempt = |rank, script| Attempt::new(rank, position, Partition, script);
+        let plain = attempt(Rank::Basic, without_restart).for_likely_leader(service);
+        attempts.push(plain.with_handover());
 
-            // The built-in systems have `quorum-swap` and `crash-at-output` for further tries.
-            let rank = if layout.election_timeout.is_some() {
-                Rank::Spare
-            } else {
-                Rank::Further
-            };
-            let is_steered = layout.election_timeout.is_none() && steered::is_possible(service);
+        // The built-in systems have `quorum-swap` and `crash-at-output` for further tries.
+        let rank = if layout.election_timeout.is_some() {
+            Rank::Spare
+        } else {
+            Rank::Further
+        };
+        let is_steered = layout.election_timeout.is_none() && steered::is_possible(service);
+
+        if service.allows(Kill, 2) {
+            attempts.push(attempt(Rank::Basic, restart_old_leader).for_likely_leader(service));
+
             let rank_of_open_election = if is_steered { Rank::Repeat } else { rank };
             attempts.push(attempt(rank_of_open_election, let_restarted_leader_lead));
-            if service.allows(Pause, 2) {
-                attempts.push(attempt(rank, restart_voters_during_pause));
-            }
             attempts.push(attempt(Rank::Further, with_restart));
+        }
+        if service.allows(Pause, 2) {
+            attempts.push(attempt(rank, with_pause).with_handover());
+        }
 
-            if is_steered {
-                for script in steered::SCRIPTS {
-                    attempts.push(attempt(Rank::Basic, script));
-                    attempts.push(attempt(Rank::Repeat, script));
-                }
+        for script in steered::SCRIPTS.into_iter().filter(|_| is_steered) {
+            if attempt(Rank::Basic, script).fits(layout) {
+                attempts.push(attempt(Rank::Basic, script));
+                attempts.push(attempt(Rank::Repeat, script));
             }
         }
     }
@@ -108,40 +102,11 @@ fn depose_and_restart(script: &mut ScriptWriter<'_>) -> String {
     old
 }
 
-fn restart_voters(script: &mut ScriptWriter<'_>) {
-    let old = depose(script);
-    restart_voters_without(script, &old);
-}
-
-/// A leader that was only cut off may have stepped down by the time that it returns.
-fn restart_voters_during_pause(script: &mut ScriptWriter<'_>) {
+/// A leader that was only cut off may have stepped down by the time that it returns. So this one is paused.
+fn with_pause(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     steps!(script, "await open-write", "pause {old}");
-    restart_voters_without(script, &old);
-}
-
-/// The nodes that have elected the successor restart, and the old leader is the first to talk to them.
-fn restart_voters_without(script: &mut ScriptWriter<'_>, old: &str) {
-    let service = script.service();
-    steps!(script, "await failover", "await {MORE_WRITES}");
-    let new = script.name_leader("new");
-
-    // One message of the successor would remind them.
-    let may_all_go = [Kill, Partition, Pause]
-        .iter()
-        .all(|it| service.allows_on_all(*it));
-    let voters = if may_all_go {
-        steps!(script, "partition {new} --cut reset");
-        script.name("voters", "all", &[old, &new])
-    } else {
-        script.name("voters", "any", &[&new])
-    };
-
-    let crash = service
-        .first_allowed(&[PowerLoss], service.nodes.len())
-        .unwrap_or(Kill);
-    steps!(script, "{crash} {voters}", "heal {voters}");
-    bring_back(script, old);
+    replace_successor(script, &old);
 }
 
 /// Returns the name of the leader.
@@ -163,11 +128,7 @@ fn replace_successor(script: &mut ScriptWriter<'_>, old: &str) {
 
 fn take_successor_away(script: &mut ScriptWriter<'_>, old: &str) {
     let new = script.name_leader("new");
-    let goes = script
-        .service()
-        .first_allowed(&[Kill, Pause], 2)
-        .unwrap_or(Partition);
-    steps!(script, "{goes} {new}");
+    steps!(script, "kill {new}");
     bring_back(script, old);
 }
 

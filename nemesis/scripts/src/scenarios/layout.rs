@@ -31,6 +31,8 @@ pub struct ServiceLayout {
     /// The kinds of fault that it may get.
     pub kinds: Vec<FaultKind>,
     pub budget: Budget,
+    /// The kinds whose limit does not count the nodes that other faults have taken away.
+    pub by_themselves: Vec<FaultKind>,
     pub has_clients: bool,
     /// Whether its nodes work together, unlike the copies of a web server.
     pub is_cluster: bool,
@@ -168,6 +170,12 @@ impl ServiceLayout {
 
     pub fn allows_on_all(&self, kind: FaultKind) -> bool {
         self.allows(kind, self.nodes.len())
+    }
+
+    /// Whether a node may get ready after this fault only while the others work. A contract that limits the
+    /// loss of memory by itself suggests that nodes recover from each other.
+    pub(super) fn may_need_others_after(&self, kind: FaultKind) -> bool {
+        kind.ends_processes() && self.by_themselves.contains(&kind)
     }
 
     pub(super) fn first_allowed(&self, kinds: &[FaultKind], away: usize) -> Option<FaultKind> {

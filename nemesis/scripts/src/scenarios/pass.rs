@@ -5,7 +5,10 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use tribunal_nemesis::schedule::stream;
 
-use super::{Attempt, Essential, Layout, Rank, SCRIPTED, Scenario};
+use super::{Attempt, Essential, Layout, Rank, SCRIPTED, Scenario, third_fault};
+
+/// The size of the sample of crossings in one pass.
+const CROSSINGS: usize = 3;
 
 /// Turns of an attempt that follow each other.
 #[derive(Clone, Debug)]
@@ -24,6 +27,9 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
         // If there is time for only one turn, the service with the clients gets it.
         let mut attempts = (scenario.attempts)(layout).unwrap_or_default();
         attempts.sort_by_key(|it| !layout.services[it.service].has_clients);
+        if scenario.name == third_fault::SCENARIO.name {
+            attempts.extend(sample_crossings(layout, seed, pass));
+        }
 
         for attempt in attempts {
             let mut planned = PlannedAttempt {
@@ -50,6 +56,17 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
         (rank, rank == Rank::Basic && !is_crash)
     });
     all
+}
+
+/// Each pass goes on where the last one has stopped.
+fn sample_crossings(layout: &Layout, seed: u64, pass: u64) -> impl Iterator<Item = Attempt> {
+    let all = third_fault::crossings(layout, seed);
+    let sample = all.skip(pass as usize * CROSSINGS).take(CROSSINGS);
+    sample.map(|attempt| Attempt {
+        rank: Rank::Repeat,
+        turns: 1,
+        ..attempt
+    })
 }
 
 impl PlannedAttempt {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use tribunal_adapter::Extent;
-use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause};
+use tribunal_nemesis::FaultKind::{self, Kill, Partition};
 
 use super::writer::MORE_WRITES;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
@@ -14,9 +14,6 @@ pub const SCENARIO: Scenario = Scenario::new("stale-node", attempts);
 
 /// A node that is cut off for so long is usually a candidate already, and so asks for votes first.
 const ABSENCE: Duration = Duration::from_secs(1);
-
-/// A killed leader goes at once, and sends nothing that was held.
-const LEADER_GOES: [FaultKind; 3] = [Kill, Pause, Partition];
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let clusters = layout.replicated_clusters(3)?;
@@ -28,8 +25,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .into_iter()
             .filter(|it| service.allows(*it, 2));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Spare]) {
-            attempts
-                .push(Attempt::new(rank, position, kind, miss_writes).for_likely_leader(service));
+            let attempt = Attempt::new(rank, position, kind, miss_writes);
+            attempts.push(attempt.for_likely_leader(service).with_handover());
         }
     }
     layout.require_any(attempts, Partition)
@@ -56,7 +53,7 @@ fn miss_writes(script: &mut ScriptWriter<'_>) {
     steps!(
         script,
         "{kind} {stale} {cut}",
-        "await failover",
+        "await service",
         "await {MORE_WRITES}"
     );
     script.outlast_timeouts(ABSENCE);
@@ -65,12 +62,9 @@ fn miss_writes(script: &mut ScriptWriter<'_>) {
     if script.has_leader {
         leader = script.name_leader("old");
     }
-    let goes = service
-        .first_allowed(&LEADER_GOES, count + 1)
-        .unwrap_or(kind);
     steps!(
         script,
-        "{goes} {leader}",
+        "kill {leader}",
         "heal {stale}",
         "await failover --optional",
         "await {MORE_WRITES}"

@@ -6,6 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::schedule::Targets;
 use tribunal_nemesis::{FaultKind, FileAction};
 
+use super::substitutes::fit_to_contract;
 use super::{Attempt, Layout, ServiceLayout};
 use crate::Step;
 use crate::names::is_taken;
@@ -19,6 +20,9 @@ pub(super) const MORE_WRITES: &str = "25 writes --within 1s --optional";
 /// Clients hurry while a fault waits for a call. After so many calls, several requests are under way.
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
 
+/// A restart, and then a few requests.
+pub(super) const RESTART_TIME: Duration = Duration::from_millis(1500);
+
 /// The times of the scenarios fit such a system. They shrink for one that is known to be quicker.
 const USUAL_ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 
@@ -31,6 +35,8 @@ pub struct ScriptWriter<'a> {
     pub has_leader: bool,
     /// The calls that the service has made on its files while it served, the rarest first.
     pub calls: Vec<FileCall>,
+    /// `None` until the run has seen one.
+    pub longest_failover: Option<Duration>,
     pub rng: ChaCha8Rng,
     pub steps: Vec<Step>,
 }
@@ -53,10 +59,28 @@ impl FileCall {
 }
 
 impl<'a> ScriptWriter<'a> {
-    /// Lets the attempt write its steps.
+    /// Lets the attempt write its steps, and fits them to the contract. There are none if they cannot fit.
     pub fn write(mut self) -> Vec<Step> {
         (self.attempt.script)(&mut self);
-        self.steps
+        self.finish().unwrap_or_default()
+    }
+
+    fn finish(mut self) -> Option<Vec<Step>> {
+        let mut third_fault = None;
+        if let Some(crossing) = self.attempt.crossing {
+            third_fault = Some(self.cross(crossing)?);
+        }
+
+        // A scenario checks its other kinds of fault itself.
+        let mut faults = self.steps.iter().filter_map(Step::fault);
+        if third_fault.is_some() || faults.any(|it| it.kind().ends_processes()) {
+            self.steps = fit_to_contract(self.steps, self.layout, third_fault)?;
+        }
+
+        if let Some((crossing, position)) = self.attempt.crossing.zip(third_fault) {
+            self.end_after_lasting_restart(crossing, position)?;
+        }
+        Some(self.steps)
     }
 
     pub(super) fn add(&mut self, text: &str) {
@@ -69,7 +93,17 @@ impl<'a> ScriptWriter<'a> {
 
     /// Names some nodes of the service, and returns the word for them. An only node needs no name.
     pub(super) fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
-        let service = self.service();
+        self.name_in(self.service(), name, choice, except)
+    }
+
+    /// The same in any service.
+    pub(super) fn name_in(
+        &mut self,
+        service: &ServiceLayout,
+        name: &str,
+        choice: &str,
+        except: &[&str],
+    ) -> String {
         if service.nodes.len() == 1 {
             return Targets::Nodes(service.nodes.clone()).to_string();
         }

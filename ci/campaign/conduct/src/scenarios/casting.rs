@@ -95,6 +95,7 @@ impl LiveStage<'_> {
             turn,
             has_leader: has_probe && await_leader(self, &service.nodes, limit).await.is_some(),
             calls: self.file_calls(service),
+            longest_failover: self.failovers.longest(),
             rng: stream(self.load.plan.seed, &format!("{label}/{turn}")),
             steps: Vec::new(),
         };

@@ -35,6 +35,10 @@ impl FailoverLimits {
         self.longest = self.longest.max(time);
     }
 
+    pub fn longest(&self) -> Option<Duration> {
+        Some(self.longest).filter(|it| !it.is_zero())
+    }
+
     pub fn add_miss(&mut self, failover: Failover) {
         self.missed.insert(failover);
     }

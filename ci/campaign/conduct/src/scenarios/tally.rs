@@ -295,8 +295,8 @@ mod tests {
         );
         assert_eq!(
             describe_unreached(&reports).unwrap(),
-            "not reached: failover (nobody took over), stale-node, deposed-leader, stall, restart-all, \
-             random, minority-down (the run ended early)"
+            "not reached: failover (nobody took over), stale-node, deposed-leader, stall, third-fault, \
+             restart-all, random, minority-down (the run ended early)"
         );
     }
 

@@ -47,10 +47,10 @@ fn service_layout(
     edges: &[ServiceEdge],
 ) -> ServiceLayout {
     let nodes: Vec<Node> = service.nodes().collect();
-    let budget = if plan.faults.is_beyond_contract {
-        Budget::default()
+    let (budget, by_themselves) = if plan.faults.is_beyond_contract {
+        (Budget::default(), Vec::new())
     } else {
-        alone.fault_budget()
+        (alone.fault_budget(), alone.kinds_limited_by_themselves())
     };
     let mut kinds = plan.kinds_for(nodes[0]);
     kinds.retain(|kind| budget.of(*kind) > 0);
@@ -74,6 +74,7 @@ fn service_layout(
         nodes,
         kinds,
         budget,
+        by_themselves,
         leader,
         election_line: election_line(plan, service),
         crash_kinds: match plan.system.info.source {

@@ -54,6 +54,7 @@ fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
         turn,
         has_leader: layout.services[attempt.service].leader.is_some(),
         steps: Vec::new(),
+        longest_failover: None,
         calls: vec![
             call(FileAction::Write, "snapshot.new"),
             call(FileAction::Rename, "snapshot"),
@@ -335,6 +336,108 @@ fn a_wrong_step_gets_its_line_and_the_contract_applies() {
 }
 
 #[test]
+fn a_limit_by_itself_counts_only_the_nodes_that_lose_their_memory() {
+    let by_itself = "contract.stands = { kill.by-itself = 'one', power-loss.by-itself = 'one' }";
+    let next_to_others = ["pause n1", "partition n2", "kill n3"];
+    assert!(refusal_of("", &next_to_others).contains("only a minority"));
+    assert_eq!(refusal_of(by_itself, &next_to_others), "");
+
+    for second in ["kill n2", "power-loss n2"] {
+        let error = refusal_of(by_itself, &["kill n1", second]);
+        assert!(error.contains("on only one node"), "{error}");
+    }
+}
+
+const LED_NODE: &str = "node = { command = ['true'], ports = [7000], leader.tcp = 7000 }
+    contract.serves-without = 'minority'";
+
+/// The faults and heals of each attempt of a scenario.
+fn actions_of(plan: &Plan, scenario: &str) -> Vec<String> {
+    let layout = plan.layout();
+    let scenario = SCRIPTED.iter().find(|it| it.name == scenario).unwrap();
+
+    let mut scripts = Vec::new();
+    for attempt in (scenario.attempts)(&layout).unwrap() {
+        let steps = steps_of(&layout, &attempt, 0);
+        plan.check_steps(&steps).unwrap();
+        let actions = steps.iter().filter(|it| it.is_action());
+        scripts.push(Vec::from_iter(actions.map(Step::to_string)).join("; "));
+    }
+    scripts
+}
+
+#[test]
+fn the_nodes_that_are_left_alone_restart_at_a_handover_as_far_as_the_contract_allows() {
+    for (stands, expected) in [
+        (
+            "",
+            "kill bystanders; kill new; heal old; heal kill bystanders",
+        ),
+        (
+            "kill.by-itself = 'one'",
+            "kill bystanders; pause new; heal old; heal kill bystanders",
+        ),
+        (
+            "kill = 'one'",
+            "pause bystanders; pause new; heal old; heal pause bystanders",
+        ),
+        (
+            "kill = 'none', pause = 'none'",
+            "partition bystanders --cut reset; partition new --cut reset; heal old; heal partition bystanders",
+        ),
+    ] {
+        let plan = plan_of(
+            &format!("{LED_NODE}\ncontract.stands = {{ {stands} }}"),
+            json!({}),
+        );
+        let scripts = actions_of(&plan, "third-fault");
+        let expected = format!("partition old --cut reset; {expected}");
+        assert!(scripts.contains(&expected), "{stands}: {scripts:#?}");
+    }
+}
+
+#[test]
+fn an_election_is_steered_with_pauses_where_kills_are_forbidden() {
+    let plan = plan_of(
+        &format!("{LED_NODE}\ncontract.stands.kill = 'one'"),
+        json!({}),
+    );
+    let scripts = actions_of(&plan, "deposed-leader");
+    assert!(
+        scripts
+            .iter()
+            .any(|it| it.contains("pause new; pause voters")),
+        "{scripts:#?}"
+    );
+    assert!(
+        scripts.iter().all(|it| !it.contains("kill")),
+        "{scripts:#?}"
+    );
+}
+
+#[test]
+fn every_crossing_keeps_to_the_contract_and_the_seed_orders_them() {
+    let by_itself = format!("{LED_NODE}\ncontract.stands.kill.by-itself = 'minority'");
+    for plan in [
+        plan_of(&by_itself, json!({ "nodes": 5 })),
+        plan_of(SERVICES, json!({})),
+    ] {
+        let layout = plan.layout();
+        with_names(plan.system.names(), || {
+            let first = |seed| crossed_scripts(&layout, seed).take(3).collect::<Vec<_>>();
+            assert_eq!(first(1), first(1));
+            assert_ne!(first(1), first(2));
+
+            for script in crossed_scripts(&layout, 1) {
+                let words = Vec::from_iter(script.steps.iter().map(Step::to_string));
+                let refusal = plan.check_script(&script).err().map(|it| it.why);
+                assert_eq!(refusal, None, "{words:?}");
+            }
+        });
+    }
+}
+
+#[test]
 fn a_short_file_has_the_same_plan_without_its_defaults() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("short.toml");
@@ -350,6 +453,21 @@ fn a_short_file_has_the_same_plan_without_its_defaults() {
 }
 
 #[test]
+fn the_limits_of_a_file_replace_those_of_the_manifest_and_are_saved() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = resolved(json!({ "system": "etcd", "limits": { "start": "6m" } })).unwrap();
+    let file = folder.path().join("campaign.toml");
+    std::fs::write(&file, plan.to_toml(folder.path()).unwrap()).unwrap();
+
+    let saved = crate::system::SystemPlan::resolve(&UserOptions::read(&file).unwrap()).unwrap();
+    let start = saved.info.client_service().unwrap().limits.start;
+    assert_eq!(start.map(|it| it.0.as_secs()), Some(360));
+
+    let built_in = resolved(json!({ "system": "raft", "limits": { "start": "6m" } }));
+    assert!(built_in.unwrap_err().to_string().contains("built in"));
+}
+
+#[test]
 fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_one() {
     // Without a probe, several scenarios have a turn for each node.
     let layout = plan_of(NODE, json!({})).layout();
@@ -361,10 +479,10 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
         }
 
         turns[..2].sort_unstable();
-        turns[2..6].sort_unstable();
+        turns[2..7].sort_unstable();
         assert_eq!(
-            turns[..6].join(" "),
-            "crash failover connections deposed-leader stale-node stall"
+            turns[..7].join(" "),
+            "crash failover connections deposed-leader stale-node stall third-fault"
         );
         assert_eq!(turns.iter().filter(|it| **it == "failover").count(), 12);
     }
@@ -386,9 +504,9 @@ fn steered_elections_keep_their_evidence_and_repeat_after_the_other_variants() {
             plan.check_steps(&steps).unwrap();
 
             let text = Vec::from_iter(steps.iter().map(Step::to_string)).join("; ");
-            if text.contains("kill voters") && text.contains("kill new")
-                || steps.contains(&Step::LoadOff)
-            {
+            let is_steered = text.contains("kill voters") && text.contains("kill new")
+                || steps.contains(&Step::LoadOff);
+            if is_steered && planned.attempt.crossing.is_none() {
                 // A second one would overwrite the keys of the first.
                 assert!(text.matches("await failover").count() <= 1, "{text}");
                 are_late.push(Some(position) > last_variant);

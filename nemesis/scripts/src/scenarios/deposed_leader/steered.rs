@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::FaultKind::{Kill, Partition, Pause};
-
 use super::{RESTART_TIME, depose};
 use crate::scenarios::{ScriptWriter, ServiceLayout};
 
@@ -31,11 +29,7 @@ const MANY_REQUESTS_WITHIN: &str = "2s";
 const LAST_WRITE_WITHIN: &str = "15s";
 
 pub fn is_possible(service: &ServiceLayout) -> bool {
-    service.leader.is_some()
-        && service.promises_failover()
-        && [Kill, Partition, Pause]
-            .iter()
-            .all(|kind| service.allows_on_all(*kind))
+    service.leader.is_some() && service.promises_failover()
 }
 
 /// Where any node may win an election, as in Paxos, the one that has tried for longest does. The old leader
@@ -53,7 +47,13 @@ fn lead_after_restart(script: &mut ScriptWriter<'_>) {
 fn lead_with_longest_log(script: &mut ScriptWriter<'_>) {
     let old = depose(script);
     let (new, voters) = name_successor_and_voters(script, &old);
-    steps!(script, "await 1 write", "kill {new}", "kill {voters}");
+    // The voters have not learnt that the very last entry is committed, so that one should be a write.
+    steps!(
+        script,
+        "await 1 write",
+        "kill {new} --quiet",
+        "kill {voters}"
+    );
     if script.sees_requests() {
         steps!(
             script,

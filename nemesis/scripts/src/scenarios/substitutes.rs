@@ -1,0 +1,129 @@
+//! Fits a script to a contract. Where that forbids a kill, a pause or a cut takes its place: most scripts only
+//! need the node to be away.
+
+use std::time::Duration;
+
+use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause, PowerLoss};
+use tribunal_nemesis::schedule::{ScheduledFault, Targets};
+use tribunal_nemesis::{Cut, FaultOption, Node};
+
+use super::{Layout, ServiceLayout};
+use crate::outline::Outline;
+use crate::{Script, Step};
+
+/// Each kind can stand in for the one before it. A paused node sends nothing that was held, unlike one that
+/// is cut off, so it is more like a dead one.
+const SUBSTITUTES: [FaultKind; 4] = [PowerLoss, Kill, Pause, Partition];
+
+/// Longer than any script.
+const WHOLE_ROUND: Duration = Duration::from_secs(3600);
+
+/// The steps with allowed faults; `None` if there are no such. The fault at `preferred` is replaced last.
+pub(super) fn fit_to_contract(
+    mut steps: Vec<Step>,
+    layout: &Layout,
+    preferred: Option<usize>,
+) -> Option<Vec<Step>> {
+    loop {
+        let mut forbidden = find_forbidden(&steps, layout, preferred)?;
+        if forbidden.is_empty() {
+            return Some(steps);
+        }
+
+        forbidden.sort_by_key(|position| Some(*position) != preferred);
+        let (position, kind) = forbidden
+            .into_iter()
+            .rev()
+            .find_map(|position| Some((position, substitute_for(&steps[position])?)))?;
+        replace_kind(&mut steps, position, kind);
+    }
+}
+
+/// The positions of the faults that the run lacks, that go beyond the contract, or whose nodes would not
+/// come back for the rest of the script. `None` for a wrong script.
+fn find_forbidden(steps: &[Step], layout: &Layout, preferred: Option<usize>) -> Option<Vec<usize>> {
+    let script = Script::generated("", steps.to_vec());
+    let outline = Outline::of(&script, layout.node_count() as Node).ok()?;
+
+    let mut forbidden = Vec::new();
+    for service in &layout.services {
+        let own = outline
+            .faults
+            .iter()
+            .filter_map(|(position, fault)| Some((*position, as_seen_by(service, fault)?)));
+        let (positions, faults): (Vec<usize>, Vec<ScheduledFault>) = own.unzip();
+
+        let nodes = service.nodes.len();
+        let mut indices = (service.budget).exceeded_apart(&faults, nodes, &service.by_themselves);
+        indices.extend((0..faults.len()).filter(|index| {
+            let kind = faults[*index].fault;
+            SUBSTITUTES.contains(&kind) && !service.kinds.contains(&kind)
+        }));
+        forbidden.extend(indices.into_iter().map(|index| positions[index]));
+
+        for (position, fault) in positions.into_iter().zip(&faults) {
+            if service.may_need_others_after(fault.fault)
+                && Some(position) != preferred
+                && is_healed_later(steps, position)
+            {
+                forbidden.push(position);
+            }
+        }
+    }
+    forbidden.sort_unstable();
+    Some(forbidden)
+}
+
+fn is_healed_later(steps: &[Step], position: usize) -> bool {
+    let fault = steps[position].fault().filter(|it| it.is_held());
+    let heals_it = |step: &Step| matches!(step, Step::Heal(it) if fault.is_some_and(|fault| it.selects(fault)));
+    steps[position..].iter().any(heals_it)
+}
+
+/// A fault with only its nodes in this service, and with the time for which it counts there.
+fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<ScheduledFault> {
+    let mut own = fault.clone();
+    match &fault.targets {
+        Targets::All => {}
+        Targets::Nodes(nodes) if nodes.iter().any(|it| service.nodes.contains(it)) => {
+            let numbered = (1..).zip(&service.nodes);
+            let hit = numbered.filter(|(_, node)| nodes.contains(node));
+            own.targets = Targets::Nodes(hit.map(|(number, _)| number).collect());
+        }
+        _ => return None,
+    }
+
+    // Later steps wait for a trigger point. A later kill would wait in vain for a node that needs the others.
+    own.after = None;
+    if service.may_need_others_after(own.fault) {
+        own.lasts = WHOLE_ROUND;
+    }
+    Some(own)
+}
+
+/// Only a fault that lasts until its heal does nothing but keep its nodes away.
+fn substitute_for(step: &Step) -> Option<FaultKind> {
+    let fault = step
+        .fault()
+        .filter(|it| it.is_held() && it.after.is_none())?;
+    let place = SUBSTITUTES.iter().position(|it| *it == fault.kind())?;
+    SUBSTITUTES.get(place + 1).copied()
+}
+
+fn replace_kind(steps: &mut [Step], position: usize, kind: FaultKind) {
+    let (earlier, later) = steps.split_at_mut(position + 1);
+    let fault = earlier[position].fault_mut().expect("it has a substitute");
+
+    let mut heals = later.iter_mut().filter_map(|step| match step {
+        Step::Heal(filter) => Some(filter),
+        _ => None,
+    });
+    if let Some(heal) = heals.find(|it| it.selects(fault)) {
+        heal.replace_kind(kind);
+    }
+
+    fault.order.kind = Some(kind.to_string());
+    fault.quiet &= kind.has_option(FaultOption::Quiet);
+    // Data that was only held would arrive after the heal.
+    fault.order.cut = (kind == Partition).then_some(Cut::Reset);
+}
