@@ -27,12 +27,12 @@ pub struct SuitePart {
     pub taken_over: Vec<EntryResult>,
 }
 
-/// An entry that has passed or failed. An unknown one is tried again.
+/// An entry that has passed or failed. One that was unknown, or ended with an error, is tried again.
 #[derive(Serialize, Deserialize)]
 struct DecidedEntry {
-    name: String,
-    /// `None` after an error.
-    verdict: Option<Conclusion>,
+    /// Its position in the shard. Two files can have entries of the same name.
+    place: usize,
+    verdict: Conclusion,
     seconds: f64,
     began_unix_ms: u64,
     run: Option<PathBuf>,
@@ -72,11 +72,11 @@ impl SuitePart {
         let decided: Vec<DecidedEntry> = earlier.read_progress().unwrap_or_default();
         for (place, entry) in entries.iter().enumerate() {
             // The file has no figures for a baseline, or for the table of bugs.
-            if let Some(known) = decided.iter().find(|it| it.name == entry.name)
+            if let Some(known) = decided.iter().find(|it| it.place == place)
                 && !needs_figures
                 && !entry.every_seed
             {
-                self.taken_over.push(known.to_result(place, entry));
+                self.taken_over.push(known.to_result(entry));
             }
         }
 
@@ -91,7 +91,10 @@ impl SuitePart {
             );
         }
 
-        let is_taken_over = |name: &str| self.taken_over.iter().any(|it| it.name == name);
+        let is_taken_over = |name: &str| {
+            let mut same = self.taken_over.iter().filter(|it| it.name == name);
+            same.any(|it| it.conclusion() == Conclusion::Invalid)
+        };
         self.result
             .keep_violations_of(earlier, |row| is_taken_over(&row.name));
         if let Some(note) = self.result.describe_earlier_violations(&self.folder) {
@@ -133,15 +136,15 @@ impl SuitePart {
 
 impl DecidedEntry {
     fn of(result: &EntryResult) -> Option<DecidedEntry> {
+        let Ending::Verdict(verdict) = result.verdict else {
+            return None;
+        };
         if result.conclusion() == Conclusion::Unknown {
             return None;
         }
         Some(DecidedEntry {
-            name: result.name.clone(),
-            verdict: match result.verdict {
-                Ending::Verdict(verdict) => Some(verdict),
-                _ => None,
-            },
+            place: result.place,
+            verdict,
             seconds: result.seconds,
             began_unix_ms: result.began_unix_ms,
             run: result.run.clone(),
@@ -153,10 +156,10 @@ impl DecidedEntry {
         })
     }
 
-    fn to_result(&self, place: usize, entry: &SuiteEntry) -> EntryResult {
+    fn to_result(&self, entry: &SuiteEntry) -> EntryResult {
         EntryResult {
-            place,
-            verdict: self.verdict.map_or(Ending::Error, Ending::Verdict),
+            place: self.place,
+            verdict: Ending::Verdict(self.verdict),
             seconds: self.seconds,
             began_unix_ms: self.began_unix_ms,
             run: self.run.clone(),
