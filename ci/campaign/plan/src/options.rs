@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use toml::de::DeTable;
 use tribunal_adapter::toml_fields::{self, TomlError};
 use tribunal_catalog::declare_faults;
+use tribunal_report::files::{CAMPAIGN, HISTORY};
 use tribunal_report::saved::SavedReport;
 use tribunal_scripts::playlist::RoundRate;
 use tribunal_terminal::exit::usage;
@@ -246,6 +247,11 @@ impl UserOptions {
             .map_err(|mistake| usage(mistake.in_file(path, &text)))?;
         if !options.scenario.is_empty() {
             options.scenario_file = Some(path.to_owned());
+        }
+
+        // A run's own file means what it did then, whichever command reads it.
+        if path.ends_with(CAMPAIGN) && folder.join(HISTORY).exists() {
+            options.version.get_or_insert(FileVersion::First);
         }
         Ok(options)
     }

@@ -322,6 +322,8 @@ mod tests {
                 .is_first_version()
         );
         assert!(!UserOptions::read(&file).unwrap().is_first_version());
+        std::fs::write(folder.path().join("history.jsonl"), "").unwrap();
+        assert!(UserOptions::read(&file).unwrap().is_first_version());
 
         std::fs::write(&file, "new-key = 1\nversion = 3").unwrap();
         let error = UserOptions::read(&file).unwrap_err().to_string();
