@@ -100,7 +100,8 @@ pub fn note_on_refused_cas(plan: &Plan, checks: &[Check]) -> Option<String> {
         .any(|it| it["f"] == "cas" && it["seen"] == false)
         .then(|| {
             "a cas that fails without an error claims that it found another value; if your driver also \
-             reports conflicts that way, give them an error, or add `failed-cas = \"fail\"` to the manifest"
+             reports conflicts that way, give them an error, or put `failed-cas = \"fail\"` at the top of the manifest, \
+             and run again"
                 .to_owned()
         })
 }

@@ -216,7 +216,7 @@ impl RoundNames {
         // It would reach the command as text, whose wrong output would look like a violation.
         match find_unknown_name(text) {
             Some(name) => Err(format!(
-                "no earlier step has named `{name}`; name it first, as in `{name} = leader`"
+                "no earlier step has named `{name}`; give the node a name first, as in `old = leader`"
             )),
             None => Ok(()),
         }

@@ -59,10 +59,18 @@ impl Plan {
                 let own = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
                 let exceeded = alone.find_exceeding(&own);
                 let fault = &own[*exceeded.last()?];
-                Some(with_remedy(
-                    &alone.describe_promise(fault.fault),
-                    &widen_for(fault, alone),
-                ))
+                let mut promise = alone.describe_promise(fault.fault);
+
+                let mut alike = own.clone();
+                alike.retain(|it| {
+                    it.fault == fault.fault
+                        || it.fault.ends_processes() && fault.fault.ends_processes()
+                });
+                if alone.find_exceeding(&alike).is_empty() {
+                    promise +=
+                        ", and nodes under other faults count too, unless the limit is `by-itself`";
+                }
+                Some(with_remedy(&promise, &widen_for(fault, alone)))
             })
     }
 

@@ -340,6 +340,7 @@ fn a_limit_by_itself_counts_only_the_nodes_that_lose_their_memory() {
     let by_itself = "contract.stands = { kill.by-itself = 'one', power-loss.by-itself = 'one' }";
     let next_to_others = ["pause n1", "partition n2", "kill n3"];
     assert!(refusal_of("", &next_to_others).contains("only a minority"));
+    assert!(refusal_of("", &next_to_others).contains("by-itself"));
     assert_eq!(refusal_of(by_itself, &next_to_others), "");
 
     for second in ["kill n2", "power-loss n2"] {

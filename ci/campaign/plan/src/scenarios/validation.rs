@@ -170,7 +170,7 @@ impl Plan {
         if self.promised_survival(fault).is_none() {
             refuse!(
                 "expected a workload, and a kill, pause or partition of nodes that `serves-without` \
-                 can spare; try `await failover`, or put `contract.serves-without = \"minority\"` at the \
+                 can spare; try `await service`, or put `contract.serves-without = \"minority\"` at the \
                  top of the campaign file"
             );
         }
