@@ -34,8 +34,8 @@ impl SharePoller {
         poll(&run.plans[0], &counts).await?;
 
         let mut polls = JoinSet::new();
-        for plan in run.plans.iter().cloned() {
-            let counts = Arc::clone(&counts);
+        for plan in run.plans.iter() {
+            let (plan, counts) = (plan.clone(), Arc::clone(&counts));
             let polling: BoxFuture<'static, ()> = Box::pin(async move {
                 loop {
                     sleep(POLL_INTERVAL).await;

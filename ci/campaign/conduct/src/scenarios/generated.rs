@@ -34,7 +34,7 @@ pub struct GeneratedScripts {
 }
 
 enum AgendaItem {
-    Attempt(AttemptTurns),
+    Attempt(Box<AttemptTurns>),
     /// The random faults of this pass are drawn when their time is known.
     Draw(u64),
     Random {
@@ -98,7 +98,7 @@ impl GeneratedScripts {
     fn add_attempts(&mut self, stage: &LiveStage<'_>, pass: u64, ranks: &[Rank]) {
         let all = plan_pass(&stage.layout, stage.load.plan.seed, pass).into_iter();
         for planned in all.filter(|it| ranks.contains(&it.attempt.rank)) {
-            self.agenda.push_back(AgendaItem::Attempt(AttemptTurns {
+            let turns = AttemptTurns {
                 rank: if pass == 0 {
                     planned.attempt.rank
                 } else {
@@ -111,7 +111,8 @@ impl GeneratedScripts {
                 turn_began: None,
                 timeouts_before: 0,
                 planned,
-            }));
+            };
+            self.agenda.push_back(AgendaItem::Attempt(Box::new(turns)));
         }
     }
 

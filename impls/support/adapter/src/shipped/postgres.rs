@@ -339,7 +339,7 @@ mod tests {
         let node = server.local_addr().unwrap().to_string();
         let cas = DriverOp {
             f: "cas".to_owned(),
-            value: Value::List(vec![Value::Int(4), Value::Int(5)].into()),
+            value: Value::List(vec![Value::Int(4), Value::Int(5)]),
             ..DriverOp::default()
         };
 
