@@ -57,16 +57,13 @@ impl Plan {
             .iter()
             .find_map(|(service, alone)| {
                 let own = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
-                let exceeded = alone.find_exceeding(&own);
-                let fault = &own[*exceeded.last()?];
+                let index = *alone.find_exceeding(&own).last()?;
+                let fault = &own[index];
                 let mut promise = alone.describe_promise(fault.fault);
 
-                let mut alike = own.clone();
-                alike.retain(|it| {
-                    it.fault == fault.fault
-                        || it.fault.ends_processes() && fault.fault.ends_processes()
-                });
-                if alone.find_exceeding(&alike).is_empty() {
+                let (budget, nodes) = (alone.fault_budget(), service.count.into());
+                let exceeded_by_itself = budget.exceeded_apart(&own, nodes, &[fault.fault]);
+                if !exceeded_by_itself.contains(&index) {
                     promise +=
                         ", and nodes under other faults count too, unless the limit is `by-itself`";
                 }
