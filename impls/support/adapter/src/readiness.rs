@@ -23,6 +23,15 @@ use crate::toml_fields::parsed_from_text;
 /// only after the last start.
 pub const START_MARKER: &str = "-- started by tribunal --";
 
+/// What the node itself wrote of a line in its log. A user's pattern, such as `started`, must not match
+/// [`START_MARKER`], which also continues a line that a kill has cut off.
+pub fn without_marker(line: &str) -> Option<&str> {
+    match line.strip_suffix(START_MARKER) {
+        Some("") => None,
+        cut => Some(cut.unwrap_or(line)),
+    }
+}
+
 const STATUS_LINE_MAX: u64 = 1024;
 
 /// The program that asks over TLS. A library for that would slow down every build, for one request.
@@ -240,7 +249,8 @@ impl NodeProbe {
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
-                let own = &text[text.rfind(START_MARKER).unwrap_or(0)..];
+                let own = text.rsplit_once(START_MARKER).map_or(&*text, |it| it.1);
+                let own = own.strip_prefix('\n').unwrap_or(own);
                 let Some(line) = find_line(own.lines(), pattern) else {
                     return Err(format!("no log line matches /{}/", pattern.0.as_str()));
                 };
@@ -402,6 +412,16 @@ mod tests {
         std::fs::write(&log, format!("{START_MARKER}\nserving\n")).unwrap();
         assert_eq!(ready.ask(around(&plan, folder.path())).await, Ok(()));
         std::fs::write(&log, format!("{START_MARKER}\nserving\n{START_MARKER}\n")).unwrap();
+        assert!(ready.ask(around(&plan, folder.path())).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn the_marker_of_a_start_is_no_line_of_the_node() {
+        let folder = tempfile::tempdir().unwrap();
+        let ready = probe("ready = { log = 'started' }");
+        let plan = plan(folder.path());
+        let log = folder.path().join("log");
+        std::fs::write(&log, format!("started\n{START_MARKER}\n")).unwrap();
         assert!(ready.ask(around(&plan, folder.path())).await.is_err());
     }
 

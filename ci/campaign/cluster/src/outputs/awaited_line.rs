@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tribunal_adapter::log_kinds::without_colours;
-use tribunal_adapter::readiness::Pattern;
+use tribunal_adapter::readiness::{Pattern, without_marker};
 use tribunal_nemesis::Node;
 
 use super::rotation::LogFollower;
@@ -36,7 +36,8 @@ fn follow(mut logs: Vec<(Node, LogFollower)>, pattern: &Pattern, found: oneshot:
         for (node, log) in &mut logs {
             let mut has_match = false;
             log.read(is_last, &mut |line, _, _| {
-                has_match = has_match || pattern.is_match(&without_colours(line));
+                let is_match = |line| pattern.is_match(&without_colours(line));
+                has_match = has_match || without_marker(line).is_some_and(is_match);
             });
             if has_match {
                 // The fault may have given up just now.

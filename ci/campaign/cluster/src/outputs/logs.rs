@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde_json::Value as Json;
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
 use tribunal_adapter::manifest_schema::Program;
-use tribunal_adapter::readiness::{Pattern, START_MARKER};
+use tribunal_adapter::readiness::{Pattern, START_MARKER, without_marker};
 use tribunal_adapter::{NodePlan, System};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_record::findings::Findings;
@@ -214,10 +214,8 @@ impl NodeLogs {
 
 /// Removes the patterns that match a line, and returns their events.
 fn take_matches(patterns: &mut Vec<(AssertionKind, Pattern)>, line: &str) -> Vec<AssertionEvent> {
-    // The marker may continue a line that a kill has cut off.
-    let line = match line.strip_suffix(START_MARKER) {
-        Some("") => return Vec::new(),
-        cut => cut.unwrap_or(line),
+    let Some(line) = without_marker(line) else {
+        return Vec::new();
     };
     let line = plain_text(line);
 

@@ -1,7 +1,7 @@
 //! The lines for which `await log` waits.
 
 use tribunal_adapter::log_kinds::without_colours;
-use tribunal_adapter::readiness::Pattern;
+use tribunal_adapter::readiness::{Pattern, without_marker};
 use tribunal_cluster::outputs::rotation::LogFollower;
 use tribunal_nemesis::{LogPattern, Node};
 
@@ -47,6 +47,9 @@ impl LogWatch {
         let is_last = false;
         for (node, log) in &mut self.logs {
             log.read(is_last, &mut |line, _, _| {
+                let Some(line) = without_marker(line) else {
+                    return;
+                };
                 for (pattern, compiled) in &self.patterns {
                     if compiled.is_match(&without_colours(line)) {
                         self.matches.push((*node, *pattern));
@@ -60,6 +63,8 @@ impl LogWatch {
 #[cfg(test)]
 mod tests {
     use std::io::Write;
+
+    use tribunal_adapter::readiness::START_MARKER;
 
     use super::*;
 
@@ -78,5 +83,19 @@ mod tests {
             [1, 2, 2].map(|node| watch.take(pattern, &[node])),
             [false, true, false]
         );
+    }
+
+    #[test]
+    fn the_marker_of_a_start_meets_no_wait() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        let mut watch = LogWatch::new(vec![(1, LogFollower::new(file.path().into(), Vec::new()))]);
+        let pattern = "started".parse().unwrap();
+        watch.begin(&[pattern]);
+
+        writeln!(file, "{START_MARKER}").unwrap();
+        assert!(!watch.take(pattern, &[1]));
+
+        writeln!(file, "started").unwrap();
+        assert!(watch.take(pattern, &[1]));
     }
 }
