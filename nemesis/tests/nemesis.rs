@@ -1564,3 +1564,23 @@ async fn a_node_is_down_until_it_is_ready_and_a_second_kill_waits_for_that() {
     patient.await_end().await;
     assert!(run.heal(first).await[2].effective);
 }
+
+#[tokio::test]
+async fn a_node_that_was_too_late_for_its_heal_is_down_only_until_it_answers() {
+    let run = run().await.with_short_ready_limit();
+    run.nemesis.set_contract(|faults| faults.len() <= 1);
+    let kill = async |node: &str, id: u64| {
+        let text = format!(r#"{{"at":"0s","for":"1ms","fault":"kill","targets":["{node}"]}}"#);
+        let fault = schedule(&text).faults.remove(0);
+        let held = run.nemesis.begin(fault, id, Duration::ZERO);
+        held.await_end().await;
+        run.nemesis.report(id).unwrap()
+    };
+
+    *run.cluster.unready.lock().unwrap() = Some(1);
+    assert!(!kill("n1", 0).await.healed);
+    assert_eq!(kill("n2", 1).await.outcome, Outcome::Skipped);
+
+    *run.cluster.unready.lock().unwrap() = None;
+    assert!(kill("n2", 2).await.effective);
+}

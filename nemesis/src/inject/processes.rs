@@ -248,7 +248,10 @@ impl Injection<'_> {
                     pids.insert(node, self.pid_or_command(node, restarted.pid));
                     ready_after.insert(node, Value::Int(ms as i64));
                 }
-                Err(why) => self.because(format!("{name}: {why}")),
+                Err(why) => {
+                    self.core.lock().note_left_down(self.report.id, node);
+                    self.because(format!("{name}: {why}"));
+                }
             }
         }
         let all = pids.len() == nodes;
@@ -329,6 +332,7 @@ impl Injection<'_> {
                 core.lock().killed.remove(node);
                 // The fault is over, even if the node does not recover from it.
                 if !goes_on {
+                    core.lock().note_left_down(id, *node);
                     self.say(format!("{name} does not answer after the heal"));
                 }
                 continue;

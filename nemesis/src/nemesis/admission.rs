@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::{Nemesis, NemesisCore, NemesisState, POLL_INTERVAL};
+use crate::inject::within;
 use crate::schedule::{ScheduledFault, Targets};
 use crate::vocabulary::Node;
 
@@ -15,8 +16,9 @@ pub(super) type ContractRule = Arc<dyn Fn(&[ScheduledFault]) -> bool + Send + Sy
 /// A fault that counts against the contract.
 pub(super) struct AdmittedFault {
     fault: ScheduledFault,
-    nodes: Vec<Node>,
     is_over: bool,
+    /// The nodes that took too long for its heal. It counts until they answer.
+    left_down: Vec<Node>,
 }
 
 impl Nemesis {
@@ -41,7 +43,8 @@ impl NemesisCore {
         }
 
         loop {
-            let Err(other) = self.lock().try_admit(id, &fault, nodes) else {
+            self.ask_late_nodes().await;
+            let Err(other) = self.lock().try_admit(id, &fault) else {
                 return Ok(());
             };
             if Instant::now() >= last_call || !self.until(Instant::now() + POLL_INTERVAL).await {
@@ -52,22 +55,28 @@ impl NemesisCore {
             }
         }
     }
+
+    /// Nothing else asks a node again once its heal has given up.
+    async fn ask_late_nodes(&self) {
+        let late = self.lock().late_nodes();
+        for node in late {
+            let answer = within(self.limits.leader, self.cluster.answers(node)).await;
+            if answer == Some(Ok(())) {
+                self.lock().note_back(node);
+            }
+        }
+    }
 }
 
 impl NemesisState {
     /// The error names the oldest fault that is not over.
-    fn try_admit(&mut self, id: u64, fault: &ScheduledFault, nodes: &[Node]) -> Result<(), String> {
+    fn try_admit(&mut self, id: u64, fault: &ScheduledFault) -> Result<(), String> {
         let Some(allows) = self.contract.clone() else {
             return Ok(());
         };
 
-        // A heal gives up on a node that takes too long.
-        let killed = &self.killed;
-        self.admitted.retain(|_, it| {
-            let is_still_down = it.nodes.iter().any(|node| killed.contains(node));
-            !it.is_over || it.fault.fault.ends_processes() && is_still_down
-        });
-
+        self.admitted
+            .retain(|_, it| !it.is_over || !it.left_down.is_empty());
         let mut together = Vec::from_iter(self.admitted.values().map(|it| it.fault.clone()));
         together.push(fault.clone());
         if let [oldest, _, ..] = &together[..]
@@ -78,8 +87,8 @@ impl NemesisState {
 
         let admitted = AdmittedFault {
             fault: fault.clone(),
-            nodes: nodes.to_vec(),
             is_over: false,
+            left_down: Vec::new(),
         };
         self.admitted.insert(id, admitted);
         Ok(())
@@ -88,6 +97,24 @@ impl NemesisState {
     pub(super) fn note_over(&mut self, id: u64) {
         if let Some(admitted) = self.admitted.get_mut(&id) {
             admitted.is_over = true;
+        }
+    }
+
+    /// The heal of the fault `id` has given up on this node.
+    pub(crate) fn note_left_down(&mut self, id: u64, node: Node) {
+        if let Some(admitted) = self.admitted.get_mut(&id) {
+            admitted.left_down.push(node);
+        }
+    }
+
+    fn late_nodes(&self) -> Vec<Node> {
+        let faults = self.admitted.values();
+        faults.flat_map(|it| it.left_down.clone()).collect()
+    }
+
+    fn note_back(&mut self, node: Node) {
+        for admitted in self.admitted.values_mut() {
+            admitted.left_down.retain(|it| *it != node);
         }
     }
 }
