@@ -7,119 +7,185 @@ use std::process::Command;
 use crate::layers::code_in;
 use crate::support::{TestFolder, command, done};
 
-/// A file that gives advice, a command that gets it, and words of the complaint.
+/// Words of a text in the code that gives advice, a command that gets it, and words of its complaint.
+/// Commands before a `&&` only prepare it.
 const CASES: &[(&str, &str, &str)] = &[
     (
-        "lookup.rs",
+        "try --level {level}",
         "verify log.jsonl --spec serializable",
         "isolation level of",
     ),
     (
-        "checks.rs",
+        ", or try --workload",
         "run tables --level serializable --faults none --time 1s",
         "applies to transactions",
     ),
     (
-        "workload/src/lib.rs",
+        "allows phantoms",
         "run tables --workload predicates --level repeatable-read --faults none --time 1s",
         "allows phantoms",
     ),
     (
-        "support.rs",
+        "try --faults {fits}",
         "run two-phase --faults kill,membership --time 1s",
         "does not support",
     ),
     (
-        "fault_flags.rs",
+        "does not support the workload",
+        "run paxos --workload local-reads --faults none --time 1s",
+        "does not support",
+    ),
+    (
+        "but the faults are",
         "run raft --faults kill --shapes halves --time 2s",
         "applies to partition",
     ),
     (
-        "schedule.rs",
+        "the load ends after",
         "run raft --schedule faults.json --time 1s",
         "the load ends after",
     ),
     (
-        "net_choice.rs",
+        "leave it out, or add",
+        "run careful --faults clock --time 2s",
+        "leave it out, or",
+    ),
+    (
+        "{fewer}, or add",
+        "run careful --faults partition --shapes halves --nodes 5 --time 2s",
+        "with fewer nodes",
+    ),
+    (
+        "at the top of the campaign file",
+        "run --campaign all.toml",
+        "if it must",
+    ),
+    (
+        "is for nodes whose",
         "run raft --net router --faults none --time 1s",
         "is for nodes whose",
     ),
     (
-        "fd_limit.rs",
+        "proxies do not see packets",
+        "run raft --net proxy --faults loss --time 2s",
+        "proxies do not see packets",
+    ),
+    (
+        "try --concurrency {fits}",
         "run raft --faults none --time 1s --concurrency 1024",
         "need more than",
     ),
     (
-        "notes.rs",
+        "try --concurrency {needed}",
         "run raft --faults none --time 2s --concurrency 1 --rate 300 --disk-delay 20ms",
         "clients reached",
     ),
     (
-        "detection.rs",
+        "no fault lasted",
         "run heartbeat --time 8s --faults kill,pause --fault-lasts 100ms",
         "no fault lasted",
     ),
     (
-        "summary.rs",
+        "no run finished",
         "soak raft --swarm=false --faults none --time 3s --for 1s",
         "no run finished",
     ),
     (
-        "own_tests.rs",
+        "If it needs more time",
         "run store --faults none --time 1s --timeout 500ms -- sleep 1",
         "If it needs more time",
     ),
     (
-        "untried.rs",
+        "the time was up",
         "crashes store --writes 2 --for 100ms --one-round",
         "the time was up",
     ),
+    (
+        "runs here:",
+        "run raft --faults none --time 1s && verify tribunal-runs",
+        "expected the folder",
+    ),
+    (
+        "recorded no traces",
+        "run raft --faults none --time 1s && verify tribunal-runs/latest --trace",
+        "recorded no traces",
+    ),
 ];
 
-/// The other files with advice, and why it is not typed here.
+/// Words of the other texts with advice, and why it is not typed here.
 const OTHERS: &[(&str, &str)] = &[
-    ("roles.rs", "the user has to write the FILE"),
-    ("merge.rs", "it repeats the time of summary.rs"),
-    ("faults.rs", "only a system of several services gets it"),
+    ("--schedule FILE", "the user has to write the FILE"),
+    ("try `run ", "the user has to name the system or the node"),
+    ("try `await ", "it is a step of a script"),
+    ("run this in WSL", "only Windows gets it"),
+    ("try --time {}", "only a system of several services gets it"),
+    ("network of their own", "the same as for proxies"),
+    ("would bypass the", "the same as for proxies"),
+    ("router cannot inject", "the same as for proxies"),
+    ("finished no run in time", "it repeats the time of a soak"),
+    ("--keep-disks", "it answers no complaint"),
+    ("the load alone", "it shows a cause, and does not end it"),
+    ("--check-memory", "it is a guess, which may have to grow"),
+    ("that was cut off", "it repeats a run, and does not mend it"),
     (
-        "liveness.rs",
-        "it shows the cause of a violation, and does not end it",
+        "shrink {run} {more}",
+        "more tries only make a failure likelier",
     ),
 ];
 
 #[test]
-fn every_file_that_gives_advice_has_a_case() {
+fn every_piece_of_advice_has_a_case() {
     let cases = CASES.iter().map(|it| it.0);
     let known = BTreeSet::from_iter(cases.chain(OTHERS.iter().map(|it| it.0)));
 
-    let mut advising = BTreeSet::new();
+    let mut used = BTreeSet::new();
     for (path, code) in code_in("") {
-        if code.contains("try --") || code.contains("}--faults {") {
-            let name = known.iter().find(|it| path.ends_with(it));
-            advising.insert(*name.unwrap_or_else(|| panic!("{} has no case", path.display())));
+        for text in code.split('"').filter(|it| gives_advice(it)) {
+            let words = known.iter().find(|it| text.contains(**it));
+            used.insert(*words.unwrap_or_else(|| panic!("{}: {text}", path.display())));
         }
     }
-    assert_eq!(advising, known);
+    assert_eq!(used, known);
 }
 
-/// The flags and values after the first `try` that a flag follows.
-fn find_advice(output: &str) -> Vec<(String, String)> {
-    let words = Vec::from_iter(output.split_whitespace());
-    let is_advice = |pair: &[&str]| pair[0] == "try" && pair[1].starts_with("--");
-    let Some(first) = words.windows(2).position(is_advice) else {
-        return Vec::new();
-    };
+fn gives_advice(text: &str) -> bool {
+    let text = format!(" {text}");
+    [" try --", " add --", " try `", "}--faults {"]
+        .iter()
+        .any(|it| text.contains(it))
+}
 
-    let pairs = words[first + 1..].chunks_exact(2);
-    pairs
-        .take_while(|pair| pair[0].starts_with("--"))
-        .map(|pair| {
-            (
-                pair[0].to_owned(),
-                pair[1].trim_end_matches([',', '.']).to_owned(),
-            )
-        })
-        .collect()
+/// The words of the command that follows the first advice in an output. `typed` has got that output.
+fn follow_advice(output: &str, typed: &[String]) -> Option<Vec<String>> {
+    let words = Vec::from_iter(output.split_whitespace());
+    let is_advice = |pair: &[&str]| {
+        ["try", "add"].contains(&pair[0]) && (pair[1].starts_with("--") || pair[1].starts_with('`'))
+    };
+    let mut advice = &words[words.windows(2).position(is_advice)? + 1..];
+
+    if advice[0].starts_with('`') {
+        let whole = advice.join(" ");
+        let without_program = whole.split('`').nth(1)?.split(' ').skip(1);
+        return Some(without_program.map(str::to_owned).collect());
+    }
+
+    let mut typed = typed.to_vec();
+    if advice[0] == "--beyond-contract" {
+        typed.push(advice[0].to_owned());
+        return Some(typed);
+    }
+    while let [flag, value, rest @ ..] = advice
+        && flag.starts_with("--")
+    {
+        let value = value.trim_end_matches([',', '.']).to_owned();
+        match typed.iter().position(|it| it == flag) {
+            Some(place) => typed[place + 1] = value,
+            // A test's own command must stay last.
+            None => drop(typed.splice(2..2, [flag.to_string(), value])),
+        }
+        advice = rest;
+    }
+    Some(typed)
 }
 
 /// Creates the files and systems that the cases name.
@@ -135,10 +201,20 @@ fn set_up() -> TestFolder {
         r#"{"process": 0, "f": "txn", "value": [["append", 1, 1]], "start": 1, "end": 2}"#,
     );
 
-    let new = command(&["adapter", "new", "store"])
-        .current_dir(&folder)
-        .output();
-    assert!(new.unwrap().status.success());
+    for name in ["store", "careful"] {
+        let new = command(&["adapter", "new", name])
+            .current_dir(&folder)
+            .output();
+        assert!(new.unwrap().status.success());
+    }
+    let manifest = fs::read_to_string(folder.path().join("careful/system.toml")).unwrap();
+    let stands = r#"power-loss = "all", clock = "all""#;
+    let less = r#"kill = "one", partition = "one", clock = "none""#;
+    write("careful/system.toml", &manifest.replace(stands, less));
+    write(
+        "all.toml",
+        "system = './careful'\n[[scenario]]\nname = 'all'\nsteps = ['kill all']",
+    );
 
     fs::create_dir(folder.path().join("tables")).unwrap();
     write("tables/driver.py", include_str!("thin_runs.py"));
@@ -179,29 +255,27 @@ mod sweeps {
         // A busy host gets no advice for more clients.
         slots::take_whole_host();
 
-        for (file, line, complaint) in CASES {
-            if *file == "net_choice.rs" && !has_switch() {
+        for (_, lines, complaint) in CASES {
+            if lines.contains("--net") && !has_switch() {
                 eprintln!("skipped: the advice that needs a switch");
                 continue;
             }
 
             let folder = set_up();
-            let mut words = Vec::from_iter(line.split(' ').map(str::to_owned));
-            let (_, output) = type_in(&folder, &words);
-            let said = output.find(complaint).map(|start| &output[start..]);
-            let advice = find_advice(said.unwrap_or_default());
-            assert!(!advice.is_empty(), "{line}: {output}");
+            let (mut words, mut output) = (Vec::new(), String::new());
+            for line in lines.split(" && ") {
+                words = Vec::from_iter(line.split(' ').map(str::to_owned));
+                (_, output) = type_in(&folder, &words);
+            }
 
             // The advice about a wrong flag takes its place.
-            if *file == "lookup.rs" {
+            if *complaint == "isolation level of" {
                 words.truncate(words.len() - 2);
             }
-            for (flag, value) in advice {
-                match words.iter().position(|it| *it == flag) {
-                    Some(place) => words[place + 1] = value,
-                    None => words.extend([flag, value]),
-                }
-            }
+            let said = output.find(complaint).map(|start| &output[start..]);
+            let Some(words) = said.and_then(|it| follow_advice(it, &words)) else {
+                panic!("{lines}: {output}");
+            };
 
             let (code, output) = type_in(&folder, &words);
             assert!(
