@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::schedule::{Targets, stream};
+use tribunal_nemesis::{FaultKind, FileAction};
 
 use super::third_fault::Crossing;
-use super::{Layout, ScriptWriter, ServiceLayout};
+use super::{FileCall, Layout, ScriptWriter, ServiceLayout};
 use crate::Step;
 
 /// The default size of a third-party cluster.
@@ -100,15 +100,22 @@ impl Attempt {
         }
     }
 
-    /// The steps of its first turn, as far as they are known before the run.
+    /// The steps of its first turn, as far as they are known before the run. Nearly every node writes to
+    /// some file.
     pub(super) fn sample_steps(&self, layout: &Layout) -> Vec<Step> {
         let service = &layout.services[self.service];
+        let some_write = FileCall {
+            action: FileAction::Write,
+            files: "*".to_owned(),
+            is_rare: false,
+            is_frequent: false,
+        };
         let writer = ScriptWriter {
             layout,
             attempt: self,
             turn: 0,
             has_leader: service.leader.is_some() && service.is_cluster,
-            calls: Vec::new(),
+            calls: vec![some_write],
             longest_failover: None,
             rng: stream(0, "sample"),
             steps: Vec::new(),

@@ -8,7 +8,10 @@
 //!
 //! A crossing has a moment, a third fault, and a pace. There are hundreds. Every run has the restart at the
 //! *handover* of a few scripts, where one node leaves as another returns, so that the next quorum depends on
-//! the nodes that were left alone. It samples the rest, and a soak goes through them.
+//! the nodes that were left alone. It also has a few [reversals](reversal) of a handover. It samples the rest,
+//! and a soak goes through them.
+
+mod reversal;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +21,7 @@ use tribunal_nemesis::FaultKind::{Kill, Pause, PowerLoss};
 use tribunal_nemesis::schedule::stream;
 
 use super::writer::RESTART_TIME;
-use super::{Attempt, Layout, Obstacle, Rank, SCRIPTED, Scenario, ScriptWriter};
+use super::{Attempt, Layout, Obstacle, Rank, SCRIPTED, Scenario, ScriptWriter, ServiceLayout};
 use crate::wait::Condition;
 use crate::{Script, Step};
 
@@ -33,7 +36,15 @@ const FREEZE_TIME: Duration = Duration::from_millis(1500);
 const HURRIED_WRITES: u64 = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Crossing {
+pub enum Crossing {
+    Absence(Absence),
+    /// The node that returns in the handover crashes before its write with this number.
+    Reversal(u64),
+}
+
+/// The nodes that are left alone go away for a moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Absence {
     moment: Moment,
     /// The position of the service that gets the third fault.
     service: usize,
@@ -57,14 +68,15 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 
     let mut attempts = Vec::new();
     for base in bases(layout).filter(|it| it.has_handover) {
-        let crossing = Crossing {
+        let restart = Absence {
             moment: Moment::Handover,
             service: base.service,
             is_restart: true,
             is_hurried: true,
         };
-        attempts.push(base.crossed_with(crossing));
+        attempts.push(base.crossed_with(Crossing::Absence(restart)));
     }
+    attempts.extend(usual_reversals(layout));
     attempts.retain(|it| it.fits(layout));
 
     // Every scenario has a turn, also where no script has a handover.
@@ -72,6 +84,29 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         attempts.extend(crossings(layout, 0).next());
     }
     layout.require_any(attempts, Pause)
+}
+
+/// Those of the first script with a handover, at each service.
+fn usual_reversals(layout: &Layout) -> Vec<Attempt> {
+    // The built-in systems have `crash-at-output` for such moments.
+    let rank = match layout.election_timeout {
+        Some(_) => Rank::Spare,
+        None => Rank::Basic,
+    };
+
+    let mut attempts = Vec::new();
+    for service in 0..layout.services.len() {
+        let mut reversible = bases(layout).filter(|it| it.is_reversible(layout));
+        let Some(base) = reversible.find(|it| it.service == service) else {
+            continue;
+        };
+        attempts.extend(reversal::USUAL_WRITES.map(|write| Attempt {
+            rank,
+            turns: 1,
+            ..base.crossed_with(Crossing::Reversal(write))
+        }));
+    }
+    attempts
 }
 
 /// The attempts of the other scenarios, except those that end the load.
@@ -83,21 +118,28 @@ fn bases(layout: &Layout) -> impl Iterator<Item = Attempt> {
 
 /// All crossings that the contract allows, each once, in the order of this seed.
 pub fn crossings(layout: &Layout, seed: u64) -> impl Iterator<Item = Attempt> {
+    // A lone node leaves no other alone.
+    let has_bystanders = layout.node_count() > 1;
+
     let mut all = Vec::new();
-    for base in bases(layout) {
+    for base in bases(layout).filter(|_| has_bystanders) {
         for index in 0..moments_of(&base.sample_steps(layout)).len() {
             for service in 0..layout.services.len() {
                 for (is_restart, is_hurried) in
                     [(true, true), (true, false), (false, true), (false, false)]
                 {
-                    all.push(base.crossed_with(Crossing {
+                    all.push(base.crossed_with(Crossing::Absence(Absence {
                         moment: Moment::Nth(index),
                         service,
                         is_restart,
                         is_hurried,
-                    }));
+                    })));
                 }
             }
+        }
+        if base.is_reversible(layout) {
+            let reversals = reversal::ALL_WRITES.map(Crossing::Reversal);
+            all.extend(reversals.map(|it| base.crossed_with(it)));
         }
     }
     all.shuffle(&mut stream(seed, "scenarios/crossings"));
@@ -135,6 +177,10 @@ fn handover_of(steps: &[Step]) -> Option<usize> {
 }
 
 impl Attempt {
+    fn is_reversible(&self, layout: &Layout) -> bool {
+        self.has_handover && reversal::is_possible(&layout.services[self.service])
+    }
+
     fn crossed_with(&self, crossing: Crossing) -> Attempt {
         Attempt {
             crossing: Some(crossing),
@@ -148,7 +194,14 @@ impl Attempt {
 impl ScriptWriter<'_> {
     /// Adds the third fault to the steps so far, and returns its position. `None` if they lack its moment.
     pub(super) fn cross(&mut self, crossing: Crossing) -> Option<usize> {
-        let moment = match crossing.moment {
+        match crossing {
+            Crossing::Absence(absence) => self.add_absence(absence),
+            Crossing::Reversal(write) => self.reverse_handover(write),
+        }
+    }
+
+    fn add_absence(&mut self, absence: Absence) -> Option<usize> {
+        let moment = match absence.moment {
             Moment::Handover => handover_of(&self.steps)?,
             Moment::Nth(index) => *moments_of(&self.steps).get(index)?,
         };
@@ -160,19 +213,13 @@ impl ScriptWriter<'_> {
             step => matches!(step, Step::Heal(_)),
         };
         let after = during.split_off(during.iter().take_while(is_instant).count());
-        if crossing.is_hurried {
+        if absence.is_hurried {
             hurry(&mut self.steps);
         }
 
-        let service = &self.layout.services[crossing.service];
-        let hit = find_hit(&self.steps, &during);
-        let others = self.name_in(
-            service,
-            "bystanders",
-            "all",
-            &Vec::from_iter(hit.iter().map(|it| &**it)),
-        );
-        let kind = match (crossing.is_restart, service.kinds.contains(&PowerLoss)) {
+        let service = &self.layout.services[absence.service];
+        let others = self.name_bystanders(service, &during);
+        let kind = match (absence.is_restart, service.kinds.contains(&PowerLoss)) {
             (true, true) => PowerLoss,
             (true, false) => Kill,
             (false, _) => Pause,
@@ -181,12 +228,24 @@ impl ScriptWriter<'_> {
         let position = self.steps.len();
         steps!(self, "{kind} {others}");
         self.steps.extend(during);
-        if !crossing.is_restart {
+        if !absence.is_restart {
             self.outlast_timeouts(FREEZE_TIME);
         }
         steps!(self, "heal {kind} {others}");
         self.steps.extend(after);
         Some(position)
+    }
+
+    /// Names the nodes of a service that are under no fault so far, and that the `next` steps do not hit.
+    fn name_bystanders(&mut self, service: &ServiceLayout, next: &[Step]) -> String {
+        let hit = find_hit(&self.steps, next);
+        let except = Vec::from_iter(hit.iter().map(|it| &**it));
+        self.name_in(service, "bystanders", "all", &except)
+    }
+
+    /// The time that restarted nodes get until they serve, where a correct system need not serve at all.
+    fn time_to_serve(&self) -> Duration {
+        RESTART_TIME + self.longest_failover.unwrap_or(RESTART_TIME)
     }
 
     /// A node that recovers from the others does not come back while another one is away, and then nobody
@@ -196,8 +255,11 @@ impl ScriptWriter<'_> {
         crossing: Crossing,
         position: usize,
     ) -> Option<()> {
+        let Crossing::Absence(absence) = crossing else {
+            return Some(());
+        };
         let kind = self.steps[position].fault()?.kind();
-        if !self.layout.services[crossing.service].may_need_others_after(kind) {
+        if !self.layout.services[absence.service].may_need_others_after(kind) {
             return Some(());
         }
 
@@ -214,8 +276,7 @@ impl ScriptWriter<'_> {
         let is_wait = |step: &Step| matches!(step, Step::Await(_));
         self.steps
             .truncate(position + later.iter().position(is_wait).unwrap_or(later.len()));
-        let failover = self.longest_failover.unwrap_or(RESTART_TIME);
-        let limit_ms = (RESTART_TIME + failover).as_millis();
+        let limit_ms = self.time_to_serve().as_millis();
         steps!(self, "await service --within {limit_ms}ms --optional");
         Some(())
     }

@@ -398,6 +398,29 @@ fn the_nodes_that_are_left_alone_restart_at_a_handover_as_far_as_the_contract_al
 }
 
 #[test]
+fn a_handover_is_reversed_between_the_writes_of_the_node_that_returns_if_all_may_crash() {
+    let reversals = |stands: &str| {
+        let manifest = format!("{LED_NODE}\ncontract.stands = {{ power-loss = 'all', {stands} }}");
+        let faults = json!({ "faults": "kill,pause,partition,power-loss" });
+        let mut scripts = actions_of(&plan_of(&manifest, faults), "third-fault");
+        scripts.retain(|it| it.contains("--after write"));
+        scripts
+    };
+
+    let scripts = reversals("");
+    assert_eq!(scripts.len(), 3, "{scripts:#?}");
+    for (script, write) in scripts.iter().zip(2..) {
+        let crash = format!("kill old; heal stale; kill stale --after write:{write} ");
+        assert!(script.contains(&crash), "{script}");
+        assert!(
+            script.ends_with("kill bystanders; heal old; heal stale"),
+            "{script}"
+        );
+    }
+    assert!(reversals("kill = 'minority'").is_empty());
+}
+
+#[test]
 fn an_election_is_steered_with_pauses_where_kills_are_forbidden() {
     let plan = plan_of(
         &format!("{LED_NODE}\ncontract.stands.kill = 'one'"),
