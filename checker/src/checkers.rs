@@ -44,7 +44,7 @@ pub use self::isolation::{
     of_transactions, of_transactions_with_names, of_transactions_with_notice,
 };
 use self::order::check_order;
-pub use self::order::{of_packed, of_packed_with_notice};
+pub use self::order::{TiedOrderReport, of_packed, of_packed_with_notice, of_tied};
 pub use self::report::{CheckerReport, Proof};
 use self::report::{Summary, count_keys, from_verdict};
 use crate::consistency::{self, Property};

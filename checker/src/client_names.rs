@@ -52,12 +52,13 @@ impl<'a> ClientNames<'a> {
         }
     }
 
-    /// The line of the event with this index.
-    pub(crate) fn line(self, event: u64) -> Option<usize> {
-        match self.packed {
-            Some(packed) => packed.line(event),
-            None => Some(self.history?.origin(event, None)?.line),
-        }
+    /// The line of the event with this index, as in `line 5` or `client-2.csv:5`.
+    pub(crate) fn line(self, event: u64) -> Option<String> {
+        let origin = match self.packed {
+            Some(packed) => packed.origin(event)?,
+            None => self.history?.origin(event, None)?,
+        };
+        Some(origin.lines())
     }
 
     /// `line 5–8, index 4–7, time 104–107`, as far as the file has these.

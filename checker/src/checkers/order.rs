@@ -53,6 +53,35 @@ pub fn of_packed_with_notice(
     ))
 }
 
+/// The result of [`of_tied`].
+#[non_exhaustive]
+pub struct TiedOrderReport {
+    /// Its witness says only how far an order comes, because most of its evidence would rest on the guess.
+    pub report: CheckerReport,
+    /// Whether the history is also linearizable in the guessed order, if that was found out.
+    pub is_guess_right: Option<bool>,
+    /// Of an invalid history, the process whose own order probably shows the violation.
+    pub blamed_process: Option<u64>,
+}
+
+/// Checks a history that was read with [`Ties::Guessed`](tribunal_histories::formats::Ties::Guessed), by the
+/// order that it proves: that of its times, and that within each process. Each key is checked by itself.
+///
+/// `None` if the specification or the engine cannot take that order.
+pub fn of_tied(history: &Prepared<'_>, options: &Options) -> Option<TiedOrderReport> {
+    // Transactions on several registers are too hard for a search.
+    if options.engine.is_some() || options.spec == Spec::MultiRegister {
+        return None;
+    }
+
+    let tied = history.check_tied(options)?;
+    Some(TiedOrderReport {
+        report: order_report(tied.report, options, history.client_names()),
+        is_guess_right: tied.is_guess_right,
+        blamed_process: tied.blamed_process,
+    })
+}
+
 fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> CheckerReport {
     let (operations, keys) = (judged.operations, count_keys(judged.keys));
     let about = format!("{operations} operations on {keys}, {}", options.spec);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use super::budget::Budget;
 use super::limiter::{Limiter, MayRun};
+use super::ties::TiedCheck;
 use crate::linearizability::calls::object::{Call, Object};
 use crate::linearizability::engines::depth_first::{DepthFirst, depth_first, relaxed_search};
 use crate::linearizability::engines::engine::Engine;
@@ -36,6 +37,8 @@ pub(crate) enum KeyChecker {
     /// The calls that prove the refutation, if known, last completion at the end.
     Refuted(Vec<u32>),
     Running(RunningCheck),
+    /// The order of its calls is a guess.
+    Tied(Box<TiedCheck>),
     /// The only allowed engine cannot decide.
     Exhausted,
 }
@@ -178,6 +181,7 @@ impl KeyChecker {
             KeyChecker::Ordered(_) => SearchStatus::Explained,
             KeyChecker::Refuted(_) => SearchStatus::Refuted,
             KeyChecker::Running(it) => it.run(moves, may_run),
+            KeyChecker::Tied(it) => it.run(moves, may_run),
         }
     }
 
@@ -185,6 +189,14 @@ impl KeyChecker {
     pub(crate) fn decide_within(&mut self, moves: u64, budget: &Budget<'_>) -> SearchStatus {
         let mut share = budget.share();
         self.decide(moves, &mut |bytes| share.resize(bytes))
+    }
+
+    /// Whether more moves would decide nothing.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        match self {
+            KeyChecker::Tied(it) => it.is_exhausted(),
+            _ => matches!(self, KeyChecker::Exhausted),
+        }
     }
 
     /// The call whose completion no order has explained so far; `None` without a search.
@@ -227,6 +239,7 @@ impl KeyChecker {
                 let order = it.search.orders().into_iter().next();
                 order.filter(|order| it.object.is_valid_order(&it.timeline.calls, order))
             }
+            KeyChecker::Tied(it) => it.order(),
             KeyChecker::Ready(_) | KeyChecker::Refuted(_) | KeyChecker::Exhausted => None,
         }
     }

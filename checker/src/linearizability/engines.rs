@@ -1,7 +1,7 @@
 //! The algorithms that search for an order. Begin with `search`, which tries one order after
 //! another. `best_first` tries them in an order that suits models. `zones` decides registers with
 //! distinct values without a search. `windows` refutes a history at the place where a search is
-//! stuck.
+//! stuck. `sessions` searches where the times alone do not order the calls of a session.
 
 pub(crate) mod best_first;
 pub(crate) mod depth_first;
@@ -12,6 +12,7 @@ pub(crate) mod order;
 pub(crate) mod pending_ops;
 pub(crate) mod pending_set;
 pub(crate) mod search;
+pub(crate) mod sessions;
 pub(crate) mod slots;
 pub(crate) mod stall;
 pub(crate) mod subhistory;

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use super::budget::Budget;
 use super::engine_choice::KeyChecker;
+use super::ties::{TiedCheck, TiedHistory, TiedResult};
 use crate::linearizability::calls::encode::KeyHistory;
 use crate::linearizability::calls::object::{Call, NEVER};
 use crate::linearizability::engines::engine::Engine;
@@ -49,6 +50,9 @@ pub(crate) struct KeyJob<'a> {
     bytes: usize,
     /// How far stale reads go back; `None` without a limit.
     look_back: Option<usize>,
+    /// Set if the order of events with equal times is a guess.
+    ties: Option<&'a TiedHistory<'a>>,
+    pub(crate) tied_result: TiedResult,
 }
 
 impl<'a> KeyJob<'a> {
@@ -64,6 +68,16 @@ impl<'a> KeyJob<'a> {
             is_sound: true,
             bytes: 0,
             look_back: key.spec.model().map(|_| FIRST_LOOK_BACK),
+            ties: None,
+            tied_result: TiedResult::default(),
+        }
+    }
+
+    pub(crate) fn of_tied(key: &'a KeyHistory, ties: &'a TiedHistory<'a>) -> Self {
+        KeyJob {
+            look_back: None,
+            ties: Some(ties),
+            ..KeyJob::new(key, None)
         }
     }
 
@@ -81,11 +95,15 @@ impl<'a> KeyJob<'a> {
 
     /// Whether the key is undecided, and a remaining engine may decide it.
     fn needs_turn(&self) -> bool {
-        let is_exhausted = matches!(self.checker, Some(KeyChecker::Exhausted));
+        let is_exhausted = self.checker.as_ref().is_some_and(KeyChecker::is_exhausted);
         self.progress == SearchStatus::Paused && !is_exhausted
     }
 
     fn new_checker(&mut self) -> KeyChecker {
+        if let Some(ties) = self.ties {
+            return KeyChecker::Tied(Box::new(TiedCheck::of_key(self.key, ties)));
+        }
+
         let limited = self
             .look_back
             .and_then(|it| self.key.calls_looking_back(it));
@@ -130,6 +148,11 @@ impl<'a> KeyJob<'a> {
             budget.may_run()
         });
         self.furthest = checker.furthest();
+        if let KeyChecker::Tied(check) = &mut checker
+            && self.progress != SearchStatus::Paused
+        {
+            self.tied_result = check.take_result();
+        }
 
         match self.progress {
             SearchStatus::Paused => {

@@ -98,6 +98,33 @@ fn witnesses_of_model(
     refuted.into_iter().map(witness).collect()
 }
 
+/// The witness of a key whose order of calls was a guess. No prefix of that guess proves anything, so it only
+/// says how far an order comes.
+pub(crate) fn witness_of_tied(
+    recording: &Prepared<'_>,
+    key: &KeyHistory,
+    furthest: FurthestOrders,
+) -> Witness {
+    let (calls, op_ids) = key.calls(NEVER - 1);
+    let completions = calls.iter().filter(|it| !it.is_unknown());
+    let until = completions.map(|it| it.completed).max().unwrap_or(0);
+    let refutation = Refutation {
+        recording,
+        key,
+        object: &key.object,
+        until,
+        is_shortest: false,
+        calls,
+        op_ids,
+        furthest,
+        evidence: KeyEvidence {
+            rechecked: Recheck::TooLarge,
+            ..KeyEvidence::NONE
+        },
+    };
+    refutation.witness()
+}
+
 impl KeyHistory {
     /// The event at which a search could not explain the completion of `call`. The first event, if
     /// the search cannot be trusted.

@@ -20,6 +20,7 @@ const ORDERS_SHOWN: usize = 8;
 /// the last few calls, which decide the state.
 const MOVES_IN_TURN: u64 = 1 << 12;
 
+#[derive(Clone)]
 pub(crate) struct FurthestOrders {
     /// The call whose completion the orders do not explain.
     pub(crate) refuted: Option<u32>,

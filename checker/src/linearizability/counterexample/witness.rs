@@ -271,11 +271,12 @@ impl Witness {
             let (last, completed) = (self.prefix.last, self.prefix.completed);
             match (self.prefix.shortest, names.line(last)) {
                 (true, Some(line)) => {
+                    let line = line.strip_prefix("line ").unwrap_or(&line);
                     write!(f, "Line {line} is the first that no order can explain")
                 }
                 (true, None) => write!(f, "Event {last} is the first that no order can explain"),
                 (false, Some(line)) => {
-                    write!(f, "No order can explain the events up to line {line}")
+                    write!(f, "No order can explain the events up to {line}")
                 }
                 (false, None) => write!(f, "No order can explain the events up to {last}"),
             }?;

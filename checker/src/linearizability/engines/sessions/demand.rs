@@ -1,0 +1,135 @@
+//! Which of the calls that are left need each state of a register, and which can bring it about.
+
+use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
+use crate::specification::Effect;
+
+pub(super) struct Demand {
+    /// By their completions, so those with unknown outcome come last.
+    needers: CallsByState,
+    /// By their invocations.
+    suppliers: CallsByState,
+    /// Whether a call is possible in all states but one. Any write may be of use to it.
+    has_avoiders: bool,
+}
+
+struct CallsByState {
+    entries: Vec<Entry>,
+    /// For each state, the entry before which all of its calls are placed.
+    firsts: Vec<u32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    state: StateId,
+    time: u32,
+    call: u32,
+}
+
+impl Demand {
+    /// `None` if the effect of some call is not known.
+    pub(super) fn of(object: &Object, calls: &[Call]) -> Option<Demand> {
+        let (mut needers, mut suppliers, mut has_avoiders) = (Vec::new(), Vec::new(), false);
+        for (number, call) in (0..).zip(calls) {
+            let effect = object.effect(call.class);
+            match effect {
+                _ if call.is_unknown() && effect.is_read_only() => continue,
+                Effect::Observe(None) | Effect::Total | Effect::Other => return None,
+                Effect::Avoid(_) => has_avoiders = true,
+                Effect::Observe(Some(_)) | Effect::Replace(_) | Effect::Change { .. } => {}
+            }
+
+            let entry = |state, time| Entry {
+                state,
+                time,
+                call: number,
+            };
+            needers.extend(effect.needs().map(|it| entry(it, call.completed)));
+            suppliers.extend(effect.leaves().map(|it| entry(it, call.invoked)));
+        }
+
+        Some(Demand {
+            needers: CallsByState::new(needers),
+            suppliers: CallsByState::new(suppliers),
+            has_avoiders,
+        })
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let bytes = |it: &CallsByState| size_of_val(&*it.entries) + size_of_val(&*it.firsts);
+        bytes(&self.needers) + bytes(&self.suppliers)
+    }
+
+    /// Whether no call that is left has any use for this state.
+    pub(super) fn is_spent(&mut self, state: StateId, is_placed: &[bool]) -> bool {
+        !self.has_avoiders && self.needers.left(state, is_placed).next().is_none()
+    }
+
+    /// The calls that are left and need this state, by their completions.
+    pub(super) fn needers_of(
+        &mut self,
+        state: StateId,
+        is_placed: &[bool],
+    ) -> impl Iterator<Item = u32> {
+        self.needers.left(state, is_placed).map(|it| it.call)
+    }
+
+    /// A call besides `leaving` that needs this state, and ends before any other can bring it back.
+    pub(super) fn find_stranded(
+        &mut self,
+        state: StateId,
+        leaving: u32,
+        is_placed: &[bool],
+    ) -> Option<u32> {
+        let mut needers = self.needers.left(state, is_placed);
+        let needer = needers.find(|it| it.call != leaving)?;
+        let supplier = self.suppliers.left(state, is_placed).next();
+        let is_in_time = supplier.is_some_and(|it| it.time <= needer.time);
+        (needer.time != NEVER && !is_in_time).then_some(needer.call)
+    }
+
+    /// Takes a call back that was placed.
+    pub(super) fn restore(&mut self, object: &Object, call: Call) {
+        let effect = object.effect(call.class);
+        if let Some(state) = effect.needs() {
+            self.needers.go_back(state, call.completed);
+        }
+        if let Some(state) = effect.leaves() {
+            self.suppliers.go_back(state, call.invoked);
+        }
+    }
+}
+
+impl CallsByState {
+    fn new(mut entries: Vec<Entry>) -> CallsByState {
+        entries.sort_unstable();
+        let states = entries.last().map_or(0, |it| it.state as usize + 1);
+        let mut firsts = vec![entries.len() as u32; states];
+        for (place, entry) in entries.iter().enumerate().rev() {
+            firsts[entry.state as usize] = place as u32;
+        }
+        CallsByState { entries, firsts }
+    }
+
+    /// The calls of a state that are not placed, the earliest first.
+    fn left(&mut self, state: StateId, is_placed: &[bool]) -> impl Iterator<Item = Entry> {
+        let is_done = move |it: &Entry| is_placed[it.call as usize];
+        let mut rest: &[Entry] = &[];
+        if let Some(first) = self.firsts.get_mut(state as usize) {
+            let done = self.entries[*first as usize..].iter();
+            *first += done
+                .take_while(|it| it.state == state && is_done(it))
+                .count() as u32;
+            rest = &self.entries[*first as usize..];
+        }
+
+        let of_state = rest.iter().take_while(move |it| it.state == state);
+        of_state.filter(move |it| !is_done(it)).copied()
+    }
+
+    fn go_back(&mut self, state: StateId, time: u32) {
+        let first = &mut self.firsts[state as usize];
+        let earlier = self.entries[..*first as usize].iter().rev();
+        let later = earlier.take_while(|it| it.state == state && it.time >= time);
+        *first -= later.count() as u32;
+    }
+}

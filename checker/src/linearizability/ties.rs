@@ -1,0 +1,368 @@
+//! Decides a key of a history whose clock is so coarse that events have equal times.
+//!
+//! Such a history has its events in a guessed order. What it proves is less: one call precedes another if
+//! it ended at an earlier time than the other began, or if the same process made both. No call on another
+//! key adds to that, since a chain through it is no shorter than its times.
+//!
+//! Three checks take turns:
+//!
+//! | check | its order | can show |
+//! |---|---|---|
+//! | the usual engines | the guess, which has more | that there is an order |
+//! | [`SessionSearch`] | the proved one | both |
+//! | the usual engines, if that search is stuck | the times, and the session at which it is stuck | that there is none |
+
+use std::sync::Arc;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::Prepared;
+use super::calls::encode::KeyHistory;
+use super::calls::object::{Call, NEVER, Object};
+use super::counterexample::furthest::FurthestOrders;
+use super::engine_choice::KeyChecker;
+use super::engines::search::SearchStatus;
+use super::engines::sessions::{NONE, SessionCalls, SessionSearch};
+use super::limiter::{Limiter, MayRun};
+
+const MOVES_IN_TURN: u64 = 1 << 12;
+
+/// The search is stuck after so many moves without a longer order. A longer key gets one for each call, so
+/// that the third check never takes most of the time.
+const MOVES_UNTIL_STUCK: u64 = 1 << 14;
+
+pub(crate) struct TiedHistory<'a> {
+    recording: &'a Prepared<'a>,
+    ticks: Arc<Ticks>,
+}
+
+/// The first position of each time that several events have, and the last.
+struct Ticks(Vec<(u32, u32)>);
+
+pub(crate) struct TiedCheck {
+    object: Arc<Object>,
+    guessed: Vec<Call>,
+    /// Each call lasts for all of its first and its last tick.
+    proved: Arc<SessionCalls>,
+    processes: Vec<u64>,
+    ticks: Arc<Ticks>,
+
+    /// `None` once it is refuted.
+    guess: Option<KeyChecker>,
+    search: Option<SessionSearch>,
+    one_session: Option<(u64, KeyChecker)>,
+    tried_sessions: FxHashSet<u64>,
+    moves_without_gain: u64,
+    /// The last known sizes of `guess` and `one_session`.
+    bytes_of_engines: [usize; 2],
+    result: TiedResult,
+    order: Option<Vec<u32>>,
+}
+
+/// What a check has found besides its verdict.
+#[derive(Default)]
+pub(crate) struct TiedResult {
+    /// `None` if that was not decided.
+    pub(crate) is_guess_right: Option<bool>,
+    /// Of a refuted key, the process whose own order probably shows that, and how far an order comes.
+    pub(crate) refutation: Option<(u64, FurthestOrders)>,
+}
+
+impl<'a> TiedHistory<'a> {
+    pub(crate) fn of(recording: &'a Prepared<'a>) -> Self {
+        let ends = recording.pairs.iter().map(|it| (it.invoked, it.completed));
+        let count = ends.clone().map(|(begin, end)| end.unwrap_or(begin) + 1);
+        let mut is_of_client = vec![false; count.max().unwrap_or(0) as usize];
+        for place in ends.flat_map(|(begin, end)| std::iter::once(begin).chain(end)) {
+            is_of_client[place as usize] = true;
+        }
+
+        // The writes of initial values have no times.
+        let places = (recording.added_events()..is_of_client.len() as u32)
+            .filter(|place| is_of_client[*place as usize]);
+        let ticks = Ticks::of(places.map(|place| (place, recording.time_at(place))));
+        TiedHistory {
+            recording,
+            ticks: Arc::new(ticks),
+        }
+    }
+}
+
+impl Ticks {
+    /// Takes the position and the time of each event, in their order.
+    fn of(events: impl Iterator<Item = (u32, u64)>) -> Ticks {
+        let mut ticks: Vec<(u32, u32)> = Vec::new();
+        let mut previous = None;
+        for (place, time) in events {
+            let Some((before, _)) = previous.replace((place, time)).filter(|it| it.1 == time)
+            else {
+                continue;
+            };
+            match ticks.last_mut() {
+                Some((_, last)) if *last == before => *last = place,
+                _ => ticks.push((before, place)),
+            }
+        }
+        Ticks(ticks)
+    }
+
+    fn around(&self, place: u32) -> (u32, u32) {
+        let tick = self
+            .0
+            .get(self.0.partition_point(|(_, last)| *last < place));
+        let tick = tick.filter(|(first, _)| *first <= place);
+        tick.copied().unwrap_or((place, place))
+    }
+
+    fn widen(&self, call: Call) -> Call {
+        Call {
+            invoked: self.around(call.invoked).0,
+            completed: self.around(call.completed).1,
+            ..call
+        }
+    }
+}
+
+impl TiedCheck {
+    pub(crate) fn of_key(key: &KeyHistory, ties: &TiedHistory<'_>) -> TiedCheck {
+        let (guessed, operations) = key.calls(NEVER - 1);
+        let processes = operations.iter().map(|it| ties.recording.process_of(*it));
+        TiedCheck::new(&key.object, guessed, processes.collect(), &ties.ticks)
+    }
+
+    fn new(
+        object: &Arc<Object>,
+        guessed: Vec<Call>,
+        processes: Vec<u64>,
+        ticks: &Arc<Ticks>,
+    ) -> TiedCheck {
+        let mut last_calls = FxHashMap::default();
+        let mut previous = Vec::with_capacity(guessed.len());
+        for ((number, call), process) in (0..).zip(&guessed).zip(&processes) {
+            previous.push(last_calls.get(process).copied().unwrap_or(NONE));
+            if !call.is_unknown() {
+                last_calls.insert(*process, number);
+            }
+        }
+
+        let calls = guessed.iter().map(|call| ticks.widen(*call)).collect();
+        TiedCheck {
+            object: Arc::clone(object),
+            guess: Some(KeyChecker::new(object, guessed.clone(), None)),
+            guessed,
+            proved: Arc::new(SessionCalls { calls, previous }),
+            processes,
+            ticks: Arc::clone(ticks),
+            search: None,
+            one_session: None,
+            tried_sessions: FxHashSet::default(),
+            moves_without_gain: 0,
+            bytes_of_engines: [0; 2],
+            result: TiedResult::default(),
+            order: None,
+        }
+    }
+
+    pub(crate) fn run(&mut self, mut moves: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
+        while moves > 0 && !self.is_exhausted() && may_run(self.bytes()) {
+            let turn = moves.min(MOVES_IN_TURN);
+            moves -= turn;
+
+            // The search waits for as long as the guess gets on.
+            let reached = self.guess.as_ref().and_then(KeyChecker::furthest);
+            if self.run_guess(turn, may_run) {
+                return SearchStatus::Explained;
+            }
+            if self.guess.as_ref().and_then(KeyChecker::furthest) > reached {
+                continue;
+            }
+
+            match self.run_search(turn, may_run) {
+                SearchStatus::Paused => {}
+                status => return status,
+            }
+            if self.run_one_session(turn, may_run) {
+                return SearchStatus::Refuted;
+            }
+        }
+        SearchStatus::Paused
+    }
+
+    /// Whether no check is left that could decide.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.guess.is_none() && self.search.as_ref().is_some_and(|it| it.is_given_up)
+    }
+
+    /// The order, if it was found and is correct.
+    pub(crate) fn order(&mut self) -> Option<Vec<u32>> {
+        self.order.take().filter(|order| {
+            self.proved.keeps_sessions(order)
+                && self.object.is_valid_order(&self.proved.calls, order)
+        })
+    }
+
+    pub(crate) fn take_result(&mut self) -> TiedResult {
+        std::mem::take(&mut self.result)
+    }
+
+    /// Returns whether it has found an order.
+    fn run_guess(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> bool {
+        let Some(mut guess) = self.guess.take() else {
+            return false;
+        };
+
+        match self.run_engines(0, &mut guess, turn, may_run) {
+            SearchStatus::Paused => self.guess = Some(guess),
+            SearchStatus::Refuted => self.result.is_guess_right = Some(false),
+            SearchStatus::Explained => {
+                self.result.is_guess_right = Some(true);
+                self.order = guess.order();
+                return true;
+            }
+        }
+        false
+    }
+
+    fn run_search(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
+        let mut search = self.search.take().unwrap_or_else(|| {
+            SessionSearch::new(&self.object, &self.proved, self.likely_positions())
+        });
+
+        let reached = search.reach();
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, self.bytes());
+        let status = search.run(turn, &mut limiter);
+        if search.reach() > reached {
+            self.moves_without_gain = 0;
+        } else {
+            self.moves_without_gain += turn;
+        }
+
+        match status {
+            SearchStatus::Paused => self.search = Some(search),
+            SearchStatus::Explained => self.order = Some(search.order()),
+            SearchStatus::Refuted => {
+                let end = search.deepest;
+                let furthest = FurthestOrders {
+                    refuted: end.blamed,
+                    orders: vec![end.order],
+                    states: vec![end.state],
+                };
+                let process = self.processes[end.blamed.unwrap_or(0) as usize];
+                self.result.refutation = Some((process, furthest));
+            }
+        }
+        status
+    }
+
+    /// Where each call has probably ended, if its process has spread its calls evenly over their tick.
+    fn likely_positions(&self) -> Vec<u32> {
+        let SessionCalls { calls, previous } = &*self.proved;
+        let in_same_tick = |call: usize| {
+            let before = calls.get(previous[call] as usize)?;
+            (before.completed == calls[call].completed).then_some(previous[call] as usize)
+        };
+
+        // The number of each call among those of its process and its tick, and the count of these.
+        let mut numbers = vec![(1, 1); calls.len()];
+        for call in 0..calls.len() {
+            if let Some(before) = in_same_tick(call) {
+                numbers[call] = (numbers[before].0 + 1, numbers[before].0 + 1);
+            }
+        }
+        for call in (0..calls.len()).rev() {
+            if let Some(before) = in_same_tick(call) {
+                numbers[before].1 = numbers[call].1;
+            }
+        }
+
+        let position = |(call, (number, count)): (&Call, (u64, u64))| {
+            let (first, last) = self.ticks.around(call.completed);
+            first + (u64::from(last - first) * number / (count + 1)) as u32
+        };
+        calls.iter().zip(numbers).map(position).collect()
+    }
+
+    /// Returns whether it has refuted the calls.
+    fn run_one_session(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> bool {
+        let next = self.one_session.take().or_else(|| self.choose_session());
+        let Some((process, mut checker)) = next else {
+            return false;
+        };
+
+        match self.run_engines(1, &mut checker, turn, may_run) {
+            SearchStatus::Paused => self.one_session = Some((process, checker)),
+            SearchStatus::Explained => {
+                let is_blind = self.search.as_ref().is_some_and(|it| !it.looks_ahead());
+                if let Some(order) = checker.order().filter(|_| is_blind) {
+                    self.follow(&order);
+                }
+            }
+            SearchStatus::Refuted => {
+                let furthest = FurthestOrders::empty(checker.blamed_call());
+                self.result.refutation = Some((process, furthest));
+                return true;
+            }
+        }
+        false
+    }
+
+    /// If the search is stuck, the check for the session of the call that stands in its way.
+    fn choose_session(&mut self) -> Option<(u64, KeyChecker)> {
+        let is_stuck = self.moves_without_gain >= MOVES_UNTIL_STUCK.max(self.guessed.len() as u64);
+        let blamed = self.search.as_ref().filter(|_| is_stuck)?.deepest.blamed?;
+        let process = self.processes[blamed as usize];
+        if !self.tried_sessions.insert(process) {
+            return None;
+        }
+
+        // Its calls keep their guessed positions, which all others overlap within a tick.
+        let mut calls = self.proved.calls.clone();
+        for (number, call) in calls.iter_mut().enumerate() {
+            if self.processes[number] == process {
+                *call = self.guessed[number];
+            }
+        }
+        Some((process, KeyChecker::new(&self.object, calls, None)))
+    }
+
+    /// Begins the search again, along an order that other sessions may contradict. That order knows what
+    /// comes later, such as which element a queue will return first.
+    fn follow(&mut self, order: &[u32]) {
+        let mut ranks = vec![u32::MAX; self.guessed.len()];
+        for (rank, call) in (0..).zip(order) {
+            ranks[*call as usize] = rank;
+        }
+        self.search = Some(SessionSearch::new(&self.object, &self.proved, ranks));
+        self.moves_without_gain = 0;
+    }
+
+    fn run_engines(
+        &mut self,
+        which: usize,
+        checker: &mut KeyChecker,
+        turn: u64,
+        may_run: &mut MayRun<'_>,
+    ) -> SearchStatus {
+        self.bytes_of_engines[which] = 0;
+        let (beside, mut own) = (self.bytes(), 0);
+        let status = checker.decide(turn, &mut |bytes| {
+            own = bytes;
+            may_run(beside + bytes)
+        });
+
+        if status == SearchStatus::Paused {
+            self.bytes_of_engines[which] = own;
+        }
+        status
+    }
+
+    fn bytes(&self) -> usize {
+        let each = 2 * size_of::<Call>() + size_of::<u32>() + size_of::<u64>();
+        self.guessed.len() * each
+            + self.search.as_ref().map_or(0, SessionSearch::bytes)
+            + self.bytes_of_engines.iter().sum::<usize>()
+    }
+}
+
+#[cfg(test)]
+mod tests;

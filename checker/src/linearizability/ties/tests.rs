@@ -1,0 +1,200 @@
+//! Compares the check with all orders of small logs, and tries it on long ones.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::*;
+use crate::specification::{Register, RegisterCall, RegisterReturn, Specification, TimedCall};
+
+/// Exact times count thousandths of a tick.
+const TICK: u64 = 1_000;
+
+const REGISTER: Register<u64> = Register { initial: 0 };
+
+#[derive(Clone, Copy, Debug)]
+struct Logged {
+    process: u64,
+    /// `None` for a call on another key.
+    call: Option<RegisterCall<u64>>,
+    /// `None` if the outcome is unknown.
+    answer: Option<RegisterReturn<u64>>,
+    start: u64,
+    end: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Shape {
+    clients: u64,
+    calls_each: usize,
+    longest: u64,
+    /// `None` if every value is written once.
+    values: Option<u64>,
+    has_cas: bool,
+    /// One call in so many has an unknown outcome, and one in so many is on another key.
+    rare: u32,
+}
+
+/// A linearizable execution, with its times in ticks. The calls of each process are in their order.
+fn execute(shape: Shape, random: &mut ChaCha8Rng) -> Vec<Logged> {
+    let (mut calls, mut effects) = (Vec::new(), Vec::new());
+    for client in 0..shape.clients {
+        let (mut process, mut end) = (client, 0);
+        for _ in 0..shape.calls_each {
+            let start = end + random.random_range(1..=shape.longest / 8);
+            end = start + random.random_range(1..shape.longest);
+            effects.push((random.random_range(start..end), calls.len()));
+            let is_unknown = random.random_ratio(1, shape.rare);
+            calls.push(Logged {
+                process,
+                call: (!random.random_ratio(1, shape.rare)).then_some(RegisterCall::Read),
+                answer: (!is_unknown).then_some(RegisterReturn::Done),
+                start: start / TICK,
+                end: end / TICK,
+            });
+            process += u64::from(is_unknown) * shape.clients;
+        }
+    }
+
+    effects.sort_unstable();
+    let (mut state, mut before) = (0, 0);
+    for (fresh, (_, place)) in (1..).zip(effects) {
+        let logged = &mut calls[place];
+        let Some(call) = &mut logged.call else {
+            continue;
+        };
+        let to = shape.values.map_or(fresh, |it| random.random_range(0..it));
+        let from = if random.random() { state } else { before };
+        let (answer, next);
+        (*call, answer, next) = match random.random_range(0..4) {
+            0 | 1 => (RegisterCall::Read, RegisterReturn::Value(state), state),
+            2 if shape.has_cas && from == state => {
+                (RegisterCall::Cas { from, to }, RegisterReturn::Done, to)
+            }
+            2 if shape.has_cas => (
+                RegisterCall::Cas { from, to },
+                RegisterReturn::Mismatch,
+                state,
+            ),
+            _ => (RegisterCall::Write(to), RegisterReturn::Done, to),
+        };
+        logged.answer = logged.answer.and(Some(answer));
+        if next != state {
+            (before, state) = (state, next);
+        }
+    }
+    calls
+}
+
+/// Guesses that the processes take their turns of a tick one after the other, which is mostly wrong.
+fn to_check(log: &[Logged]) -> TiedCheck {
+    let is_turn =
+        |one: &Logged, next: &Logged| one.process == next.process && one.end == next.start;
+    let mut events = Vec::new();
+    for (place, it) in log.iter().enumerate() {
+        let follows = place > 0 && is_turn(&log[place - 1], it);
+        let is_followed = log.get(place + 1).is_some_and(|next| is_turn(it, next));
+        events.push((it.start, u8::from(follows), place, false));
+        events.push((it.end, 2 - u8::from(is_followed), place, true));
+    }
+    events.sort_unstable();
+
+    let mut ends = vec![0; log.len()];
+    for (position, (.., place, _)) in (0..).zip(&events) {
+        ends[*place] = position;
+    }
+    let (mut calls, mut processes) = (Vec::new(), Vec::new());
+    for (invoked, &(.., place, is_end)) in (0..).zip(&events) {
+        if let Some(call) = log[place].call.filter(|_| !is_end) {
+            calls.push(TimedCall {
+                call,
+                invoked,
+                completed: log[place].answer.map(|it| (ends[place], it)),
+            });
+            processes.push(log[place].process);
+        }
+    }
+
+    let (object, calls) = Object::of_calls(REGISTER, &calls);
+    let ticks = Ticks::of((0..).zip(events.iter().map(|it| it.0)));
+    TiedCheck::new(&Arc::new(object), calls, processes, &Arc::new(ticks))
+}
+
+/// `None` if it is undecided after so many moves.
+fn is_valid(log: &[Logged], moves: u64) -> Option<bool> {
+    let mut check = to_check(log);
+    let is_refuted = check.run(moves, &mut |_| true).is_refuted()?;
+    assert_eq!(check.order().is_none(), is_refuted, "{log:#?}");
+    Some(!is_refuted)
+}
+
+/// Tries every order of the calls that are not `placed`, also of those on other keys.
+fn has_order(log: &[Logged], placed: u32, state: u64) -> bool {
+    let left = || (0..log.len()).filter(|place| placed >> place & 1 == 0);
+    let precedes = |one: usize, other: usize| {
+        let is_same_session = log[one].process == log[other].process && one < other;
+        log[one].answer.is_some() && (log[one].end < log[other].start || is_same_session)
+    };
+
+    left().all(|it| log[it].answer.is_none())
+        || left().any(|next| {
+            let after = match &log[next].call {
+                Some(call) => REGISTER.step(&state, call, log[next].answer.as_ref()),
+                None => Some(state),
+            };
+            !left().any(|other| precedes(other, next))
+                && after.is_some_and(|it| has_order(log, placed | 1 << next, it))
+        })
+}
+
+swept! {
+    verdicts_agree_with_all_orders: 1 in 100;
+}
+
+fn verdicts_agree_with_all_orders(part: u64) {
+    let mut counts = [0; 2];
+    for seed in 0..300_000 / part {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let shape = Shape {
+            clients: random.random_range(2..=3),
+            calls_each: 3,
+            longest: [TICK / 3, TICK, 2 * TICK][random.random_range(0..3)],
+            values: [None, Some(3)][random.random_range(0..2)],
+            has_cas: random.random(),
+            rare: 8,
+        };
+        let mut log = execute(shape, random);
+        for logged in &mut log {
+            if let Some(RegisterReturn::Value(seen)) = &mut logged.answer
+                && random.random()
+            {
+                *seen = seen.saturating_add_signed(random.random_range(-2..=2));
+            }
+        }
+
+        let expected = has_order(&log, 0, REGISTER.initial);
+        assert_eq!(is_valid(&log, u64::MAX), Some(expected), "{log:#?}");
+        counts[usize::from(expected)] += 1;
+    }
+    assert!(counts.iter().all(|it| *it > 50_000 / part), "{counts:?}");
+}
+
+#[test]
+fn a_long_log_takes_a_few_moves_for_each_call() {
+    let kinds = [(None, false), (None, true), (Some(5), false)];
+    for (seed, (values, has_cas)) in (0..).zip(kinds) {
+        for longest in [TICK / 5, TICK, 6 * TICK] {
+            let shape = Shape {
+                clients: 16,
+                calls_each: 200,
+                longest,
+                values,
+                has_cas,
+                rare: 500,
+            };
+            let log = execute(shape, &mut ChaCha8Rng::seed_from_u64(seed));
+            let moves = 25 * log.len() as u64;
+            let verdict = to_check(&log).run(moves, &mut |_| true).is_refuted();
+            assert_eq!(verdict, Some(false), "{values:?} {has_cas} {longest}");
+        }
+    }
+}
