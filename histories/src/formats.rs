@@ -32,6 +32,8 @@
 //! `own_operations` replaces the last pass. A long file of registers goes through the same passes
 //! in `batches`, so that `stream` can pack it.
 //!
+//! A [`Log`] may have several such files, whose rows `joined` reads in turn. `survey` tells which belong together.
+//!
 //! Two rules hold for every format: no byte is dropped in silence (`remarks`), and no order is invented
 //! (`order`).
 //!
@@ -53,11 +55,13 @@ mod ignored;
 mod import;
 pub mod jepsen_edn;
 pub mod jepsen_log;
+mod joined;
 pub mod json;
 pub mod jsonl;
 mod lifetime;
 pub mod limo;
 mod lines;
+mod log;
 mod merge_records;
 mod missing;
 pub(crate) mod order;
@@ -71,6 +75,7 @@ mod remarks;
 mod rows;
 mod source;
 mod stream;
+mod survey;
 pub mod table;
 mod times;
 pub mod workload;
@@ -80,15 +85,17 @@ use std::ffi::OsStr;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use self::jepsen_edn::{EdnFile, NativeReader};
+pub use self::log::{Log, ReadError};
 pub use self::order::{OpenOrder, RealOrder, Ties};
 pub use self::outcome::Meanings;
 use self::outcome::Vocabulary;
 use self::remarks::Remarks;
 use self::rows::RecordReader;
 use self::source::{ByteReader, ParseError, ParseResult, Position};
+pub use self::survey::{Kinship, Survey};
 use crate::decompress::{self, ByteStream, FnReader};
 use crate::limits::{ReadOptions, limit};
 use crate::origin::Source;
@@ -257,17 +264,24 @@ impl Input {
         let begun = Instant::now();
         let bytes = decompress::open(path, begun, reading.time).map_err(failed)?;
         let mut bytes = limit(bytes, begun, &reading);
-        let mut prefix = decompress::read_prefix(&mut bytes, SNIFF_BYTES).map_err(failed)?;
-        // Some editors put a mark there that says no more than "UTF-8".
-        if prefix.starts_with(BYTE_ORDER_MARK) {
-            prefix.drain(..BYTE_ORDER_MARK.len());
-        }
+        let prefix = read_beginning(&mut bytes).map_err(failed)?;
         Ok(Input {
             path: path.to_owned(),
             prefix,
             bytes,
             reading,
         })
+    }
+
+    /// The text of a file, within a time that has `begun` earlier.
+    fn open_text(path: &Path, begun: Instant, time: Option<Duration>) -> io::Result<ByteStream> {
+        let limits = ReadOptions {
+            time,
+            ..ReadOptions::default()
+        };
+        let mut bytes = limit(decompress::open(path, begun, time)?, begun, &limits);
+        let prefix = read_beginning(&mut bytes)?;
+        Ok(Box::new(Cursor::new(prefix).chain(bytes)))
     }
 
     /// Opens the text that an earlier reading of `path` has kept.
@@ -289,7 +303,7 @@ impl Input {
     }
 
     /// Its text, from the beginning.
-    pub(crate) fn into_reader(self) -> impl Read {
+    pub(crate) fn into_reader(self) -> impl Read + Send {
         Cursor::new(self.prefix).chain(self.bytes)
     }
 
@@ -317,6 +331,15 @@ impl Input {
     }
 }
 
+fn read_beginning(bytes: &mut ByteStream) -> io::Result<Vec<u8>> {
+    let mut prefix = decompress::read_prefix(bytes, SNIFF_BYTES)?;
+    // Some editors put a mark there that says no more than "UTF-8".
+    if prefix.starts_with(BYTE_ORDER_MARK) {
+        prefix.drain(..BYTE_ORDER_MARK.len());
+    }
+    Ok(prefix)
+}
+
 /// Reads a history. Errors name the source as `path`.
 pub fn read(source: impl Read, path: &Path, format: Format) -> Result<History, HistoryError> {
     read_with(source, path, format, Meanings::default())
@@ -331,18 +354,21 @@ pub(crate) fn read_with(
 ) -> Result<History, HistoryError> {
     let decoding = Decoding::default();
     let words = Vocabulary::new(meanings);
-    let history = decoding
-        .open(source, format, &words)
-        .and_then(|contents| match contents {
-            Contents::Jsonl(source) => jsonl::read(BufReader::new(source)),
-            Contents::NativeEdn(reader) => reader.into_history(),
-            Contents::Records(notation) => import::read(notation, words),
-            Contents::Other(source, read) => read(source, words),
-        });
+    let contents = decoding.open(source, format, &words);
+    let history = contents.and_then(|contents| read_contents(contents, words));
 
     let mut history = history.map_err(|error| error_in(path, error))?;
     decoding.finish(&mut history, path, format);
     Ok(history)
+}
+
+fn read_contents(contents: Contents<'_>, words: Vocabulary) -> ParseResult<History> {
+    match contents {
+        Contents::Jsonl(source) => jsonl::read(BufReader::new(source)),
+        Contents::NativeEdn(reader) => reader.into_history(),
+        Contents::Records(notation) => import::read(notation, words),
+        Contents::Other(source, read) => read(source, words),
+    }
 }
 
 type Text<'a> = Box<dyn Read + 'a>;
@@ -438,7 +464,7 @@ fn error_in(path: &Path, error: ParseError) -> HistoryError {
             line: place.line,
             column: place.column,
             question,
-            answers,
+            answers: answers.iter().map(ToString::to_string).collect(),
         },
         ParseError::Unfinished(Truncated { line, bytes }, expected) => {
             let column = bytes + 1;

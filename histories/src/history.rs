@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::formats::{self, Format, Input, OpenOrder, WriteFormat};
 use crate::limits::LimitReached;
-use crate::origin::{Source, Spellings};
-use crate::{Event, Header, Operation, Process};
+use crate::origin::{FileLines, Source, Spellings};
+use crate::{Event, Header, Operation, Process, Question};
 
 /// A recorded history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,8 +41,9 @@ pub struct History {
     pub request: Option<String>,
     /// The field with the numbers that appends returned, if they were not checked.
     pub numbers: Option<String>,
-    /// Other ways to read the file, which may change its verdict.
+    /// Other ways to read the file, which may change its verdict: [`History::asked`] with flags for answers.
     pub questions: Vec<OpenQuestion>,
+    pub(crate) asked: Vec<Question>,
     /// Why a verdict says less than it seems to.
     pub warnings: Vec<String>,
     /// What the times of the file leave open.
@@ -58,9 +59,10 @@ pub struct History {
     /// The source of each event; empty if it was not read from a file.
     pub(crate) sources: Vec<Source>,
     pub(crate) spellings: Option<Arc<Spellings>>,
+    pub(crate) files: FileLines,
 }
 
-/// Something that a file leaves open.
+/// A [`Question`] whose answers are flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenQuestion {
     /// Completes the sentence "The verdict depends on …".
@@ -82,12 +84,6 @@ impl OpenQuestion {
             if_valid: None,
             is_open_ended: false,
         }
-    }
-
-    /// The same question, for one verdict only.
-    pub(crate) fn limited_to(mut self, is_valid: bool, is_open_ended: bool) -> Self {
-        (self.if_valid, self.is_open_ended) = (Some(is_valid), is_open_ended);
-        self
     }
 }
 
@@ -195,6 +191,16 @@ impl History {
         self.notes.push(note.into());
     }
 
+    pub(crate) fn ask(&mut self, question: Question) {
+        self.questions.push(OpenQuestion::from(&question));
+        self.asked.push(question);
+    }
+
+    /// Other ways to read the file, which may change its verdict.
+    pub fn asked(&self) -> &[Question] {
+        &self.asked
+    }
+
     /// Sorts the events by time.
     pub fn order_by_time(&mut self) {
         let events = std::mem::take(&mut self.events).into_iter();
@@ -266,8 +272,10 @@ impl History {
     }
 
     fn malformed_line(&self, line: usize, expected: String) -> HistoryError {
+        let (file, line) = self.files.locate(line);
+        let path = file.or(self.path.as_deref());
         HistoryError::Malformed {
-            path: self.path.clone().unwrap_or_else(|| "history".into()),
+            path: path.unwrap_or(Path::new("history")).to_owned(),
             line,
             column: 1,
             expected,
@@ -307,6 +315,11 @@ impl History {
     pub fn client_events(&self) -> impl Iterator<Item = &Event> + Clone {
         let events = self.events.iter();
         events.filter(|event| event.process != Process::Nemesis)
+    }
+
+    /// `line 5`, or `client-2.csv:5` in a history of several files.
+    pub(crate) fn describe_line(&self, place: usize) -> String {
+        self.files.describe(self.line(place))
     }
 
     /// The line of the event at `place`, or the line that it would have in a file.

@@ -31,6 +31,7 @@
 //! | [`history`] | a whole history, and the errors of its file |
 //! | [`operation`] | operations: each invocation with its completion |
 //! | `origin` | the [`Origin`] of an operation in its file |
+//! | `question` | a [`Question`] that a file leaves open |
 //! | [`faults`] | the faults of a history, each with its start and end |
 //! | [`objects`] | the names and signatures of operations |
 //! | [`split`] | splits operations on several elements or keys into one for each |
@@ -62,6 +63,7 @@ pub mod objects;
 pub mod operation;
 mod origin;
 pub mod packed;
+mod question;
 pub mod recorder;
 pub mod split;
 #[cfg(feature = "strategies")]
@@ -78,6 +80,7 @@ pub use limits::{LimitReached, ReadOptions};
 pub use operation::{Operation, Outcome, Pair};
 pub use origin::Origin;
 pub use packed::PackedHistory;
+pub use question::{Answer, Choice, Question};
 pub use recorder::{Invocation, Recorder};
 pub use value::Value;
 

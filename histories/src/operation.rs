@@ -81,9 +81,9 @@ impl History {
                 Err(state) => return refuse(self.expected_of(process, state, &event.f)),
             };
             if let Some((begun, found)) = find_mismatch(&events[invoked], event) {
-                let line = self.line(invoked);
+                let line = self.describe_line(invoked);
                 return refuse(format!(
-                    "{begun} as in the invocation on line {line}, found {found}"
+                    "{begun} as in the invocation on {line}, found {found}"
                 ));
             }
         }
@@ -98,15 +98,13 @@ impl History {
             WrongState::Open(invoked) => {
                 let (f, line) = (
                     &self.events[invoked as usize].f,
-                    self.line(invoked as usize),
+                    self.describe_line(invoked as usize),
                 );
-                format!(
-                    "process {process} to complete its {f} from line {line} before it invokes again"
-                )
+                format!("process {process} to complete its {f} from {line} before it invokes again")
             }
             WrongState::Retired(retired) => {
-                let line = self.line(retired as usize);
-                format!("another process, since process {process} ended with info on line {line}")
+                let line = self.describe_line(retired as usize);
+                format!("another process, since process {process} ended with info on {line}")
             }
             WrongState::NotOpen => {
                 format!("an invocation of {f} by process {process} before its completion")

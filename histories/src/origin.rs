@@ -4,11 +4,13 @@
 //! file, so it needs the file's own words.
 
 mod columns;
+mod files;
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::columns::NumberColumn;
 use self::columns::TextColumn;
+pub(crate) use self::files::FileLines;
 use crate::{History, Value};
 
 /// The place of an operation in its file.
@@ -17,6 +19,9 @@ use crate::{History, Value};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Origin {
+    /// Its file, if the history has several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// The line on which its record begins, from 1.
     pub line: usize,
     /// The line of its completion, if that is another.
@@ -40,11 +45,15 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// `line 5`, or `line 5–8` if it completes on another.
+    /// `line 5`, or `line 5–8` if it completes on another. Of several files, `client-2.csv:5`.
     pub fn lines(&self) -> String {
-        match self.end_line {
-            Some(end) => format!("line {}–{end}", self.line),
+        let first = match &self.file {
+            Some(file) => format!("{file}:{}", self.line),
             None => format!("line {}", self.line),
+        };
+        match self.end_line {
+            Some(end) => format!("{first}–{end}"),
+            None => first,
         }
     }
 
@@ -161,11 +170,10 @@ impl History {
         let other = last.map(|(source, _)| source).filter(|it| *it != first);
 
         let mut origin = Origin {
-            line: first.line as usize,
             end_line: other
                 .filter(|it| it.line != first.line)
-                .map(|it| it.line as usize),
-            ..Origin::default()
+                .map(|it| self.files.locate(it.line as usize).1),
+            ..self.origin_of_line(first.line as usize)
         };
         let Some(spellings) = &self.spellings else {
             return Some(origin);
@@ -186,6 +194,15 @@ impl History {
             origin.start = spellings.number_of(began);
         }
         Some(origin)
+    }
+
+    pub(crate) fn origin_of_line(&self, line: usize) -> Origin {
+        let (file, line) = self.files.locate(line);
+        Origin {
+            file: file.map(|it| it.display().to_string()),
+            line,
+            ..Origin::default()
+        }
     }
 
     /// Whether the file is another tool's, so that its events may have other indices and times there.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 pub(crate) use self::packer::{EventParts, Packer};
 use crate::origin::SourceList;
-use crate::{Event, History, Kind, Operation, Pair, Process, Value};
+use crate::{Event, History, Kind, Operation, Origin, Pair, Process, Value};
 
 /// The events of a history, packed. Positions count the events of the nemesis too. A clone has its own
 /// outline, and shares the rest.
@@ -94,6 +94,11 @@ impl PackedHistory {
         self.lists.events[place as usize].kind
     }
 
+    /// The time of the event at this position.
+    pub fn time(&self, place: u32) -> u64 {
+        self.lists.events[place as usize].time
+    }
+
     /// The event at a position that one of [`PackedHistory::pairs`] has.
     pub fn view(&self, place: u32) -> EventView<'_> {
         let event = self.lists.events[place as usize];
@@ -169,8 +174,14 @@ impl PackedHistory {
 
     /// The line of the event with this index.
     pub fn line(&self, index: u64) -> Option<usize> {
+        Some(self.origin(index)?.line)
+    }
+
+    /// The same with its file.
+    pub fn origin(&self, index: u64) -> Option<Origin> {
         let place = index.checked_sub(self.lists.first_index)?.try_into().ok()?;
-        Some(self.lists.sources.of_event(place).line as usize).filter(|line| *line > 0)
+        let line = self.lists.sources.of_event(place).line as usize;
+        (line > 0).then(|| self.outline.origin_of_line(line))
     }
 
     fn unpack(&self, place: u32) -> Event {

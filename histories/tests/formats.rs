@@ -702,7 +702,7 @@ fn what_is_wrong_with_an_operation_is_told_with_its_place() {
         ]],
     );
     of_json(
-        "[] []",
+        "[] {}",
         &expect!["h:1:4: expected nothing after the array of operations"],
     );
 }

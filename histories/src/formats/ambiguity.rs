@@ -1,12 +1,11 @@
-//! Questions about a file, with the flags of each answer.
+//! Questions about a file, with their answers.
 
 use super::fields::{IgnoredFields, OpRecord};
 use super::ignored::{Column, columns};
 use super::source::ParseError::Ambiguous;
 use super::source::{ParseResult, Position};
 use super::times;
-use crate::escape::shell_flag;
-use crate::{Value, objects, synonyms};
+use crate::{Answer, Choice, Kind, Value, objects, synonyms};
 
 /// Longer texts are no words to ask for.
 const WORD_MAX: usize = 60;
@@ -25,8 +24,8 @@ pub(super) fn abbreviate(value: &Value) -> String {
 /// Asks what a word means.
 pub(super) fn ask_outcome<T>(place: Position, of: &str, word: &str) -> ParseResult<T> {
     let brief = truncate(word);
-    let answers =
-        ["ok", "fail", "info"].map(|kind| shell_flag("--outcome", format!("{brief}={kind}")));
+    let kinds = [Kind::Ok, Kind::Fail, Kind::Info];
+    let answers = kinds.map(|kind| Choice::Outcome(brief.to_owned(), kind).into());
     let question = format!(
         "{of} `{brief}`; does this mean that the operation took effect (ok), that it never did \
          (fail), or that its outcome is unknown (info)?"
@@ -44,10 +43,9 @@ pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResul
             &["read", "write", "cas", "append"],
         ],
     };
-    let flag = |(name, known): (&String, &&str)| shell_flag("--op", format!("{name}={known}"));
     let answer = |known: &&[&str]| {
-        let flags: Vec<String> = names.iter().zip(*known).map(flag).collect();
-        flags.join(" ")
+        let both = names.iter().zip(*known);
+        Answer::from_iter(both.map(|(name, known)| Choice::operation(name, known)))
     };
     let question = format!(
         "operations are called {}; what do they do? You can also give other names, such as enqueue",
@@ -56,18 +54,18 @@ pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResul
     Err(Ambiguous(place, question, all.iter().map(answer).collect()))
 }
 
-pub(super) fn field_flag(name: &str, meaning: &str) -> String {
-    shell_flag("--field", format!("{name}={meaning}"))
+pub(super) fn field_answer(name: &str, meaning: &str) -> Answer {
+    Choice::field(name, meaning).into()
 }
 
-pub(super) fn field_flags<'a>(meanings: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let flags = meanings.into_iter().map(|(name, it)| field_flag(name, it));
-    flags.collect::<Vec<_>>().join(" ")
+pub(super) fn fields_answer<'a>(meanings: impl IntoIterator<Item = (&'a str, &'a str)>) -> Answer {
+    let meanings = meanings.into_iter();
+    meanings.map(|(name, it)| Choice::field(name, it)).collect()
 }
 
 /// Asks which of these meanings a field has.
 pub(super) fn ask_meaning<T>(at: Position, text: &str, name: &str, all: &[&str]) -> ParseResult<T> {
-    let answers = all.iter().map(|meaning| field_flag(name, meaning));
+    let answers = all.iter().map(|meaning| field_answer(name, meaning));
     Err(Ambiguous(at, text.to_owned(), answers.collect()))
 }
 
@@ -78,8 +76,8 @@ fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> 
     }
     // An operation needs a name, and overlapping ones need clients. The rest may be missing.
     let may_be_none = !matches!(meaning, "op" | "client");
-    let none = may_be_none.then(|| field_flags(names.iter().map(|name| (*name, "none"))));
-    let answers = names.iter().take(4).map(|name| field_flag(name, meaning));
+    let none = may_be_none.then(|| fields_answer(names.iter().map(|name| (*name, "none"))));
+    let answers = names.iter().take(4).map(|name| field_answer(name, meaning));
     let answers = answers.chain(none).collect();
     Err(Ambiguous(place, question.to_owned(), answers))
 }
@@ -129,9 +127,9 @@ pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseRes
         );
         return ask_meaning(place, &question, one, &["start", "end", "instant"]);
     }
-    let flags = |start, end| field_flags([(start, "start"), (end, "end")]);
+    let answer = |start, end| fields_answer([(start, "start"), (end, "end")]);
     let neighbours = names.windows(2).take(4);
-    let answers = neighbours.flat_map(|it| [flags(it[0], it[1]), flags(it[1], it[0])]);
+    let answers = neighbours.flat_map(|it| [answer(it[0], it[1]), answer(it[1], it[0])]);
     let question = format!(
         "operations have no start time; which of the fields `{}` is the start, and which the end?",
         names.join("`, `")

@@ -47,6 +47,8 @@ pub(super) struct Decisions {
     pub(super) time_scale: (RawTime, RawTime),
     pub(super) duration_scale: f64,
     pub(super) slack: Slack,
+    /// A step of the clock that may also be the pace of the calls, or 0.
+    pub(super) suspected_step: RawTime,
     pub(super) answers: AnswerRules,
 }
 
@@ -95,6 +97,7 @@ pub(super) fn pack(
         stream.check_memory(batches.packer.bytes() + batches.pending.bytes())?;
     }
 
+    batches.packer.outline.files = rows.notation.file_lines();
     let notes = import::notes_on_rows(&rows, &batches.parsed.words);
     Ok(batches.finish(notes, rows.notation.warnings()))
 }
@@ -194,6 +197,7 @@ impl Batches {
 
         let needs_whole_file = parsed.lifetime.is_some()
             || parsed.has_rows
+            || parsed.omitted_false.field().is_some()
             || parsed.clock.lacks_dates
             || parsed.decisions.lacks_ends
             || lacks_clients && !pairs.are_whole;
@@ -332,10 +336,8 @@ impl Batches {
         self.add_questions()?;
         let guessed = self.guess_workload()?;
         let mut packer = self.packer;
-        packer
-            .outline
-            .warnings
-            .extend(self.parsed.remarks.warnings());
+        let warnings = self.parsed.remarks.warnings_in(&packer.outline.files);
+        packer.outline.warnings.extend(warnings);
         self.pending.put_in_order(&self.parsed, &mut packer)?;
 
         for (f, event) in packer.functions_mut().iter_mut().zip(guessed.events) {

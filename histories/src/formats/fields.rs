@@ -4,6 +4,7 @@
 //! by another name (`words.txt`); `clientId`, `client_id` and `Client ID` are the same.
 
 mod accounts;
+mod file_clients;
 pub(super) mod jepsen;
 pub(super) mod keys;
 mod own_values;
@@ -17,18 +18,21 @@ use serde::de::IntoDeserializer;
 use serde::de::value::StrDeserializer;
 
 use self::RecordPart::{Begin, End, Whole};
+use self::file_clients::FileClients;
 use self::record::{RowField, RowFields};
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
 use super::ambiguity;
 use super::batches::{Decisions, EarlierBatches};
 use super::order::{Evidence, RealOrder};
-use super::outcome::{AnswerStyle, Meaning, Meanings, StatusField, StatusKind, Vocabulary};
+use super::outcome::{
+    AnswerStyle, Meaning, Meanings, OmittedFalse, StatusField, StatusKind, Vocabulary,
+};
 use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow};
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, Clock, RawDuration, RawTime};
 use crate::objects::{canonical_name, is_known, is_query};
-use crate::origin::{Source, Spellings};
+use crate::origin::{FileLines, Source, Spellings};
 use crate::synonyms::normalize;
 use crate::{Kind, Process, Value, synonyms};
 
@@ -288,9 +292,13 @@ pub(super) struct RecordSet {
     pub(super) records: Vec<OpRecord>,
     /// The numbers of clients that have names.
     pub(super) clients: HashMap<String, u64>,
+    /// These two are about a history of several files.
+    pub(super) files: FileLines,
+    pub(super) file_clients: FileClients,
     pub(super) clock: Clock,
     spellings: Spellings,
     pub(super) style: AnswerStyle,
+    pub(super) omitted_false: OmittedFalse,
     pub(super) decisions: Decisions,
     /// Set if `records` is only one batch of the file.
     pub(super) earlier: Option<EarlierBatches>,
@@ -640,6 +648,7 @@ impl RecordSet {
             self.last_index = row.index;
         }
 
+        self.name_by_file(&mut record);
         record.number = self.spellings.add_record(row.index);
         self.fill_times(&mut record, &mut row.fields)?;
         let ignored = row.fields.take_ignored();
@@ -682,15 +691,17 @@ impl RecordSet {
             Value::Text(name) => Some(match name.parse() {
                 _ if synonyms::matches("nemesis", "client", &name) => Process::Nemesis,
                 Ok(number) if number > i64::MAX as u64 => Process::Client(number),
-                _ => {
-                    let next = FIRST_NAMED + self.clients.len() as u64;
-                    Process::Client(*self.clients.entry(name).or_insert(next))
-                }
+                _ => Process::Client(self.number_of_client(name)),
             }),
             Value::Null => None,
             _ if field != "process" => None,
             _ => return Err(place.expected("a process: a whole number, a name, or nemesis")),
         })
+    }
+
+    fn number_of_client(&mut self, name: String) -> u64 {
+        let next = FIRST_NAMED + self.clients.len() as u64;
+        *self.clients.entry(name).or_insert(next)
     }
 
     fn parse_type(&mut self, place: Position, word: String) -> TypeField {
@@ -834,6 +845,7 @@ impl RecordSet {
         let scale = named_time.filter(|_| fields.has(Field::Duration));
         let scale = scale.and_then(|it| times::unit_of_field(&it.name));
         let date = fields.take_if(Field::Date, |it| times::parse_time(it).is_none());
+        fields.drop_unset_end();
         let mut time = |role, name| {
             let is_time = |it: &Value| !it.as_text().is_some_and(super::outcome::is_nothing);
             let Some(value) = fields.take_some(role).filter(is_time) else {
@@ -929,11 +941,12 @@ impl RecordSet {
         Arc::new(spellings)
     }
 
-    /// The field with the clients' names, unless the user has said that each is one session.
+    /// The field with the clients' names, unless the user or its name says that each is one session.
     pub(super) fn undeclared_client_field(&self) -> Option<&str> {
-        self.client_field
-            .as_deref()
-            .filter(|name| self.words.meanings.field(name) != Some("session"))
+        self.client_field.as_deref().filter(|name| {
+            let meaning = self.words.meanings.field(name).unwrap_or(name);
+            !synonyms::matches("session", "field", meaning)
+        })
     }
 
     fn is_indexed(&self) -> bool {
@@ -952,10 +965,15 @@ impl RecordSet {
         }
         Evidence {
             ties: meanings.ties,
+            favoured_client: meanings.favoured_client.as_ref().and_then(|name| {
+                let named = self.clients.get(name).copied();
+                named.or_else(|| name.parse().ok())
+            }),
             declared: meanings.order,
             client_field,
             slack: self.decisions.slack,
-            coarse_clients: self.clock.resolution.coarse_clients(divisor),
+            coarse_clients: (self.clock.resolution)
+                .coarse_clients(self.decisions.suspected_step, divisor),
             is_indexed: self.is_indexed(),
         }
     }

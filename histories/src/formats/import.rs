@@ -16,7 +16,7 @@ use super::times::event_time;
 use super::{ambiguity, ignored, merge_records, own_operations, pairs, workload};
 use crate::escape::in_line;
 use crate::objects::{self, is_query};
-use crate::{Event, History, Kind, OpenQuestion, Process, Truncated, Value, split};
+use crate::{Choice, Event, History, Kind, Process, Question, Truncated, Value, split};
 
 /// So many names are told with their numbers.
 const NAMES_SHOWN: usize = 8;
@@ -29,6 +29,7 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
     while add_next_row(&mut rows, &mut parsed, &mut truncated)? {}
 
     let notes = notes_on_rows(&rows, &parsed.words);
+    parsed.files = rows.notation.file_lines();
     let mut history = build_history(parsed)?;
     history.truncated = truncated;
     history.notes.extend(notes);
@@ -44,6 +45,9 @@ pub(super) fn add_next_row(
 ) -> ParseResult<bool> {
     match rows.next() {
         Ok(Some(mut row)) => {
+            if let Some((number, path)) = rows.notation.current_file() {
+                parsed.file_clients.enter(number, path);
+            }
             parsed.add_row(&mut row, &rows.names)?;
             rows.notation.reuse(row);
             Ok(true)
@@ -72,7 +76,10 @@ pub(super) fn notes_on_rows(
 
 /// Makes a history of what all rows say.
 pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
-    let mut history = History::default();
+    let mut history = History {
+        files: parsed.files.clone(),
+        ..History::default()
+    };
     parsed.finish()?;
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
@@ -82,15 +89,17 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
     if parsed.lifetime.is_some() {
-        let question = ignored::expiry_question(&pairs, &parsed);
-        history.questions.extend(question);
+        if let Some(question) = ignored::expiry_question(&pairs, &parsed) {
+            history.ask(question);
+        }
         let is_miss = |it: &&mut OpRecord| is_query(&it.f) && it.result() == Some(&Value::Null);
         let misses = pairs.records.iter_mut().filter(is_miss);
         misses.for_each(|it| it.kind = Some(Kind::Fail));
         history.add_note("keys expire; since that is not checked, a read of nil says nothing");
     }
     ask_about_fields(&pairs, &parsed, &mut history);
-    history.warnings.extend(parsed.remarks.warnings());
+    let warnings = parsed.remarks.warnings_in(&parsed.files);
+    history.warnings.extend(warnings);
     let ends = pairs.records.iter().zip(&pairs.begins);
     let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
     let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));
@@ -146,25 +155,29 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
     let mut seen = HashSet::new();
     let is_repeat = records.iter().map(|it| {
         let data = (&it.f, &it.key, &it.value, &it.answer, &it.extras().request);
-        !seen.insert((it.client, it.begin, it.end, it.kind, data))
+        let duration = it.extras().duration.as_ref().map(|it| it.number.to_bits());
+        !seen.insert((it.client, it.begin, it.end, duration, it.kind, data))
     });
     let is_repeat: Vec<bool> = is_repeat.collect();
     let first_repeat = is_repeat.iter().position(|it| *it);
     if meanings.drops_duplicates == Some(true) {
         merge_records::remove_marked(records, is_repeat);
     } else if let (Some(first), None) = (first_repeat, meanings.drops_duplicates) {
-        let topic = format!(
-            "whether line {}, which repeats another with its times, is another operation (keep), \
-             or was collected twice (drop)",
-            records[first].place.line
-        );
-        let mut question =
-            OpenQuestion::new(topic, ["--repeated-lines keep", "--repeated-lines drop"]);
-        // With a coarse clock, equal lines are common.
-        let is_coarse = is_coarse || records[first].begin == records[first].end;
-        question.if_valid = is_coarse.then_some(false);
-        history.questions.push(question);
+        let line = parsed.files.describe(records[first].place.line);
+        let is_instant = records[first].begin == records[first].end;
+        history.ask(ask_about_repeat(&line, is_coarse || is_instant));
     }
+}
+
+/// With a coarse clock, equal lines are common.
+pub(super) fn ask_about_repeat(line: &str, is_coarse: bool) -> Question {
+    let topic = format!(
+        "whether {line}, which repeats another with its times, is another operation (keep), \
+         or was collected twice (drop)"
+    );
+    let mut question = Question::new(topic, [false, true].map(Choice::DropsRepeats));
+    question.if_valid = is_coarse.then_some(false);
+    question
 }
 
 /// Adds whole operations, in the order of their times.
@@ -213,10 +226,8 @@ fn add_events(
     };
     let arrangement = log.arrange(evidence, history);
     history.doubt = arrangement.step_back.map(|at| {
-        format!(
-            "on line {}, the time of a client jumps back",
-            records[at].place.line
-        )
+        let line = history.files.describe(records[at].place.line);
+        format!("on {line}, the time of a client jumps back")
     });
     arrangement.apply(&mut records);
 

@@ -1,6 +1,6 @@
 //! Jepsen's operations as JSON objects, one after the other or in an array. The array can be a
 //! field, as in `{"seed":9,"ops":[…]}`, and each client can have its own:
-//! `{"alice":[…],"bob":[…]}`. Fractions, and numbers that do not fit 64 bits, become texts
+//! `{"alice":[…],"bob":[…]}`. Arrays may follow each other. Fractions, and numbers that do not fit 64 bits, become texts
 //! unless the reader keeps numbers.
 //!
 //! The text is read byte by byte like [EDN](super::edn), because a parser for a whole array would
@@ -12,6 +12,7 @@ use std::io::Read;
 use self::JsonContainer::{Array, Begun, Ended, Inside, Row, Unknown};
 use super::fields::Field::{self, Client, End, Input, Key, Op, Start, Time, Type};
 use super::fields::has_role;
+use super::remarks::{Remark, Remarks};
 use super::rows::{
     Invalid, RawField, RawRow, RecordReader, are_records, intern_name, refuse_repeated_field,
 };
@@ -29,6 +30,9 @@ pub(super) struct JsonReader<R> {
     /// The current client, if each client has its own list.
     client: Option<String>,
     keeps_numbers: bool,
+    remarks: Remarks,
+    /// The line on which the last record or message has ended.
+    last_line: usize,
 }
 
 /// The fields that belong to an operation itself.
@@ -57,6 +61,8 @@ impl<R: Read> JsonReader<R> {
             first: None,
             client: None,
             keeps_numbers: false,
+            remarks: Remarks::default(),
+            last_line: 0,
         }
     }
 
@@ -353,7 +359,45 @@ impl<R: Read> JsonReader<R> {
         if let Some(row) = &row {
             refuse_repeated_field(row, names)?;
         }
+        self.last_line = self.source.place().line;
         Ok(row)
+    }
+
+    /// Skips the lines of text between records that stand alone.
+    fn skip_messages(&mut self) -> ParseResult<()> {
+        while self.skip_blanks()?.is_some_and(|next| next != b'{') {
+            let place = self.source.place();
+            self.token.clear();
+            (self.source).take_while(&mut self.token, TEXT_MAX, "a line", |byte| byte != b'\n')?;
+            if place.line == self.last_line || !is_message(&self.token) {
+                return Err(place.expected(EXAMPLE));
+            }
+            self.remarks.add(Remark::NoOperation, place.line);
+        }
+        Ok(())
+    }
+
+    /// Goes to the next element of the array, or of one that follows it.
+    fn enter_next_element(&mut self) -> ParseResult<()> {
+        loop {
+            let outer = self.outer;
+            if self.next_element(b']', outer == Begun)?.is_some() {
+                if outer == Begun {
+                    self.outer = Array;
+                }
+                return Ok(());
+            }
+
+            self.outer = Ended;
+            if let Inside(depth) = outer {
+                return self.leave_objects(depth);
+            }
+            self.skip_blanks()?;
+            if !self.source.eat(b'[')? {
+                return Ok(());
+            }
+            self.outer = Begun;
+        }
     }
 
     fn read_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
@@ -368,15 +412,10 @@ impl<R: Read> JsonReader<R> {
                 }));
             }
         }
-        let outer = self.outer;
-        if outer == Begun {
-            self.outer = Array;
-        }
-        if !matches!(outer, Row | Ended) && self.next_element(b']', outer == Begun)?.is_none() {
-            self.outer = Ended;
-            if let Inside(depth) = outer {
-                self.leave_objects(depth)?;
-            }
+        match self.outer {
+            Row => self.skip_messages()?,
+            Ended => {}
+            _ => self.enter_next_element()?,
         }
         match (self.take_first(names), self.outer, self.skip_blanks()?) {
             (Some(row), ..) => Ok(Some(row)),
@@ -399,9 +438,24 @@ impl<R: Read> RecordReader for JsonReader<R> {
         }
         Ok(row)
     }
+
+    fn warnings(&self) -> Vec<String> {
+        self.remarks.warnings()
+    }
 }
 
 const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
+
+/// Whether a line is prose. It is not if it may hold a record, or what a crash has left of one.
+fn is_message(line: &[u8]) -> bool {
+    let Ok(line) = str::from_utf8(line) else {
+        return false;
+    };
+    let has_field = (line.split('"').skip(1)).any(|rest| rest.starts_with(':'));
+    let may_be_record = line.contains('{') && has_field;
+    let is_tail = line.matches('}').count() > line.matches('{').count();
+    line.contains(char::is_alphabetic) && !may_be_record && !is_tail && !line.contains('\0')
+}
 
 fn is_number_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.')

@@ -34,9 +34,7 @@ pub(super) fn complete_calls(
         && are_mixed(records, |it| it.end.or(it.begin))
         && let Some(name) = parsed.undeclared_client_field()
     {
-        history
-            .questions
-            .push(order::ask_about_threads(name).limited_to(false, false));
+        history.ask(order::ask_about_threads(name).limited_to(false, false));
     }
 
     if missing > 0 {

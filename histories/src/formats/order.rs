@@ -11,7 +11,8 @@
 //! each take a *turn*, ending one call and beginning the next, in the same tick, any sequence also puts a
 //! call of one before a call of the other (Fishburn, "Intransitive Indifference with Unequal Indifference
 //! Intervals", 1970, theorem 4). So a file is read with more order than it proves, or with less: [`Ties`]
-//! chooses. The first can only show that it is valid, and the second only that it is not.
+//! chooses. The first can only show that it is valid, and the second only that it is not. The checker of
+//! linearizability takes a guess back to what it proves, by the times and the processes of its events.
 
 pub(crate) mod events;
 mod processes;
@@ -23,9 +24,10 @@ use std::sync::Arc;
 
 pub(super) use self::processes::{SessionMap, Sessions};
 use self::turns::Turns;
-use super::ambiguity::field_flag;
+use super::ambiguity::field_answer;
 use super::calls::CallSpan;
-use crate::{History, Kind, OpenQuestion};
+use super::times;
+use crate::{Choice, History, Kind, OpenQuestion, Question};
 
 /// How to order the calls of a log where its times do not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,8 +65,12 @@ pub struct OpenOrder {
     /// The number of readings with [`Ties::Candidate`], among which is the real order.
     pub guesses: usize,
     /// Set if a violation in these readings is no verdict. It is one with the first answer.
+    pub about_sessions: Option<Question>,
+    /// Set if the guess is the order of the lines, which may be real. That is the first answer.
+    pub about_lines: Option<Question>,
+    /// [`OpenOrder::about_sessions`] with flags for answers.
     pub doubt: Option<OpenQuestion>,
-    /// Set if the guess is the order of the lines, which may be real.
+    /// [`OpenOrder::about_lines`] with flags for answers.
     pub doubt_about_lines: Option<OpenQuestion>,
     /// The text of a pipe whose order was guessed, for [`Input::of_text`](super::Input::of_text).
     pub piped_text: Option<Arc<[u8]>>,
@@ -74,6 +80,7 @@ pub struct OpenOrder {
 #[derive(Default)]
 pub(super) struct Evidence {
     pub(super) ties: Option<Ties>,
+    pub(super) favoured_client: Option<u64>,
     pub(super) declared: Option<RealOrder>,
     /// The field with the clients' names, unless each name is known to be one session.
     pub(super) client_field: Option<String>,
@@ -103,11 +110,11 @@ impl Evidence {
     }
 
     /// Asks about the order that is likely, but not proved.
-    fn doubt(&self, turns: &Turns) -> Option<OpenQuestion> {
+    fn doubt(&self, turns: &Turns) -> Option<Question> {
         if self.has_mixed_resolutions() {
             let topic =
                 "whether the times that have fewer digits than others are exact, and not rounded";
-            return Some(OpenQuestion::new(topic, ["--order time"]));
+            return Some(Question::new(topic, [Choice::Order(RealOrder::Times)]));
         }
 
         let name = self.client_field.as_ref()?;
@@ -118,12 +125,12 @@ impl Evidence {
     }
 }
 
-pub(super) fn ask_about_threads(client_field: &str) -> OpenQuestion {
+pub(super) fn ask_about_threads(client_field: &str) -> Question {
     let topic = "whether each client made its calls one after the other (session), or threads share its \
                  name (none)";
-    OpenQuestion::new(
+    Question::new(
         topic,
-        ["session", "none"].map(|it| field_flag(client_field, it)),
+        ["session", "none"].map(|it| field_answer(client_field, it)),
     )
 }
 
@@ -143,9 +150,12 @@ pub(super) fn order_calls(
     match evidence.ties() {
         Ties::Proved if evidence.has_mixed_resolutions() => widen(calls, evidence),
         Ties::Proved if doubt.is_some() => {}
-        Ties::Proved => turns.apply(calls, |_| false),
+        Ties::Proved => turns.apply(calls, |client| Some(client) == evidence.favoured_client),
         Ties::OfClient(number) => turns.apply(calls, |client| tied.get(number) == Some(&client)),
-        Ties::Guessed => turns.apply(calls, |_| true),
+        Ties::Guessed => {
+            turns.apply(calls, |_| true);
+            turns.follow_lines(calls);
+        }
         Ties::Candidate(number) => {
             turns.apply(calls, |_| true);
             turns.interleave(calls, number);
@@ -159,7 +169,8 @@ pub(super) fn order_calls(
     history.open_order = OpenOrder {
         is_guessed: evidence.ties() == Ties::Guessed && tied_clients > 0,
         tied_clients,
-        doubt,
+        doubt: doubt.as_ref().map(OpenQuestion::from),
+        about_sessions: doubt,
         guesses: turns.count_guesses(),
         ..OpenOrder::default()
     };
@@ -245,10 +256,20 @@ fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
 pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> bool {
     calls.sort_unstable_by_key(|it| (it.begin, it.end, it.client));
     let ticks = calls.chunk_by(|one, other| (one.begin, one.end) == (other.begin, other.end));
+    let digit = times::decimal_tick(
+        calls
+            .iter()
+            .flat_map(|it| it.end.into_iter().chain([it.begin])),
+    );
     let is_tie = |tick: &&[CallSpan]| {
         let (first, last) = (tick[0], tick[tick.len() - 1]);
-        // Only made-up times are small.
-        (Some(first.begin) == first.end || first.begin > 10_u64.pow(15))
+        // Longer calls really overlap. Only made-up times are small.
+        let longest = if first.begin > 10_u64.pow(15) {
+            digit
+        } else {
+            0
+        };
+        first.end.is_some_and(|end| end - first.begin <= longest)
             && tick.len() > 1
             && (first.client.is_none() || first.client != last.client)
     };
@@ -268,8 +289,8 @@ pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> 
     if ticks.count() > 3 {
         history.warnings.push(text);
     } else {
-        let question = OpenQuestion::new(format!("the order of the operations: {text}"), [""; 0]);
-        history.questions.push(question.limited_to(true, true));
+        let topic = format!("the order of the operations: {text}");
+        history.ask(Question::without_answers(topic, true));
     }
     true
 }

@@ -7,6 +7,7 @@
 mod answer;
 mod notation;
 mod numbers;
+mod omitted;
 mod status_words;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 pub(super) use self::answer::{AnswerRules, AnswerStyle, is_count};
 pub(super) use self::notation::{decode_answers, has_written_answer, returned_value};
 pub(super) use self::numbers::may_be_results;
+pub(super) use self::omitted::OmittedFalse;
 pub(super) use self::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
 };
@@ -27,7 +29,7 @@ use super::remarks::Remark;
 use super::source::{ParseResult, Position};
 use crate::objects::{is_query, signature};
 use crate::synonyms::normalize;
-use crate::{History, Kind, Value};
+use crate::{Choice, History, Kind, Value};
 
 /// The name that stands for all unknown fields.
 pub(super) const ALL_FIELDS: &str = "*";
@@ -51,6 +53,9 @@ pub struct Meanings {
     /// How calls with equal times are ordered. The default is [`Ties::Proved`], except for locks, whose
     /// holders must stay one process each.
     pub ties: Option<Ties>,
+    /// With [`Ties::Proved`], the client of this name keeps its order also in the ticks in which others take
+    /// a turn. A violation is still certain.
+    pub favoured_client: Option<String>,
     /// Which order of a log of events is real; by default, the file shows it.
     pub order: Option<RealOrder>,
     /// Whether answers are compared as they are, and never decoded.
@@ -60,6 +65,18 @@ pub struct Meanings {
 }
 
 impl Meanings {
+    /// Takes a choice in, unless it is about the check of the history.
+    pub fn choose(&mut self, choice: &Choice) {
+        match choice {
+            Choice::Field(name, meaning) => drop(self.say_field(name, meaning)),
+            Choice::Operation(word, name) => self.say_operation(word, name),
+            Choice::Outcome(word, outcome) => self.say(word, *outcome),
+            Choice::DropsRepeats(drops) => self.drops_duplicates = Some(*drops),
+            Choice::Order(order) => self.order = Some(*order),
+            Choice::Nil(_) | Choice::Initial(_) | Choice::Spec(_) => {}
+        }
+    }
+
     /// `word` stands for this outcome, whatever it usually means. `FIELD:VALUE` gives the outcome to
     /// operations whose unknown field has that value, and `FIELD:*` to all that have the field.
     pub fn say(&mut self, word: &str, outcome: Kind) {
@@ -164,6 +181,12 @@ pub(super) fn resolve_outcomes(
         history.notes.extend(own_operations::answer_note(pairs));
         history.notes.extend(parsed.words.summary());
         return Ok(());
+    }
+
+    let omitted = &mut parsed.omitted_false;
+    omitted.observe(&pairs.records);
+    if let Some(question) = omitted.resolve(&mut pairs.records, &parsed.words) {
+        history.ask(question);
     }
 
     let style = &mut parsed.style;

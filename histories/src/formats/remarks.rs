@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use crate::origin::FileLines;
+
 /// This many stretches of lines fill about two lines of a terminal. Further ones are counted.
 const STRETCHES_MAX: usize = 20;
 
@@ -64,21 +66,26 @@ impl Remarks {
 
     /// One sentence for each kind of remark.
     pub(super) fn warnings(&self) -> Vec<String> {
+        self.warnings_in(&FileLines::default())
+    }
+
+    /// The same for lines that may be those of several files.
+    pub(super) fn warnings_in(&self, files: &FileLines) -> Vec<String> {
         let all = self.0.iter();
-        all.map(|(remark, lines)| format!("{}: {}", lines.describe(), remark.words()))
+        all.map(|(remark, lines)| format!("{}: {}", lines.describe(files), remark.words()))
             .collect()
     }
 }
 
 impl Lines {
-    fn describe(&self) -> String {
+    fn describe(&self, files: &FileLines) -> String {
         let mut parts = Vec::new();
         for stretch in &self.stretches {
-            let (first, last) = (stretch.start(), stretch.end());
+            let [first, last] = [stretch.start(), stretch.end()].map(|it| files.describe(*it));
             if first == last {
-                parts.push(format!("line {first}"));
+                parts.push(first);
             } else {
-                parts.push(format!("line {first} to line {last}"));
+                parts.push(format!("{first} to {last}"));
             }
         }
         if self.unlisted > 0 {

@@ -3,11 +3,13 @@
 //! A list of records that is a field of a record becomes rows of its own: those of one client.
 
 use std::collections::VecDeque;
+use std::path::Path;
 
 use super::fields::Field::{self, Client, Content, End, Id, Op, Parts, Start, Time};
 use super::fields::{has_role, jepsen};
 use super::source::{ParseResult, Position};
 use crate::Value;
+use crate::origin::FileLines;
 
 /// So many names of fields are told apart.
 const NAMES_MAX: usize = 1 << 10;
@@ -26,6 +28,14 @@ pub(super) trait RecordReader {
     fn warnings(&self) -> Vec<String> {
         Vec::new()
     }
+    /// If it reads several files, the number and the path of the one with the last row.
+    fn current_file(&self) -> Option<(usize, &Path)> {
+        None
+    }
+    /// Where the lines of each of them begin.
+    fn file_lines(&self) -> FileLines {
+        FileLines::default()
+    }
 }
 
 impl RecordReader for Box<dyn RecordReader + '_> {
@@ -43,6 +53,14 @@ impl RecordReader for Box<dyn RecordReader + '_> {
 
     fn warnings(&self) -> Vec<String> {
         (**self).warnings()
+    }
+
+    fn current_file(&self) -> Option<(usize, &Path)> {
+        (**self).current_file()
+    }
+
+    fn file_lines(&self) -> FileLines {
+        (**self).file_lines()
     }
 }
 

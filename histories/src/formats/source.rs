@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 
-use crate::Truncated;
+use crate::{Answer, Truncated};
 
 /// The deepest nesting that serde_json reads in an event.
 pub(super) const DEPTH_MAX: usize = 126;
@@ -37,8 +37,18 @@ pub(super) enum ParseError {
     At(Position, String),
     /// The same, in a last line that its writer has not finished.
     Unfinished(Truncated, String),
-    /// A place with several possible meanings, and the flags that choose one.
-    Ambiguous(Position, String, Vec<String>),
+    /// A place with several possible meanings, and the answers that choose one.
+    Ambiguous(Position, String, Vec<Answer>),
+}
+
+impl ParseError {
+    pub(super) fn line(&self) -> Option<usize> {
+        match self {
+            ParseError::Io(_) => None,
+            ParseError::At(place, _) | ParseError::Ambiguous(place, ..) => Some(place.line),
+            ParseError::Unfinished(last, _) => Some(last.line),
+        }
+    }
 }
 
 impl From<io::Error> for ParseError {

@@ -1,14 +1,15 @@
 //! Reads a file as a stream, into a [`PackedHistory`].
 
-use std::io::{BufReader, Read};
+use std::cell::Cell;
+use std::io::BufReader;
 use std::path::Path;
 
-use super::batches::{self, BATCH_RECORDS};
-use super::jsonl::{EARLY_CHECK, read_event, read_header};
+use super::batches;
+use super::jsonl::{read_event, read_header};
 use super::lines::LineReader;
 use super::outcome::Vocabulary;
 use super::source::{ParseError, ParseResult};
-use super::{Contents, Decoding, Format, Input, error_in};
+use super::{Contents, Format, Log, ReadError};
 use crate::packed::Packer;
 use crate::{
     Event, Header, History, HistoryError, LimitReached, PackedHistory, ReadOptions, Truncated,
@@ -42,37 +43,21 @@ impl PackedHistory {
         reading: &ReadOptions,
         is_wanted: impl FnOnce(&Header) -> bool,
     ) -> Result<Option<PackedHistory>, HistoryError> {
-        // The limit of the input counts the memory of whole events.
-        let without_memory = ReadOptions {
-            memory: None,
-            ..reading.clone()
-        };
-        let source = Input::open_within(path, without_memory)?.into_reader();
-        let stream = Stream {
-            path,
-            format,
-            reading,
-            batch_records: BATCH_RECORDS,
-        };
-
-        // A closure of any type would have the whole reader compiled in the caller's crate.
-        match stream.pack(Box::new(source), Box::new(is_wanted)) {
-            Err(ParseError::At(place, _) | ParseError::Ambiguous(place, ..))
-                if place.line < EARLY_CHECK =>
-            {
-                Ok(None)
-            }
-            Err(ParseError::Unfinished(last, _)) if last.line < EARLY_CHECK => Ok(None),
-            packed => packed.map_err(|error| error_in(path, error)),
+        let is_wanted = Cell::new(Some(is_wanted));
+        let is_wanted = |header: &Header| is_wanted.take().is_some_and(|it| it(header));
+        let log = Log::of_files(vec![path.to_owned()], format);
+        match log.pack(reading, &is_wanted) {
+            Ok(packed) => Ok(packed),
+            Err(ReadError::Failed(error)) => Err(error),
+            // The usual reader asks the same.
+            Err(ReadError::Unclear(..)) => Ok(None),
         }
     }
 }
 
-type HeaderFilter<'a> = Box<dyn FnOnce(&Header) -> bool + 'a>;
+type HeaderFilter<'a> = &'a dyn Fn(&Header) -> bool;
 
 pub(super) struct Stream<'a> {
-    pub(super) path: &'a Path,
-    pub(super) format: Format,
     pub(super) reading: &'a ReadOptions,
     pub(super) batch_records: usize,
 }
@@ -80,14 +65,11 @@ pub(super) struct Stream<'a> {
 impl Stream<'_> {
     pub(super) fn pack(
         &self,
-        source: Box<dyn Read + '_>,
+        contents: Contents<'_>,
+        words: Vocabulary,
         is_wanted: HeaderFilter<'_>,
-    ) -> ParseResult<Option<PackedHistory>> {
-        let decoding = Decoding::default();
-        let words = Vocabulary::new(self.reading.meanings.clone());
-        let mut counted = source.take(u64::MAX);
-
-        let packer = match decoding.open(&mut counted, self.format, &words)? {
+    ) -> ParseResult<Option<Packer>> {
+        Ok(match contents {
             Contents::Jsonl(text) => {
                 let mut lines = LineReader::new(BufReader::new(text));
                 self.pack_events(read_header(&mut lines)?, is_wanted, |truncated| {
@@ -101,14 +83,7 @@ impl Stream<'_> {
                 batches::pack(notation, words, self)?.filter(|it| is_wanted(&it.outline.header))
             }
             Contents::Other(..) => None,
-        };
-        let Some(mut packed) = packer.map(Packer::finish) else {
-            return Ok(None);
-        };
-
-        packed.text_bytes = (u64::MAX - counted.limit()) as usize;
-        decoding.finish(&mut packed.outline, self.path, self.format);
-        Ok(Some(packed))
+        })
     }
 
     /// `next` returns each event with its line.

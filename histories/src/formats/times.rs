@@ -2,11 +2,13 @@
 //!
 //! Times are held in billionths of the file's unit until all are known.
 
+mod duration_unit;
 mod durations;
 mod resolution;
 
 pub(super) use self::durations::RawDuration;
 use self::resolution::Resolution;
+pub(super) use self::resolution::decimal_tick;
 use super::fields::{Field, OpRecord, RecordSet};
 use super::order::Slack;
 use super::source::{ParseResult, Position};
@@ -157,6 +159,27 @@ pub(super) fn is_timestamp(begin: Option<RawTime>, number: &Value) -> bool {
     begin >= Some(100_000_000 * UNIT) && parse_time(number) >= begin
 }
 
+/// Whether an end is what a variable holds before it is set, or what stands for never: a time up to the zero
+/// of its clock that lies before its start, or the largest integer.
+pub(super) fn is_unset_end(start: &Value, end: &Value) -> bool {
+    // Parsing every date twice would be slow.
+    let is_candidate = match end {
+        Value::Int(number) => *number <= 0 || *number == i64::MAX,
+        // Go and .NET count from there.
+        Value::Text(text) if text.starts_with("0001-01-01") => return true,
+        Value::Text(text) if text.contains(':') => text.starts_with("1970-"),
+        Value::Text(text) => text.starts_with(['0', '-', '9']) || text.starts_with("1844"),
+        _ => true,
+    };
+    let Some(time) = is_candidate.then(|| parse_time(end)).flatten() else {
+        return false;
+    };
+
+    // Programs that hold numbers as floats round it.
+    let is_largest = [i64::MAX as f64, u64::MAX as f64].contains(&((time / UNIT) as f64));
+    is_largest || time <= 0 && parse_time(start) > Some(time)
+}
+
 /// What the times of a file have in common. Only their order decides a verdict.
 #[derive(Debug, Default)]
 pub(super) struct Clock {
@@ -278,6 +301,7 @@ pub(super) fn settle(
 
     parsed.decisions.time_scale = (zero, divisor);
     parsed.decisions.duration_scale = durations.scale;
+    parsed.decisions.suspected_step = durations.suspected_step;
     parsed.decisions.slack = match u64::try_from(durations.slack / divisor).unwrap_or(u64::MAX) {
         0 => Slack::None,
         width if durations.are_from_ends => Slack::OfBegins(width),

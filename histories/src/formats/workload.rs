@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::fields::is_transaction;
 use crate::objects::{self, canonical_name};
 use crate::synonyms::normalize;
-use crate::{Event, Header, History, Kind, Process, Value};
+use crate::{Answer, Event, Header, History, Kind, Process, Value};
 
 /// What values look like, of all operations of clients together.
 #[derive(Default)]
@@ -255,6 +255,7 @@ fn name_workload(history: &History, is_set: bool) -> (String, String) {
 pub const SEVERAL: &str = "writes of one value, reads of several";
 
 const A_LOCK: &str = "a lock";
+const ACCOUNTS: &str = "accounts";
 
 /// Operations that several objects share. The user has to choose one.
 #[derive(Debug)]
@@ -265,6 +266,21 @@ pub struct SpecChoice {
     pub question: &'static str,
     /// The possible specifications.
     pub specs: &'static [&'static str],
+}
+
+impl SpecChoice {
+    /// The answers to its question.
+    pub fn answers(&self) -> Vec<Answer> {
+        let specs = self.specs.iter();
+        let specs = specs.map(|it| Answer::from(crate::Choice::Spec((*it).to_owned())));
+        if self.workload != ACCOUNTS {
+            return specs.collect();
+        }
+
+        let balances = [Some(Value::Int(0)), None].map(crate::Choice::Initial);
+        let with_each = |spec: Answer| balances.clone().map(|it| spec.clone().and(&it.into()));
+        specs.flat_map(with_each).collect()
+    }
 }
 
 /// Every such choice.
@@ -288,10 +304,10 @@ pub const CHOICES: [SpecChoice; 5] = [
         specs: &["queue", "total-queue", "register"],
     },
     SpecChoice {
-        workload: "accounts",
+        workload: ACCOUNTS,
         question: "how much does an account hold before the first deposit or withdrawal: nothing \
             (0), or what the first reads tell?",
-        specs: &["counter --initial 0", "counter --initial unknown"],
+        specs: &["counter"],
     },
     SpecChoice {
         workload: A_LOCK,

@@ -1,7 +1,5 @@
 //! Packed events whose order and processes depend on the whole file.
 
-use std::collections::BTreeSet;
-
 use crate::formats::calls::{self, CallSpan};
 use crate::formats::fields::{FIRST_NAMED, OpRecord, RecordPart, RecordSet};
 use crate::formats::import;
@@ -161,8 +159,18 @@ impl PendingEvents {
         packer: &mut Packer,
     ) -> Option<SessionMap> {
         order::note_coarseness(&mut self.calls, &mut packer.outline);
-        if parsed.words.meanings.drops_duplicates != Some(false) && self.has_repeated_call(packer) {
-            return None;
+        let drops_duplicates = parsed.words.meanings.drops_duplicates;
+        if drops_duplicates != Some(false)
+            && let Some(repeat) = self.first_repeated_call(packer)
+        {
+            // Packed calls have lost their durations and ids, which may tell them apart.
+            let is_instant = repeat.end == Some(repeat.begin);
+            if drops_duplicates.is_some() || !is_instant || parsed.request.is_some() {
+                return None;
+            }
+            let line = packer.sources_mut().of_event(repeat.place).line;
+            let line = packer.outline.files.describe(line as usize);
+            packer.outline.ask(import::ask_about_repeat(&line, true));
         }
 
         let sessions = order::order_calls(&mut self.calls, &parsed.evidence(), &mut packer.outline);
@@ -181,17 +189,32 @@ impl PendingEvents {
         [self.events[first], self.events[first + 1]]
     }
 
-    /// The calls are sorted by their times and clients.
-    fn has_repeated_call(&self, packer: &Packer) -> bool {
+    /// The first in the file. The calls are sorted by their times and clients.
+    fn first_repeated_call(&self, packer: &Packer) -> Option<CallSpan> {
         let moment_of = |call: &CallSpan| (call.begin, call.end, call.client);
         let content_of = |call| self.events_of(call).map(|event| packer.content_of(&event));
 
-        let mut moments = self
+        let (mut first, mut contents) = (None::<&CallSpan>, Vec::new());
+        for calls in self
             .calls
-            .chunk_by(|one, next| moment_of(one) == moment_of(next));
-        moments.any(|calls| {
-            calls.len() > 1 && BTreeSet::from_iter(calls.iter().map(content_of)).len() < calls.len()
-        })
+            .chunk_by(|one, next| moment_of(one) == moment_of(next))
+        {
+            let earlier = calls
+                .iter()
+                .filter(|it| first.is_none_or(|first| it.place < first.place));
+            contents.clear();
+            contents.extend(earlier.map(|it| (content_of(it), it)));
+            contents.sort_unstable_by(|one, other| {
+                (&one.0, one.1.place).cmp(&(&other.0, other.1.place))
+            });
+
+            let repeats = contents.windows(2).filter(|both| both[0].0 == both[1].0);
+            first = repeats
+                .map(|both| both[1].1)
+                .min_by_key(|it| it.place)
+                .or(first);
+        }
+        first.copied()
     }
 }
 

@@ -15,14 +15,16 @@ use crate::{Operation, Outcome, ReadOptions, WriteFormat};
 fn packs(text: &str, format: Format) -> bool {
     let path = Path::new("history");
     let stream = Stream {
-        path,
-        format,
         reading: &ReadOptions::default(),
         batch_records: 32,
     };
-    let Ok(Some(packed)) = stream.pack(Box::new(text.as_bytes()), Box::new(|_| true)) else {
+    let (decoding, words) = (formats::Decoding::default(), Vocabulary::default());
+    let contents = decoding.open(text.as_bytes(), format, &words);
+    let Ok(Some(packer)) = contents.and_then(|it| stream.pack(it, words, &|_| true)) else {
         return false;
     };
+    let mut packed = packer.finish();
+    decoding.finish(&mut packed.outline, path, format);
 
     let whole = formats::read(text.as_bytes(), path, format).unwrap();
     let unpacked = packed.excerpt(packed.pairs().to_vec());

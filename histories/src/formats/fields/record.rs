@@ -132,6 +132,15 @@ impl<'a> RowFields<'a> {
         }
     }
 
+    /// Drops an end that a recorder has never set.
+    pub(super) fn drop_unset_end(&mut self) {
+        if let (Some(start), Some(end)) = (self.get(Field::Start), self.get(Field::End))
+            && times::is_unset_end(&start.value, &end.value)
+        {
+            self.take(Field::End);
+        }
+    }
+
     #[inline(always)]
     pub(super) fn take(&mut self, role: Field) -> Option<Value> {
         self.take_if(role, |_| true)
@@ -180,11 +189,19 @@ impl<'a> RowFields<'a> {
 
     /// Takes apart what names an operation and holds its parts, such as `{"Put":{"key":1}}` or
     /// `{"type":"put","key":1}`; its name.
-    fn open_operation(&mut self, fields: BTreeMap<String, Value>) -> Option<Value> {
+    fn open_operation(&mut self, mut fields: BTreeMap<String, Value>) -> Option<Value> {
         if has_role(&fields, &[Field::Op, Field::Type]) {
             self.add_nested(fields);
             return self.take(Field::Op).or_else(|| self.take(Field::Type));
         }
+        // A command with its arguments, such as `{"args":["SET","x","1"]}`.
+        let mut commands = fields.extract_if(.., |name, it| !is_known(name) && is_command(it));
+        if let Some((_, Value::List(mut all))) = commands.next() {
+            let name = all.remove(0).to_text();
+            self.add_nested(fields);
+            return Some(self.add_call(&name, all));
+        }
+
         let mut fields = fields.into_iter();
         let (Some((name, inner)), None) = (fields.next(), fields.next()) else {
             return None;
@@ -219,7 +236,7 @@ impl<'a> RowFields<'a> {
                 f = self.open_operation(inner);
             }
             while let Some(Value::Map(inner)) =
-                self.take_if(role, |value| is_operation(value, f.is_some()))
+                self.take_if(role, |value| is_operation(value, role, f.is_some()))
             {
                 self.add_nested(inner);
                 f = f.or_else(|| self.take(Field::Op).or_else(|| self.take(Field::Type)));
@@ -423,15 +440,24 @@ pub fn is_cas(f: &str) -> bool {
         && (f == "cas" || objects::canonical_name(&["cas"], f).is_some())
 }
 
-/// Whether an object holds an operation with parts of its own; one that is named already has a
-/// key in there.
-fn is_operation(value: &Value, is_named: bool) -> bool {
-    use Field::{Key, New, Old, Op, Type};
+/// Whether an object in a field with this role holds the parts of an operation. If that is named already,
+/// the object may be a value itself, unless it is the input, or has a key or an expected value.
+fn is_operation(value: &Value, role: Field, is_named: bool) -> bool {
+    use Field::{Input, Key, New, Old, Op, Type};
+    let Some(fields) = value.as_map() else {
+        return false;
+    };
+    if !is_named {
+        return has_role(fields, &[Op, Type]);
+    }
+
     let is_part = |role| matches!(role, Some(Key | Field::Value | Old | New | Op | Type));
-    value.as_map().is_some_and(|fields| match is_named {
-        true => has_role(fields, &[Key]) && fields.keys().all(|it| is_part(Field::named(it))),
-        false => has_role(fields, &[Op, Type]),
-    })
+    let is_input = role == Input && has_role(fields, &[Field::Value, New]);
+    (is_input || has_role(fields, &[Key, Old])) && fields.keys().all(|it| is_part(Field::named(it)))
+}
+
+fn is_command(value: &Value) -> bool {
+    matches!(value.as_list(), Some([Value::Text(name), ..]) if is_known(name))
 }
 
 /// Whether an object is the variant of an enum that is an operation.

@@ -11,7 +11,7 @@ use self::OptionKind::{
 };
 use super::questions::VALUES_MAX;
 use super::{Column, CompletedOp, completed_ops};
-use crate::formats::ambiguity::field_flag;
+use crate::formats::ambiguity::field_answer;
 use crate::formats::fields::{RecordSet, is_cas, micro_name};
 use crate::formats::lifetime;
 use crate::formats::own_operations::unmasked;
@@ -19,7 +19,7 @@ use crate::formats::pairs::PairedRecords;
 use crate::formats::times::{self, RawTime};
 use crate::objects::{self, LEASE, QUEUE, READERS_WRITER_LOCK, canonical_name, is_query};
 use crate::synonyms::{self, normalize};
-use crate::{OpenQuestion, Value, escape};
+use crate::{Answer, Choice, Kind, Question, Value};
 
 /// The effect of an option. `words.txt` has the names of each kind.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl<'a> OptionField<'a> {
 
     /// The question about the field, if it may change this verdict in a way that no other question
     /// covers.
-    pub(super) fn question(&self, is_valid: bool, file: &OptionContext) -> Option<OpenQuestion> {
+    pub(super) fn question(&self, is_valid: bool, file: &OptionContext) -> Option<Question> {
         if !self.may_change(is_valid, file) {
             return None;
         }
@@ -128,8 +128,8 @@ impl<'a> OptionField<'a> {
         let tried = self.checkable_meaning(is_valid, file);
         // A number of permits means nothing to a plain lock, so trying it settles nothing.
         let is_open_ended = tried.is_empty() || self.kind == Permits;
-        let answers = [field_flag(name, "none")].into_iter().chain(tried);
-        Some(OpenQuestion::new(topic, answers).limited_to(is_valid, is_open_ended))
+        let answers = [field_answer(name, "none")].into_iter().chain(tried);
+        Some(Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
 
     fn may_change(&self, is_valid: bool, file: &OptionContext) -> bool {
@@ -151,15 +151,15 @@ impl<'a> OptionField<'a> {
         !normalize(self.column.name).contains("prio")
     }
 
-    /// The flags of the readings in which a checker takes the option into account.
-    fn checkable_meaning(&self, is_valid: bool, file: &OptionContext) -> Vec<String> {
-        let field = |meaning| vec![field_flag(self.column.name, meaning)];
+    /// The answers for the readings in which a checker takes the option into account.
+    fn checkable_meaning(&self, is_valid: bool, file: &OptionContext) -> Vec<Answer> {
+        let field = |meaning| vec![field_answer(self.column.name, meaning)];
         match self.kind {
             _ if file.has_own_operations => Vec::new(),
             Permits => field("value"),
             Expiry if !is_valid && !file.ops.iter().any(sees_expiry) => field("expiry"),
             Condition if self.holds_written_values(file) => field("condition"),
-            WeakRead => self.doubt_flags(),
+            WeakRead => self.doubt_answers(),
             _ => Vec::new(),
         }
     }
@@ -203,15 +203,15 @@ impl<'a> OptionField<'a> {
     }
 
     /// One reading, in which all weak reads have an unknown outcome.
-    fn doubt_flags(&self) -> Vec<String> {
+    fn doubt_answers(&self) -> Vec<Answer> {
         let mut values: BTreeSet<String> = self.uses.iter().map(|it| it.1.to_text()).collect();
         if values.len() > VALUES_MAX {
             values = BTreeSet::from(["*".to_owned()]);
         }
 
         let name = self.column.name;
-        let flag = |value| escape::shell_flag("--outcome", format!("{name}:{value}=info"));
-        vec![Vec::from_iter(values.iter().map(flag)).join(" ")]
+        let doubt = |value| Choice::Outcome(format!("{name}:{value}"), Kind::Info);
+        vec![values.iter().map(doubt).collect()]
     }
 
     /// Whether a read returned a value after all writes of it may have expired.
@@ -252,7 +252,7 @@ impl<'a> OptionField<'a> {
 pub(in crate::formats) fn expiry_question(
     pairs: &PairedRecords,
     parsed: &RecordSet,
-) -> Option<OpenQuestion> {
+) -> Option<Question> {
     let ops = completed_ops(pairs);
     let may_have_expired = OptionContext::new(&ops, parsed).lasts(parsed.lifetime?);
     if !may_have_expired || !ops.iter().any(sees_expiry) {
@@ -260,7 +260,7 @@ pub(in crate::formats) fn expiry_question(
     }
 
     let topic = "when keys expired, which is not checked; a model can allow for that (--model)";
-    Some(OpenQuestion::new(topic, [""; 0]).limited_to(false, true))
+    Some(Question::without_answers(topic, false))
 }
 
 /// The kinds of option that a field may be, by the parts of its name.

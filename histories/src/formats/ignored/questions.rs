@@ -9,14 +9,13 @@ use std::collections::{BTreeSet, HashSet};
 use super::FieldPattern::{self, Descriptive, Label, Unexplained};
 use super::options::{OptionContext, OptionField};
 use super::{Column, CompletedOp, FieldProfile, columns, completed_ops, count_by_name, gather};
-use crate::escape::shell_flag;
-use crate::formats::ambiguity::{field_flag, field_flags};
+use crate::formats::ambiguity::{field_answer, fields_answer};
 use crate::formats::fields::{Field, RecordSet, micro_name};
 use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count, may_be_results};
 use crate::formats::pairs::PairedRecords;
 use crate::formats::times::{UNIT, parse_time};
 use crate::objects::{KV, canonical_name};
-use crate::{History, OpenQuestion, Value};
+use crate::{Answer, Choice, History, Kind, Question, Value};
 
 /// The most fields that are described or joined to a key, and the most values of a field that are
 /// tried one by one.
@@ -38,8 +37,8 @@ struct FileFacts<'a> {
 /// A field that may change the verdict.
 struct OpenField<'a> {
     column: &'a Column<'a>,
-    /// The flag for each meaning that is tried.
-    flags: Vec<String>,
+    /// The answer for each meaning that is tried.
+    answers: Vec<Answer>,
 }
 
 fn is_no(value: &Value) -> bool {
@@ -58,41 +57,41 @@ impl<'a> FieldProfile<'a> {
             false => pattern == Unexplained || is_option || may_be_result,
         };
 
-        let field = |meaning| field_flag(column.name, meaning);
+        let field = |meaning| field_answer(column.name, meaning);
         let is_key = self.may_be_key(pattern, is_valid, file);
-        let mut flags = Vec::from_iter(is_key.then(|| field("key")));
-        flags.extend(self.may_be_amount(pattern).then(|| field("amount")));
+        let mut answers = Vec::from_iter(is_key.then(|| field("key")));
+        answers.extend(self.may_be_amount(pattern).then(|| field("amount")));
         if may_be_result {
-            flags.push(field("result"));
+            answers.push(field("result"));
         }
         if may_matter {
-            flags.extend(self.condition_flag(is_valid, file));
+            answers.extend(self.condition_answer(is_valid, file));
         }
         if may_matter && is_valid {
-            flags.extend(self.refusal_flags());
+            answers.extend(self.refusal_answers());
         }
         if may_matter && !is_valid {
-            flags.extend(self.excuse_flags(is_option, file));
+            answers.extend(self.excuse_answers(is_option, file));
         }
 
-        if flags.is_empty() {
+        if answers.is_empty() {
             return None;
         }
-        Some(OpenField { column, flags })
+        Some(OpenField { column, answers })
     }
 
     /// The meanings that would explain a violation: an expiry, or calls without an effect.
-    fn excuse_flags(&self, is_option: bool, file: &FileFacts) -> Vec<String> {
-        let mut flags = Vec::new();
+    fn excuse_answers(&self, is_option: bool, file: &FileFacts) -> Vec<Answer> {
+        let mut answers = Vec::new();
         if self.may_be_expiry(file) {
-            flags.push(field_flag(self.column.name, "expiry"));
+            answers.push(field_answer(self.column.name, "expiry"));
         }
         if self.may_cast_doubt(file) {
             let refusals = self.column.values.iter().filter(|value| is_no(value));
-            flags.extend(refusals.map(|value| self.outcome_flag(&value.to_text(), "fail")));
-            flags.extend(self.doubt_flags(is_option));
+            answers.extend(refusals.map(|value| self.outcome_answer(&value.to_text(), Kind::Fail)));
+            answers.extend(self.doubt_answers(is_option));
         }
-        flags
+        answers
     }
 
     /// Whether the field may have forbidden an update. Jepsen's suites also pass modes, and keys that
@@ -115,8 +114,8 @@ impl<'a> FieldProfile<'a> {
         self.column.all(|value| !has_digits(value))
     }
 
-    /// Flags that say that the field is a condition, and that it should have stopped the update.
-    fn refusal_flags(&self) -> Vec<String> {
+    /// Answers that say that the field is a condition, and that it should have stopped the update.
+    fn refusal_answers(&self) -> Vec<Answer> {
         let updates = self.cells().filter(|(op, _)| !op.is_query);
         let values: BTreeSet<&Value> = updates.map(|(_, value)| value).collect();
         let mut values: Vec<String> = values.iter().map(|value| value.to_text()).collect();
@@ -125,7 +124,9 @@ impl<'a> FieldProfile<'a> {
         }
 
         let tried = values.iter().take(VALUES_MAX);
-        tried.map(|it| self.outcome_flag(it, "fail")).collect()
+        tried
+            .map(|it| self.outcome_answer(it, Kind::Fail))
+            .collect()
     }
 
     fn is_answer(&self) -> bool {
@@ -215,7 +216,7 @@ impl<'a> FieldProfile<'a> {
     }
 
     /// A field of writes that holds written values may be the value that they expect, or replaced.
-    fn condition_flag(&self, is_valid: bool, file: &FileFacts) -> Option<String> {
+    fn condition_answer(&self, is_valid: bool, file: &FileFacts) -> Option<Answer> {
         let (column, f) = (self.column, &self.cells().next()?.0.begin.f);
         if self.is_on_queries || micro_name(f) != Some("w") {
             return None;
@@ -223,15 +224,15 @@ impl<'a> FieldProfile<'a> {
 
         let holds_values = column.all(|it| file.written.contains(it));
         if column.name.ends_with(".answer") {
-            return holds_values.then(|| shell_flag("--op", format!("{f}=swap")));
+            return holds_values.then(|| Choice::operation(f, "swap").into());
         }
         // Of two writes that expect the same version, one must fail, even if nobody reads them.
         let may_be_broken = is_valid && self.is_reused();
-        (holds_values || may_be_broken).then(|| field_flag(column.name, "condition"))
+        (holds_values || may_be_broken).then(|| field_answer(column.name, "condition"))
     }
 
-    /// Flags that make the outcome unknown for the calls with one value, or with any.
-    fn doubt_flags(&self, is_option: bool) -> Vec<String> {
+    /// Answers that make the outcome unknown for the calls with one value, or with any.
+    fn doubt_answers(&self, is_option: bool) -> Vec<Answer> {
         let values = &self.column.values;
         // A count on a write is a version or a limit, and does not say that the write was refused.
         let is_count = self.column.all(|it| matches!(it, Value::Int(1..100)));
@@ -242,11 +243,11 @@ impl<'a> FieldProfile<'a> {
         let each = values.iter().filter(is_tried).map(|it| it.to_text());
         let tries_any = may_refuse && has_many || !self.is_on_updates && values.len() > 1;
         let all = each.chain(tries_any.then(|| "*".to_owned()));
-        all.map(|it| self.outcome_flag(&it, "info")).collect()
+        all.map(|it| self.outcome_answer(&it, Kind::Info)).collect()
     }
 
-    fn outcome_flag(&self, value: &str, kind: &str) -> String {
-        shell_flag("--outcome", format!("{}:{value}={kind}", self.column.name))
+    fn outcome_answer(&self, value: &str, kind: Kind) -> Answer {
+        Choice::Outcome(format!("{}:{value}", self.column.name), kind).into()
     }
 }
 
@@ -283,9 +284,9 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
         let mut open: Vec<OpenField> = open.collect();
         let about_options = ask_about_options(&options, is_valid, &context, &mut open);
         if !open.is_empty() {
-            history.questions.push(ask_about(&open, is_valid, history));
+            history.ask(ask_about(&open, is_valid, history));
         }
-        history.questions.extend(about_options);
+        about_options.into_iter().for_each(|it| history.ask(it));
         if !file.has_keys {
             history.may_be_keys = key_fields(&open).map(str::to_owned).collect();
         }
@@ -299,15 +300,15 @@ fn ask_about_options(
     is_valid: bool,
     context: &OptionContext,
     open: &mut Vec<OpenField>,
-) -> Vec<OpenQuestion> {
+) -> Vec<Question> {
     let mut questions = Vec::new();
     for option in options {
         let Some(mut question) = option.question(is_valid, context) else {
             continue;
         };
         for field in open.extract_if(.., |it| it.column.name == option.column.name) {
-            let new = field.flags.into_iter();
-            let new: Vec<String> = new.filter(|it| !question.answers.contains(it)).collect();
+            let new = field.answers.into_iter();
+            let new: Vec<Answer> = new.filter(|it| !question.answers.contains(it)).collect();
             question.answers.extend(new);
         }
         questions.push(question);
@@ -340,20 +341,20 @@ fn is_settled(name: &str, meanings: &Meanings) -> bool {
 }
 
 fn key_fields<'a>(open: &[OpenField<'a>]) -> impl Iterator<Item = &'a str> {
-    let is_key = |it: &&OpenField| it.flags.contains(&field_flag(it.column.name, "key"));
+    let is_key = |it: &&OpenField| it.answers.contains(&field_answer(it.column.name, "key"));
     let tried = open.iter().take(FIELDS_MAX);
     tried.filter(is_key).map(|it| it.column.name)
 }
 
 /// The question for one verdict. Each answer gives one field a meaning, or makes several the key.
-fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> OpenQuestion {
+fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> Question {
     let client = history.may_be_clients.iter().flatten().next();
     let harmless = |name| match client.is_some_and(|it| it == name) {
         true => (name, "client"),
         false => (name, "none"),
     };
     // An answer also says that all fields but `explained` are harmless.
-    let answer = |explained: &[&str], flags: &str| {
+    let answer = |explained: &[&str], own: &Answer| {
         let names = open.iter().map(|it| it.column.name);
         let mut others: Vec<_> = names
             .filter(|it| !explained.contains(it))
@@ -365,17 +366,18 @@ fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> OpenQuest
             others.retain(|(_, meaning)| *meaning != "none");
             others.push((ALL_FIELDS, "none"));
         }
-        format!("{} {flags}", field_flags(others)).trim().to_owned()
+        fields_answer(others).and(own)
     };
 
-    let mut answers = vec![answer(&[], "")];
-    for OpenField { column, flags, .. } in open {
-        answers.extend(flags.iter().map(|it| answer(&[column.name], it)));
+    let mut answers = vec![answer(&[], &Answer::default())];
+    for field in open {
+        let own = field.answers.iter();
+        answers.extend(own.map(|it| answer(&[field.column.name], it)));
     }
     let keys: Vec<&str> = key_fields(open).collect();
-    let all_keys = field_flags(keys.iter().map(|it| (*it, "key")));
+    let all_keys = fields_answer(keys.iter().map(|it| (*it, "key")));
     answers.extend((keys.len() > 1).then(|| answer(&keys, &all_keys)));
-    answers.sort_by_key(|it| it.contains("=info"));
+    answers.sort_by_key(Answer::casts_doubt);
 
     let hint = match is_valid {
         true => "fail: it is a condition, and such calls should have had no effect",
@@ -387,5 +389,5 @@ fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> OpenQuest
         .map(|field| field.column.describe());
     let names = described.collect::<Vec<_>>().join(", ");
     let topic = format!("the meaning of {names} (none: it changes nothing; {hint})");
-    OpenQuestion::new(topic, answers).limited_to(is_valid, false)
+    Question::new(topic, answers).limited_to(is_valid, false)
 }

@@ -10,7 +10,10 @@ use crate::formats::calls::CallSpan;
 use crate::formats::fields::OpRecord;
 use crate::formats::source::ParseResult;
 use crate::formats::times::{RawTime, event_time};
-use crate::{History, Kind, OpenQuestion};
+use crate::{Choice, History, Kind, Question};
+
+const BY_LINES: Choice = Choice::Order(RealOrder::Lines);
+const BY_TIMES: Choice = Choice::Order(RealOrder::Times);
 
 /// All that decides the position of an event.
 #[derive(Clone, Copy)]
@@ -93,17 +96,14 @@ impl EventLog<'_> {
         if evidence.is_indexed && !is_declared {
             if !self.lacks_times && !times.is_sorted() && self.count_joins() > 0 {
                 let topic = "whether `index` counts the events as they happened (file), or the lines of joined logs (time)";
-                history
-                    .questions
-                    .push(OpenQuestion::new(topic, ["--order file", "--order time"]));
+                history.ask(Question::new(topic, [BY_LINES, BY_TIMES]));
             }
             return arrangement;
         }
         if self.lacks_times || times.clone().all(|time| time == 0) {
             if !times.filter(|time| *time > 0).is_sorted() {
                 let topic = "whether the order of the lines is real: some have no time, and other times go back";
-                let question = OpenQuestion::new(topic, ["--order file"]);
-                history.questions.push(question.limited_to(false, true));
+                history.ask(Question::new(topic, [BY_LINES]).limited_to(false, true));
             }
             return arrangement;
         }
@@ -127,24 +127,27 @@ impl EventLog<'_> {
         }
 
         // Lines that are sorted by time are the cheapest guess.
-        if step_back.is_none() {
-            let has_ties =
-                self.has_ties(&arrangement.positions) || evidence.has_mixed_resolutions();
-            if !has_ties || evidence.ties() == Ties::Guessed {
-                history.open_order.is_guessed = has_ties;
-                return arrangement;
-            }
+        let has_ties = step_back.is_some()
+            || self.has_ties(&arrangement.positions)
+            || evidence.has_mixed_resolutions();
+        if !has_ties {
+            return arrangement;
+        }
+        if step_back.is_none() && evidence.ties() == Ties::Guessed {
+            history.open_order.is_guessed = true;
+        } else if let Some(arranged) = self.arrange_as_calls(evidence, history) {
+            // Events that form no calls are refused later, with their lines.
+            arrangement = arranged;
         }
 
-        // Events that form no calls are refused later, with their lines.
-        let arranged = self.arrange_as_calls(evidence, history);
         if is_sorted && !is_declared {
             let topic = "whether events with equal times happened in the order of their lines (file), \
                                  or may have had any order (time)";
-            history.open_order.doubt_about_lines =
-                Some(OpenQuestion::new(topic, ["--order file", "--order time"]));
+            let question = Question::new(topic, [BY_LINES, BY_TIMES]);
+            history.open_order.doubt_about_lines = Some((&question).into());
+            history.open_order.about_lines = Some(question);
         }
-        arranged.unwrap_or(arrangement)
+        arrangement
     }
 
     fn marks(&self) -> impl Iterator<Item = Mark> + Clone {
@@ -172,9 +175,22 @@ impl EventLog<'_> {
             .add_note("the lines are not in the order of their times, so they were sorted by time");
         if !is_declared {
             let topic = "whether the clients' clocks agree (time), or the order of the lines is real (file)";
-            let question = OpenQuestion::new(topic, ["--order time", "--order file"]);
-            history.questions.push(question.limited_to(false, false));
+            let mut question = Question::new(topic, [BY_TIMES, BY_LINES]);
+            if !self.may_be_written_at_once() {
+                question = question.limited_to(false, false);
+            }
+            history.ask(question);
         }
+    }
+
+    /// Whether each line may have been written before its client next read the clock. Only then can the
+    /// lines show a violation that the times hide: others were buffered.
+    fn may_be_written_at_once(&self) -> bool {
+        let (mut latest, mut before_last_line) = (0, FxHashMap::default());
+        self.marks().filter(|it| it.client.is_some()).all(|it| {
+            latest = it.time.max(latest);
+            before_last_line.insert(it.client, latest) <= Some(it.time)
+        })
     }
 
     /// Counts the places where a new log begins, by the client and the time of each event.

@@ -7,13 +7,17 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::Slack;
 use crate::formats::calls::CallSpan;
 
+/// Threads that share a name would have overlapped in one of so many calls that outlast their tick.
+const CALLS_WITHOUT_OVERLAP: usize = 100;
+
 #[derive(Default)]
 pub(super) struct Turns {
     /// By their times and clients.
     turns: Vec<Turn>,
     /// Whether a client had two calls open at once.
     pub(super) has_overlaps: bool,
-    /// Whether some calls are shorter than a tick, or overlap by no more than rounding explains.
+    /// Whether some calls are shorter than a tick, or overlap by no more than rounding explains, and too
+    /// few are longer.
     may_hide_overlaps: bool,
 }
 
@@ -54,6 +58,7 @@ impl Turns {
         let mut shared_names = FxHashSet::default();
         let mut ordered_by_lines = FxHashSet::default();
         let mut are_lines_mixed = false;
+        let mut visible_calls = 0;
         for (call, begun) in calls.iter().zip(0..) {
             let Some(client) = call.client else { continue };
             let Some(ended) = last_calls.insert(client, begun) else {
@@ -61,6 +66,7 @@ impl Turns {
             };
             let last = &calls[ended as usize];
             are_lines_mixed |= last.place > call.place;
+            visible_calls += usize::from(!is_short(call, slack));
             let Some(end) = last.end.filter(|end| *end >= call.begin) else {
                 continue;
             };
@@ -89,6 +95,7 @@ impl Turns {
         }
 
         found.has_overlaps = !shared_names.is_empty();
+        found.may_hide_overlaps &= visible_calls < CALLS_WITHOUT_OVERLAP;
         found.turns.retain(|it| !shared_names.contains(&it.client));
         if are_lines_mixed {
             found
@@ -124,6 +131,38 @@ impl Turns {
                 let begun = &mut calls[turn.begun as usize];
                 begun.begin = turn.time;
                 begun.takes_turn = !is_tied(tick) || wins_tie(turn.client);
+            }
+        }
+    }
+
+    /// Ranks the turns of each tick by their lines. A client writes its line between its calls, so if all
+    /// share one file, a correct system has an order that fits this guess.
+    pub(super) fn follow_lines(&self, calls: &mut [CallSpan]) {
+        let are_written_at_starts = {
+            let mut ticks = calls.chunk_by(|one, other| one.begin == other.begin);
+            let mut latest = None;
+            ticks.all(|tick| {
+                let places = || tick.iter().map(|it| it.place);
+                std::mem::replace(&mut latest, places().max()) < places().min()
+            })
+        };
+
+        for tick in self.ticks().filter(|tick| is_tied(tick)) {
+            let line_of = |turn: &Turn| match are_written_at_starts {
+                true => calls[turn.begun as usize].place,
+                false => calls[turn.ended as usize].place,
+            };
+            let mut lines = Vec::from_iter(tick.iter().map(|it| (line_of(it), it.begun)));
+            lines.sort_unstable();
+
+            for (rank, (_, begun)) in lines.into_iter().enumerate() {
+                calls[begun as usize].turn_rank = rank.try_into().unwrap_or(u16::MAX);
+            }
+            // The calls of a session stay in their order, wherever their lines are.
+            for both in tick.windows(2).filter(|it| it[0].client == it[1].client) {
+                let earlier = calls[both[0].begun as usize].turn_rank;
+                let later = &mut calls[both[1].begun as usize].turn_rank;
+                *later = earlier.max(*later);
             }
         }
     }

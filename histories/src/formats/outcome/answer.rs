@@ -10,10 +10,10 @@ use super::status_words::{
 use super::{Meanings, PendingAnswer};
 use crate::formats::ambiguity;
 use crate::formats::fields::RecordPart::End;
-use crate::formats::fields::{Field, IgnoredFields, is_cas};
+use crate::formats::fields::{Field, IgnoredFields, OpRecord, is_cas};
 use crate::formats::pairs::PairedRecords;
 use crate::formats::source::ParseResult;
-use crate::objects::{canonical_name, is_known};
+use crate::objects::{canonical_name, is_known, is_query};
 use crate::synonyms::normalize;
 use crate::{Kind, Value};
 
@@ -72,6 +72,12 @@ fn may_hold_status(value: &Value, is_answer: bool) -> bool {
         Value::Text(text) => is_answer && may_be_status(text),
         _ => matches!(value, Value::Map(_)),
     }
+}
+
+/// Whether an operation that writes nothing has an empty text for its value, as Go prints an unset field.
+fn has_unused_value(record: &OpRecord) -> bool {
+    record.value.as_ref().and_then(Value::as_text) == Some("")
+        && (is_query(&record.f) || canonical_name(&["delete"], &record.f).is_some())
 }
 
 fn in_small_letters(f: &str) -> Cow<'_, str> {
@@ -141,7 +147,7 @@ impl AnswerStyle {
     pub(super) fn observe(&mut self, pairs: &PairedRecords, meanings: &Meanings) {
         self.rules.numbers = self.number_answers.observe(pairs, meanings);
         for record in pairs.records.iter().filter(|it| !it.is_nemesis()) {
-            if record.part != End {
+            if record.part != End && !has_unused_value(record) {
                 self.rules.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
                 record
                     .value
@@ -340,9 +346,15 @@ impl AnswerStyle {
                     names.join(", ")
                 )));
             }
-            let Some(wrapped) = wrapped else {
+            let Some(mut wrapped) = wrapped else {
                 return Ok(Kind::Ok);
             };
+            // `{"swapped":true}` is the whole answer of a cas.
+            let is_yes =
+                |it: &StatusField| it.kind == StatusKind::Ok && it.value == Value::Bool(true);
+            if is_cas(f) && wrapped.name.is_none() && wrapped.statuses.iter().any(is_yes) {
+                wrapped.value = Value::Bool(true);
+            }
             self.value_field = self.value_field.take().or(wrapped.name);
             *answer = wrapped.value;
             // A read that also returns a version or a date is still a read.

@@ -12,7 +12,7 @@ use crate::formats::ambiguity::abbreviate;
 use crate::formats::fields::RecordPart::End;
 use crate::formats::fields::{OpRecord, is_cas, is_transaction};
 use crate::objects::{CAS_REGISTER, canonical_name, is_query};
-use crate::{History, Kind, OpenQuestion, Value};
+use crate::{History, Kind, Question, Value};
 
 /// Finds the bytes in an answer.
 type Decoder = fn(&Value) -> Option<Vec<u8>>;
@@ -175,8 +175,7 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
              was written; decode them first, or compare them as they are with --as-written",
             abbreviate(strange)
         );
-        let question = OpenQuestion::new(topic, [""; 0]);
-        history.questions.push(question.limited_to(false, true));
+        history.ask(Question::without_answers(topic, false));
     }
 }
 

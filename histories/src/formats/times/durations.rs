@@ -3,29 +3,25 @@
 //! Both numbers are rounded, so their sum can lose a tick: a call from 104.9 to 107.8 is logged as 104 and
 //! 2. The other end is therefore the furthest time that the clock can have shown.
 
-use rustc_hash::{FxHashMap, FxHashSet};
-
-use super::{Clock, RawTime, SCALES, UNIT, decimals, parse_time, unit_of_field};
+use super::duration_unit::unit_beside;
+use super::resolution::TimedCall;
+use super::{Clock, RawTime, UNIT, decimals, parse_time};
 use crate::Value;
-use crate::formats::ambiguity;
 use crate::formats::fields::OpRecord;
 use crate::formats::source::ParseResult;
-
-/// With fewer calls, a common factor of their times may be chance, or the taste of their author.
-const CALLS_FOR_STEP_MIN: usize = 16;
 
 /// How long something took, as it is written.
 #[derive(Clone, Debug)]
 pub(in crate::formats) struct RawDuration {
-    number: f64,
+    pub(in crate::formats) number: f64,
     /// What its last digit counts.
     tick: f64,
     /// The nanoseconds of the unit that is written after it, or 0.
     own_unit: u32,
     /// The field that says it.
-    name: String,
+    pub(super) name: String,
     /// Of how many seconds the times beside it are multiples, if a name says it.
-    scale: Option<f64>,
+    pub(super) scale: Option<f64>,
 }
 
 impl RawDuration {
@@ -88,148 +84,53 @@ pub(super) struct Durations {
     pub(super) note: Option<String>,
     /// How far a computed time may be from the one that the clock has shown.
     pub(super) slack: RawTime,
+    pub(super) suspected_step: RawTime,
     pub(super) are_from_ends: bool,
 }
 
 /// Gives each call with a duration its other end.
 pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Durations> {
-    let (scale, note) = unit_beside(records, clock)?;
-    let to_time = |number: f64| (number * scale * UNIT as f64).round().clamp(0.0, 1e30) as RawTime;
     if with_durations(records).next().is_none() {
         return Ok(Durations::default());
     }
-
-    let [clock_step, duration_step] = find_steps(records, clock, &to_time);
-    let tick = clock.resolution.finest_tick().max(clock_step);
-    let lasting = with_durations(records).filter(|(_, it)| it.number > 0.0);
-    let has_spans = FxHashSet::from_iter(lasting.map(|(record, _)| record.client));
-    let mut roundings = FxHashMap::default();
-    for (record, duration) in with_durations(records) {
-        // Zeros have lost their decimals by now. Those of the times in their unit stand in.
-        let last_digit = if scale == 1.0 && !has_spans.contains(&record.client) {
-            tick
-        } else {
-            to_time(duration.tick)
-        };
-        let finest = roundings
-            .entry((record.client, duration.own_unit))
-            .or_insert(RawTime::MAX);
-        *finest = last_digit.max(duration_step).max(1).min(*finest);
-    }
-    let in_whole_ticks = |span: RawTime| (span + tick - 1) / tick * tick;
+    let (scale, note) = unit_beside(records, clock)?;
+    let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));
+    let ticks = clock.resolution.infer_ticks(&calls, scale == 1.0);
 
     let mut are_from_ends = false;
     for record in records {
-        let Some(duration) = &record.extras().duration else {
+        let Some(span) = timed_call(record, scale).map(|call| ticks.longest_span(&call)) else {
             continue;
         };
-        let span = in_whole_ticks(
-            to_time(duration.number) + roundings[&(record.client, duration.own_unit)],
-        );
         are_from_ends |= record.begin.is_none();
         record.begin = record.begin.or(record.end.map(|end| end - span));
         record.end = record.end.or(record.begin.map(|begin| begin + span));
     }
 
-    // A duration that was rounded up has gained what the others have lost.
-    let slack = 2 * in_whole_ticks(roundings.into_values().max().unwrap_or(0));
     Ok(Durations {
         scale,
         note,
-        slack,
+        slack: ticks.slack(),
+        suspected_step: ticks.suspected_step,
         are_from_ends,
     })
 }
 
-/// The steps of the times and of the durations, if these are coarser than their digits, such as
-/// milliseconds that are written as nanoseconds. A step is 0 if the file does not show one.
-fn find_steps(
+fn timed_call(record: &OpRecord, scale: f64) -> Option<TimedCall> {
+    let to_time = |number: f64| (number * scale * UNIT as f64).round().clamp(0.0, 1e30) as RawTime;
+    let duration = record.extras().duration.as_ref()?;
+    Some(TimedCall {
+        client: record.client,
+        time: record.begin.or(record.end)?,
+        duration: to_time(duration.number),
+        last_digit: to_time(duration.tick),
+        own_unit: duration.own_unit,
+    })
+}
+
+pub(super) fn with_durations(
     records: &[OpRecord],
-    clock: &Clock,
-    to_time: &dyn Fn(f64) -> RawTime,
-) -> [RawTime; 2] {
-    let spans = Vec::from_iter(with_durations(records).map(|(_, it)| to_time(it.number)));
-    let are_made_up = spans.iter().all(|span| *span == spans[0] && *span > 0);
-    if spans.len() < CALLS_FOR_STEP_MIN || are_made_up {
-        return [0, 0];
-    }
-
-    let times = Vec::from_iter(records.iter().filter_map(|it| it.begin.or(it.end)));
-    let gaps = times.windows(2).map(|both| (both[1] - both[0]).abs());
-    let of_times = gaps.fold(0, greatest_common_divisor);
-    let of_both = spans.into_iter().fold(of_times, greatest_common_divisor);
-
-    // Starts may also be regular because the calls are paced, but not to a thousandth of their gaps.
-    let has_equal_times = FxHashSet::from_iter(&times).len() < times.len();
-    if has_equal_times && of_times >= 1_000 * clock.resolution.finest_tick() {
-        return [of_times, of_both];
-    }
-    [of_both; 2]
-}
-
-fn greatest_common_divisor(mut one: RawTime, mut other: RawTime) -> RawTime {
-    while one != 0 {
-        (one, other) = (other % one, one);
-    }
-    other
-}
-
-/// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
-/// if not by a name.
-fn unit_beside(records: &[OpRecord], clock: &Clock) -> ParseResult<(f64, Option<String>)> {
-    let Some((record, duration)) = with_durations(records).next() else {
-        return Ok((1.0, None));
-    };
-    let time = record.begin.or(record.end).unwrap_or(0);
-    let of_times = duration.scale.or(match time.abs() / UNIT {
-        0..100_000_000 if !clock.has_fractions => None,
-        0..100_000_000_000 => Some(1.0),
-        100_000_000_000..100_000_000_000_000 => Some(1e-3),
-        100_000_000_000_000..100_000_000_000_000_000 => Some(1e-6),
-        _ => Some(1e-9),
-    });
-    match (unit_of_field(&duration.name), of_times) {
-        (Some(unit), Some(times)) => Ok((unit / times, None)),
-        // Small numbers beside each other have one unit.
-        (_, None) => Ok((1.0, None)),
-        (None, Some(times)) => {
-            let name = &duration.name;
-            if let Some((unit, fits)) = infer_unit(records, times) {
-                let note =
-                    format!("`{name}` counts {unit}: no other unit fits the times beside it");
-                return Ok((fits, Some(note)));
-            }
-            let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
-            let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
-            ambiguity::ask_meaning(record.place, &question, name, &units)
-        }
-    }
-}
-
-fn with_durations(records: &[OpRecord]) -> impl Iterator<Item = (&OpRecord, &RawDuration)> {
+) -> impl Iterator<Item = (&OpRecord, &RawDuration)> {
     let records = records.iter();
     records.filter_map(|it| Some((it, it.extras().duration.as_ref()?)))
-}
-
-/// The only unit in which operations fill a good part of the time until their client begins the next,
-/// and not more than that; as a multiple of that of the times, which have so many seconds.
-fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
-    let call = |(it, took): (&OpRecord, &RawDuration)| {
-        Some((
-            it.client?,
-            it.begin.or(it.end)? as f64 / UNIT as f64,
-            took.number,
-        ))
-    };
-    let mut calls: Vec<_> = with_durations(records).filter_map(call).collect();
-    calls.sort_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
-    let pairs = calls.windows(2).filter(|both| both[0].0 == both[1].0);
-    // A few may look like anything.
-    if pairs.clone().count() < 8 {
-        return None;
-    }
-    let parts = pairs.map(|both| both[0].2 / (both[1].1 - both[0].1).max(1e-9));
-    let most = parts.fold(0.0, f64::max);
-    let mut units = SCALES.iter().map(|(name, unit)| (*name, unit / times));
-    units.find(|(_, unit)| (0.03..2.0).contains(&(most * unit)))
 }

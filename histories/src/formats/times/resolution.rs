@@ -1,17 +1,30 @@
-//! The resolution of a file's times, by the digits that they are written with.
+//! The one place that infers how fine the times and durations of a file are.
+//!
+//! A value is at best as fine as its last digit. It is coarser if all values lie on a grid, such as milliseconds
+//! that are written as nanoseconds, or the 15.6 ms of Windows. But paced calls lie on a grid too. So a grid
+//! that the file does not prove to be the clock's is only suspected, and a verdict that rests on it is a question.
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{DECIMALS, RawTime, decimals};
-use crate::Value;
+use crate::{Process, Value};
 
 /// Programs leave out the zeros at the end of a number. It is no chance if this many times lack a digit.
 const TIMES_MIN: u32 = 8;
 
 /// Nor if one lacks as many digits as lie between seconds and milliseconds.
 const DIGITS_OF_UNIT: u8 = 3;
+
+/// With fewer calls, a common factor of their times may be chance, or the taste of their author.
+const CALLS_FOR_STEP_MIN: usize = 16;
+
+/// Nobody chooses a step that is no whole number of digits, so fewer times show one.
+const TIMES_FOR_ODD_STEP_MIN: usize = 6;
+
+/// Rounded times fit any grid whose step is less than so many of their last digits.
+const ODD_STEP_MIN: RawTime = 3;
 
 #[derive(Debug, Default)]
 pub(in crate::formats) struct Resolution {
@@ -26,6 +39,44 @@ struct Digits {
     times: u32,
 }
 
+/// A call with one time and a duration, in the unit of the times.
+pub(super) struct TimedCall {
+    pub(super) client: Option<Process>,
+    pub(super) time: RawTime,
+    pub(super) duration: RawTime,
+    /// What the last digit of its duration counts.
+    pub(super) last_digit: RawTime,
+    /// Durations that are written with different units have different digits.
+    pub(super) own_unit: u32,
+}
+
+/// The resolution of a file with durations.
+pub(super) struct Ticks {
+    clock: RawTime,
+    /// What a time may have lost by its digits, beyond the step of its clock.
+    lost_digit: RawTime,
+    /// That of the durations, for each client and unit.
+    roundings: FxHashMap<(Option<Process>, u32), RawTime>,
+    /// A longer step of the clock that may also be the pace of the calls, or 0.
+    pub(super) suspected_step: RawTime,
+}
+
+impl Ticks {
+    /// The most that the clock can have advanced during a call.
+    pub(super) fn longest_span(&self, call: &TimedCall) -> RawTime {
+        self.in_whole_ticks(call.duration + self.roundings[&(call.client, call.own_unit)])
+    }
+
+    /// By how much that may be too long. A duration that was rounded up has gained what the others have lost.
+    pub(super) fn slack(&self) -> RawTime {
+        2 * self.in_whole_ticks(self.roundings.values().copied().max().unwrap_or(0))
+    }
+
+    fn in_whole_ticks(&self, span: RawTime) -> RawTime {
+        (span + self.clock - 1) / self.clock * self.clock + self.lost_digit
+    }
+}
+
 impl Resolution {
     pub(in crate::formats) fn note(&mut self, client: Option<u64>, is_end: bool, time: &Value) {
         let digits = &mut self.clients.entry(client).or_default()[usize::from(is_end)];
@@ -34,13 +85,68 @@ impl Resolution {
         self.finest = self.finest.max(digits.most);
     }
 
-    pub(super) fn finest_tick(&self) -> RawTime {
-        tick_of(self.finest)
+    /// `have_one_unit` says that durations are written in the unit of the times.
+    pub(super) fn infer_ticks(&self, calls: &[TimedCall], have_one_unit: bool) -> Ticks {
+        let digit = tick_of(self.finest);
+        let mut times = Vec::from_iter(calls.iter().map(|it| it.time));
+        times.sort_unstable();
+        times.dedup();
+        let gaps = Vec::from_iter(times.windows(2).map(|both| both[1] - both[0]));
+
+        // The step that times and durations share is no pace.
+        let are_made_up = calls
+            .iter()
+            .all(|it| it.duration == calls[0].duration && it.duration > 0);
+        let has_evidence = calls.len() >= CALLS_FOR_STEP_MIN && !are_made_up;
+        let whole_step = gaps.iter().copied().fold(0, greatest_common_divisor);
+        let durations = calls.iter().map(|it| it.duration);
+        let shared_step = match has_evidence {
+            true => durations.fold(whole_step, greatest_common_divisor),
+            false => 0,
+        };
+        let mut ticks = Ticks {
+            clock: digit.max(shared_step),
+            lost_digit: 0,
+            roundings: FxHashMap::default(),
+            suspected_step: 0,
+        };
+
+        // A paced client never begins twice at one time. Nor are calls paced to a thousandth of their gaps.
+        let is_clocks = has_evidence && has_repeated_time(calls);
+        let is_exact = has_evidence && times.len() < calls.len() && whole_step >= 1_000 * digit;
+        let may_be_odd =
+            whole_step <= digit && times.len() >= TIMES_FOR_ODD_STEP_MIN && !are_made_up;
+        if is_exact || is_clocks && times.len() >= TIMES_FOR_ODD_STEP_MIN && whole_step > digit {
+            ticks.clock = whole_step;
+        } else if may_be_odd
+            && is_clocks
+            && let Some(step) = odd_step(&gaps, digit, Drift::Allowed)
+        {
+            (ticks.clock, ticks.lost_digit) = (step, digit);
+        } else if may_be_odd && let Some(step) = odd_step(&gaps, digit, Drift::None) {
+            ticks.suspected_step = step;
+        }
+
+        let lasting = calls.iter().filter(|it| it.duration > 0);
+        let has_spans = FxHashSet::from_iter(lasting.map(|it| it.client));
+        for call in calls {
+            // Zeros have lost their decimals by now. Those of the times in their unit stand in.
+            let last_digit = match have_one_unit && !has_spans.contains(&call.client) {
+                true => ticks.clock,
+                false => call.last_digit,
+            };
+            let finest = ticks.roundings.entry((call.client, call.own_unit));
+            let finest = finest.or_insert(RawTime::MAX);
+            *finest = last_digit.max(shared_step).max(1).min(*finest);
+        }
+        ticks
     }
 
-    /// The tick of each client that is coarser than others. `divisor` makes it a time of events.
+    /// The tick of each client whose times may be coarser than the finest digits of the file. `divisor` makes
+    /// it a time of events.
     pub(in crate::formats) fn coarse_clients(
         &self,
+        suspected_step: RawTime,
         divisor: RawTime,
     ) -> BTreeMap<Option<u64>, u64> {
         let is_coarse = |digits: &&Digits| {
@@ -51,8 +157,10 @@ impl Resolution {
 
         let mut ticks = BTreeMap::new();
         for (client, both) in &self.clients {
-            if let Some(fewest) = both.iter().filter(is_coarse).map(|it| it.most).min() {
-                ticks.insert(*client, (tick_of(fewest) / divisor).max(1) as u64);
+            let fewest = both.iter().filter(is_coarse).map(|it| it.most).min();
+            let tick = fewest.map_or(0, tick_of).max(suspected_step);
+            if tick > 0 {
+                ticks.insert(*client, (tick / divisor).max(1) as u64);
             }
         }
         ticks
@@ -61,4 +169,98 @@ impl Resolution {
 
 fn tick_of(decimals: u8) -> RawTime {
     RawTime::pow(10, (DECIMALS - decimals).into())
+}
+
+/// The largest power of ten of which all these times are multiples.
+pub(in crate::formats) fn decimal_tick(times: impl Iterator<Item = u64>) -> u64 {
+    let mut tick = 10_u64.pow(DECIMALS.into());
+    for time in times {
+        while time % tick != 0 {
+            tick /= 10;
+        }
+    }
+    tick
+}
+
+fn has_repeated_time(calls: &[TimedCall]) -> bool {
+    let mut latest = FxHashMap::default();
+    let mut named = calls.iter().filter(|it| it.client.is_some());
+    named.any(|it| latest.insert(it.client, it.time) == Some(it.time))
+}
+
+/// Whether the times of a long log may leave their grid, as they do while a clock is being adjusted.
+#[derive(Clone, Copy, PartialEq)]
+enum Drift {
+    None,
+    Allowed,
+}
+
+/// The longest step of a grid on which times with these gaps lie, if each was cut to a whole `digit`.
+fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
+    let shortest = *gaps
+        .iter()
+        .min()
+        .filter(|it| **it >= ODD_STEP_MIN * digit)?;
+    let (mut least, mut most) = (shortest - digit, shortest + digit);
+    let (mut distance, mut steps) = (0, 0);
+    for &gap in gaps {
+        // A long pause fits several numbers of steps, and shows nothing.
+        let (fewest, more) = ((gap - digit) / most + 1, (gap + digit - 1) / least);
+        if drift == Drift::Allowed || fewest < more {
+            (distance, steps) = (0, 0);
+        }
+        if fewest < more {
+            continue;
+        }
+
+        (distance, steps) = (distance + gap, steps + fewest);
+        least = least.max((distance - digit) / steps);
+        most = most.min((distance + digit) / steps);
+        if least >= most {
+            return None;
+        }
+    }
+    Some(most)
+}
+
+fn greatest_common_divisor(mut one: RawTime, mut other: RawTime) -> RawTime {
+    while one != 0 {
+        (one, other) = (other % one, one);
+    }
+    other
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::UNIT;
+    use super::*;
+
+    /// The certain and the suspected step of one client's clock, in its unit.
+    fn steps(times: impl IntoIterator<Item = RawTime>) -> (RawTime, RawTime) {
+        let calls = times.into_iter().zip(0..).map(|(time, number)| TimedCall {
+            client: Some(Process::Client(0)),
+            time: time * UNIT,
+            duration: 1_000_000 * (1 + number % 7),
+            last_digit: 1_000_000,
+            own_unit: 0,
+        });
+        let ticks = Resolution::default().infer_ticks(&Vec::from_iter(calls), true);
+        (ticks.clock / UNIT, ticks.suspected_step / UNIT)
+    }
+
+    #[test]
+    fn a_grid_is_the_clocks_if_a_client_begins_twice_at_one_time() {
+        assert_eq!(steps((0..60).map(|it| it / 3 * 4)), (4, 0));
+        assert_eq!(steps((0..60).map(|it| it / 3 * 125 / 8)), (16, 0));
+        assert_eq!(steps((0..60).map(|it| it / 3)), (1, 0));
+    }
+
+    #[test]
+    fn without_that_only_an_odd_step_is_suspected() {
+        assert_eq!(steps((0..6).map(|it| it * 125 / 8)), (1, 15));
+        assert_eq!(steps((0..60).map(|it| it * 10)), (1, 0));
+
+        // A client that sleeps between its calls leaves any grid.
+        assert_eq!(steps([0, 10, 20, 30, 40, 51, 62, 73, 84]), (1, 0));
+    }
 }

@@ -1,0 +1,292 @@
+//! A log as its user names it: a file, a pipe, or several files that form one history.
+//!
+//! A log can be read again and again, with other [`Meanings`](crate::Meanings) each time. Its questions
+//! have answers that can be tried.
+
+use std::cell::{Cell, RefCell};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use super::batches::BATCH_RECORDS;
+use super::joined::JoinedReader;
+use super::jsonl::EARLY_CHECK;
+use super::outcome::Vocabulary;
+use super::source::{ParseError, ParseResult, Position};
+use super::stream::Stream;
+use super::survey::Survey;
+use super::{Contents, Decoding, Format, Input, error_in, read_contents};
+use crate::decompress::{ByteStream, FnReader};
+use crate::limits::MEMORY_PER_BYTE;
+use crate::origin::FileLines;
+use crate::question::Question;
+use crate::{Header, History, HistoryError, LimitReached, PackedHistory, ReadOptions};
+
+/// The files of one history.
+#[derive(Clone)]
+pub struct Log {
+    paths: Vec<PathBuf>,
+    format: Format,
+    pipe: Option<Arc<Mutex<Pipe>>>,
+}
+
+/// Why a [`Log`] was not read. There is no third case: an answer would help, or none would.
+#[derive(Debug)]
+pub enum ReadError {
+    /// No answer would help.
+    Failed(HistoryError),
+    /// The place, as in `calls.csv:3:1`, and what is unclear there.
+    Unclear(String, Question),
+}
+
+/// A pipe is gone once it is read, so its text is kept.
+struct Pipe {
+    kept: Vec<u8>,
+    rest: ByteStream,
+    is_kept: bool,
+}
+
+impl From<HistoryError> for ReadError {
+    fn from(error: HistoryError) -> ReadError {
+        ReadError::Failed(error)
+    }
+}
+
+impl Log {
+    /// Opens a file or a pipe, and guesses its format unless it is given. The limits are those of a pipe.
+    ///
+    /// # Errors
+    ///
+    /// If its beginning cannot be read.
+    pub fn open(
+        path: &Path,
+        format: Option<Format>,
+        limits: &ReadOptions,
+    ) -> Result<Log, HistoryError> {
+        let input = Input::open_within(path, limits.clone())?;
+        let format = format.unwrap_or_else(|| input.guess());
+
+        let mut pipe = None;
+        if !path.is_file() && !path.is_dir() {
+            pipe = Some(Arc::new(Mutex::new(Pipe {
+                kept: Vec::new(),
+                rest: Box::new(input.into_reader()),
+                // Our own format leaves nothing open.
+                is_kept: format != Format::Jsonl,
+            })));
+        }
+        Ok(Log {
+            paths: vec![path.to_owned()],
+            format,
+            pipe,
+        })
+    }
+
+    /// One history of the records of all these files, which have this format. A file stands for the
+    /// client of its records that name none. The same name in two files stands for two clients.
+    pub fn of_files(paths: Vec<PathBuf>, format: Format) -> Log {
+        Log {
+            paths,
+            format,
+            pipe: None,
+        }
+    }
+
+    /// Its files. There is at least one.
+    pub fn paths(&self) -> &[PathBuf] {
+        &self.paths
+    }
+
+    /// The format of its files.
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Its path, if it is a single file on a disk.
+    pub fn only_file(&self) -> Option<&Path> {
+        match &self.paths[..] {
+            [path] if path.is_file() => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Reads the whole history.
+    ///
+    /// # Errors
+    ///
+    /// If it is none, if something in it is unclear, or if a limit is reached.
+    pub fn read(&self, options: &ReadOptions) -> Result<History, ReadError> {
+        let words = Vocabulary::new(options.meanings.clone());
+        let files = OpenFiles::new(self, options.clone());
+        let history = files.open(&words).and_then(|it| read_contents(it, words));
+
+        let mut history = history.map_err(|error| files.locate(error))?;
+        files.finish(&mut history);
+        Ok(history)
+    }
+
+    /// Reads a long history of registers, if `is_wanted` accepts its header. `None` if it cannot be
+    /// packed: [read](Log::read) it whole then.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`PackedHistory::read`].
+    pub fn pack(
+        &self,
+        options: &ReadOptions,
+        is_wanted: &dyn Fn(&Header) -> bool,
+    ) -> Result<Option<PackedHistory>, ReadError> {
+        if !self.paths.iter().all(|it| it.is_file()) {
+            return Ok(None);
+        }
+
+        // The limit of an input counts the memory of whole events.
+        let without_memory = ReadOptions {
+            memory: None,
+            ..options.clone()
+        };
+        let files = OpenFiles::new(self, without_memory);
+        let stream = Stream {
+            reading: options,
+            batch_records: BATCH_RECORDS,
+        };
+        let words = Vocabulary::new(options.meanings.clone());
+        let packer = files.open(&words);
+        let packer = packer.and_then(|it| stream.pack(it, words, is_wanted));
+
+        let mut packed = match packer {
+            Ok(Some(packer)) => packer.finish(),
+            Ok(None) => return Ok(None),
+            // The usual reader has more advice.
+            Err(error) if error.line().is_some_and(|it| it < EARLY_CHECK) => return Ok(None),
+            Err(error) => return Err(files.locate(error)),
+        };
+        packed.text_bytes = files.bytes.get();
+        files.finish(&mut packed.outline);
+        Ok(Some(packed))
+    }
+
+    /// What its first records say about who wrote it, and when. `None` if they are not those of another
+    /// tool, or cannot be read.
+    pub fn survey(&self, options: &ReadOptions) -> Option<Survey> {
+        self.only_file()?;
+        let words = Vocabulary::new(options.meanings.clone());
+        let files = OpenFiles::new(self, options.clone());
+        let Contents::Records(notation) = files.open(&words).ok()? else {
+            return None;
+        };
+        Survey::of(notation, words)
+    }
+}
+
+/// The files of a log during one reading.
+struct OpenFiles<'a> {
+    log: &'a Log,
+    options: ReadOptions,
+    begun: Instant,
+    decodings: Vec<Decoding>,
+    lines: RefCell<FileLines>,
+    bytes: Cell<usize>,
+}
+
+impl<'a> OpenFiles<'a> {
+    fn new(log: &'a Log, options: ReadOptions) -> Self {
+        OpenFiles {
+            log,
+            options,
+            begun: Instant::now(),
+            decodings: log.paths.iter().map(|_| Decoding::default()).collect(),
+            lines: RefCell::default(),
+            bytes: Cell::new(0),
+        }
+    }
+
+    fn open(&self, words: &Vocabulary) -> ParseResult<Contents<'_>> {
+        if self.log.paths.len() == 1 {
+            return self.open_file(0, words);
+        }
+
+        let words = Vocabulary::new((*words.meanings).clone());
+        let open = move |number| {
+            match self.open_file(number, &words)? {
+            Contents::Records(notation) => Ok(notation),
+            _ => Err(Position::of_line(1).expected(
+                "a log in JSON, CSV or EDN without a header, because only those can be read together",
+            )),
+        }
+        };
+        let joined = JoinedReader::new(&self.log.paths, &self.lines, Box::new(open));
+        Ok(Contents::Records(Box::new(joined)))
+    }
+
+    fn open_file(&self, number: usize, words: &Vocabulary) -> ParseResult<Contents<'_>> {
+        let mut text: Box<dyn Read> = match &self.log.pipe {
+            Some(pipe) => Box::new(Pipe::replay(pipe)),
+            None => Input::open_text(&self.log.paths[number], self.begun, self.options.time)?,
+        };
+
+        let counted = FnReader(move |into: &mut [u8]| {
+            let held = self.bytes.get().saturating_mul(MEMORY_PER_BYTE);
+            if let Some(memory) = self.options.memory.filter(|it| held > *it) {
+                return Err(LimitReached::Memory(memory).into());
+            }
+            let count = text.read(into)?;
+            self.bytes.set(self.bytes.get() + count);
+            Ok(count)
+        });
+        self.decodings[number].open(counted, self.log.format, words)
+    }
+
+    fn locate(&self, mut error: ParseError) -> ReadError {
+        let lines = self.lines.borrow();
+        let (path, line) = lines.locate(error.line().unwrap_or(usize::MAX));
+        let path = path.unwrap_or(&self.log.paths[0]);
+        if let ParseError::At(place, _) | ParseError::Ambiguous(place, ..) = &mut error {
+            place.line = line;
+        }
+
+        match error {
+            ParseError::Ambiguous(Position { line, column }, topic, answers) => {
+                let place = format!("{}:{line}:{column}", path.display());
+                ReadError::Unclear(place, Question::new(topic, answers))
+            }
+            error => ReadError::Failed(error_in(path, error)),
+        }
+    }
+
+    fn finish(&self, history: &mut History) {
+        for (decoding, path) in self.decodings.iter().zip(&self.log.paths) {
+            let known = history.warnings.len();
+            decoding.finish(history, path, self.log.format);
+            if self.log.paths.len() > 1 {
+                for warning in &mut history.warnings[known..] {
+                    *warning = format!("{}: {warning}", path.display());
+                }
+            }
+        }
+        history.notes.dedup();
+    }
+}
+
+impl Pipe {
+    /// Its text from the beginning.
+    fn replay(pipe: &Mutex<Pipe>) -> impl Read {
+        let mut at = 0;
+        FnReader(move |into: &mut [u8]| {
+            let pipe = &mut *pipe.lock().map_err(|_| io::Error::other("it broke"))?;
+            let count = match pipe.kept.get(at..) {
+                Some(mut kept @ [_, ..]) => kept.read(into)?,
+                _ => {
+                    let count = pipe.rest.read(into)?;
+                    if pipe.is_kept {
+                        pipe.kept.extend_from_slice(&into[..count]);
+                    }
+                    count
+                }
+            };
+            at += count;
+            Ok(count)
+        })
+    }
+}
