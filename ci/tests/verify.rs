@@ -238,7 +238,7 @@ fn one_answer_is_taken_and_not_asked_for() {
     // A table whose ends nobody finds would make anything valid.
     let endless = [increment, &read("0")].map(|call| call.replace("end", "gone"));
     let (code, why) = said(&[&endless[0], &endless[1]], &[]);
-    assert!(code == 254 && why.contains("--field gone=end"), "{why}");
+    assert!(code == 2 && why.contains("--field gone=end"), "{why}");
 }
 
 #[test]
@@ -297,6 +297,13 @@ fn refused(path: &str, flags: &[&str]) -> String {
     let done = tribunal(&[&["verify", path], flags].concat());
     assert_eq!(done.code, 254, "{}{}", done.stdout, done.stderr);
     done.stderr
+}
+
+/// What is said of a file whose readings have different verdicts.
+fn asked(path: &str, flags: &[&str]) -> String {
+    let done = tribunal(&[&["verify", path], flags].concat());
+    assert_eq!(done.code, 2, "{}{}", done.stdout, done.stderr);
+    done.stdout
 }
 
 const EDN: &str = "{:process 0, :type :invoke, :f :write, :value 1}
@@ -592,7 +599,7 @@ fn every_history_is_judged_by_what_its_operations_show() {
     // One lock may be taken again by its holder, another not.
     let twice = "{:process 0, :type :invoke, :f :acquire}\n{:process 0, :type :ok, :f :acquire}\n";
     let (_folder, path) = file("m.edn", &twice.repeat(2));
-    let why = refused(&path, &[]);
+    let why = asked(&path, &[]);
     assert!(why.contains("--spec owned-mutex"), "{why}");
     assert!(!why.contains("cas-register"), "{why}");
 }
@@ -1098,7 +1105,7 @@ fn a_column_of_clients_may_have_any_name() {
             "call it `client`",
         ),
         (lock, "--spec mutex --field user=none", 0, ""),
-        (lock, "", 254, "--spec mutex"),
+        (lock, "", 2, "--spec mutex"),
         (register, "--spec sequential", 254, "--field host=client"),
         (register, "--spec sequential --field host=client", 0, ""),
         (register, "", 0, ""),
@@ -1106,9 +1113,9 @@ fn a_column_of_clients_may_have_any_name() {
         (ends, "--field user=client", 0, ""),
         (items, "", 2, "--field item=key"),
         (items, "--field item=key", 0, ""),
-        (numbers, "", 254, "--op 1=write"),
+        (numbers, "", 2, "--op 1=write"),
         (numbers, "--op 1=write", 0, ""),
-        (numbers, "--op -1=write", 254, "--op=-1=write --op 1=read"),
+        (numbers, "--op -1=write", 2, "--op=-1=write --op 1=read"),
     ] {
         let (_folder, path) = file("h", text);
         let flags = flags.split_whitespace();
@@ -1122,5 +1129,5 @@ fn a_column_of_clients_may_have_any_name() {
     }
     // A lock that gives out no token is none that does.
     let (_folder, path) = file("h", lock);
-    assert!(!refused(&path, &[]).contains("fenced-lock"));
+    assert!(!asked(&path, &[]).contains("fenced-lock"));
 }

@@ -1,15 +1,16 @@
 //! History files in all formats.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use tribunal_histories::formats::etcd_robustness;
-use tribunal_histories::{Format, History, HistoryError, Input, Kind, Meanings, ReadOptions};
+use tribunal_histories::formats::{Log, ReadError, etcd_robustness};
+use tribunal_histories::{
+    Answer, Choice, Format, History, HistoryError, Kind, Meanings, ReadOptions,
+};
 use tribunal_plan::folder::no_run_error;
 use tribunal_report::files::HISTORY;
 use tribunal_terminal::exit::{FileQuestion, read_error, usage};
-use tribunal_terminal::output::{shell_flag, shell_path};
+use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 
 pub fn format_parser() -> impl TypedValueParser<Value = Format> {
@@ -33,12 +34,6 @@ impl WordMeaning {
             word: word.to_owned(),
             meaning: meaning.to_owned(),
         })
-    }
-}
-
-impl fmt::Display for WordMeaning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.word, self.meaning)
     }
 }
 
@@ -91,46 +86,45 @@ pub struct MeaningArgs {
 }
 
 impl MeaningArgs {
-    pub fn read_options(&self) -> ReadOptions {
-        let mut reading = ReadOptions::default();
-        let meanings = &mut reading.meanings;
-        for WordMeaning { word, meaning } in &self.outcome {
-            meanings.say(word, parse_kind(meaning).unwrap_or(Kind::Info));
-        }
-        for WordMeaning { word, meaning } in &self.op {
-            meanings.say_operation(word, meaning);
-        }
-        for WordMeaning { word, meaning } in &self.field {
-            meanings.say_field(word, meaning);
-        }
-        meanings.is_literal = self.as_written;
-        meanings.drops_duplicates = self.duplicates.as_ref().map(|it| it == "drop");
-        reading
+    /// All of them but `--as-written`.
+    pub fn to_answer(&self) -> Answer {
+        let outcomes = self.outcome.iter().map(|it| {
+            let kind = parse_kind(&it.meaning).unwrap_or(Kind::Info);
+            Choice::Outcome(it.word.clone(), kind)
+        });
+        let operations = self
+            .op
+            .iter()
+            .map(|it| Choice::operation(&it.word, &it.meaning));
+        let fields = self
+            .field
+            .iter()
+            .map(|it| Choice::field(&it.word, &it.meaning));
+        let repeats = self
+            .duplicates
+            .iter()
+            .map(|it| Choice::DropsRepeats(it == "drop"));
+        outcomes
+            .chain(operations)
+            .chain(fields)
+            .chain(repeats)
+            .collect()
     }
 
-    pub fn merge(mut self, more: MeaningArgs) -> MeaningArgs {
-        self.outcome.extend(more.outcome);
-        self.op.extend(more.op);
-        self.field.extend(more.field);
-        self.as_written |= more.as_written;
-        self.duplicates = more.duplicates.or(self.duplicates);
-        self
+    pub fn read_options(&self) -> ReadOptions {
+        let mut reading = ReadOptions::default();
+        for choice in &self.to_answer().choices {
+            reading.meanings.choose(choice);
+        }
+        reading.meanings.is_literal = self.as_written;
+        reading
     }
 
     /// The flags as the user typed them.
     pub fn to_flags(&self) -> String {
-        let mut typed = String::new();
-        for (flag, all) in [
-            ("--outcome", &self.outcome),
-            ("--op", &self.op),
-            ("--field", &self.field),
-        ] {
-            let all = all.iter().map(|it| shell_flag(flag, it.to_string()));
-            typed.extend(all.map(|flag| format!(" {flag}")));
-        }
+        let choices = self.to_answer().choices.into_iter();
+        let mut typed: String = choices.map(|it| format!(" {it}")).collect();
         typed.extend(self.as_written.then_some(" --as-written"));
-        let duplicates = self.duplicates.iter();
-        typed.extend(duplicates.map(|it| format!(" --repeated-lines {it}")));
         typed
     }
 }
@@ -173,54 +167,39 @@ pub const JEPSEN_HISTORIES: [&str; 4] = [
 ];
 pub const JEPSEN_LOG: &str = "jepsen.log";
 
-/// Reads a history in the given format, or detects it. `again` is for [`question_or_error`].
+/// Reads a history in the given format, or detects it. If the reader has a question, the error repeats the
+/// command `again` with each possible answer.
 pub fn read(
     path: &Path,
     from: Option<Format>,
     reading: ReadOptions,
     again: &str,
 ) -> anyhow::Result<(History, Format)> {
-    let input = Input::open_within(path, reading).map_err(read_error)?;
-    read_opened(input, from, again)
+    let log = Log::open(path, from, &reading).map_err(read_error)?;
+    let history = log.read(&reading).map_err(|error| match error {
+        ReadError::Failed(error) => explain_error(error, from.is_none().then(|| log.format())),
+        ReadError::Unclear(place, question) => anyhow::Error::new(FileQuestion {
+            text: format!("{place}: {}", question.topic),
+            again: again.to_owned(),
+            flags: question.flags(),
+            is_open_ended: false,
+        }),
+    })?;
+    Ok((history, log.format()))
 }
 
-pub fn read_opened(
-    input: Input,
-    from: Option<Format>,
-    again: &str,
-) -> anyhow::Result<(History, Format)> {
-    let format = from.unwrap_or_else(|| input.guess());
-    let history = input.read(format).map_err(|error| match &error {
+/// `guessed` is the format of the file, unless the user has named it.
+pub fn explain_error(error: HistoryError, guessed: Option<Format>) -> anyhow::Error {
+    match (&error, guessed) {
         // A valid header shows that the format is Tribunal's own.
-        HistoryError::Malformed { line, .. } if from.is_none() && *line <= FIRST_LINES => {
+        (HistoryError::Malformed { line, .. }, Some(format)) if *line <= FIRST_LINES => {
             usage(format!(
                 "{error}\nthe format {format} was a guess; choose another one with --from: {}",
                 Format::ALL.map(Format::name).join(", ")
             ))
         }
-        _ => question_or_error(error, again),
-    })?;
-    Ok((history, format))
-}
-
-/// If the reader has a question, the error repeats the command `again` with each possible answer.
-pub fn question_or_error(error: HistoryError, again: &str) -> anyhow::Error {
-    let HistoryError::Unclear {
-        path,
-        line,
-        column,
-        question,
-        answers,
-    } = error
-    else {
-        return read_error(error);
-    };
-    anyhow::Error::new(FileQuestion {
-        text: format!("{}:{line}:{column}: {question}", path.display()),
-        again: again.to_owned(),
-        flags: answers,
-        is_open_ended: false,
-    })
+        _ => read_error(error),
+    }
 }
 
 /// Prints notes on how a file was read, and on a last line that was cut off.

@@ -285,7 +285,7 @@ impl Cli {
             CliCommand::Heal(args) => campaigns::heal(args, self.format),
             CliCommand::Port(args) => campaigns::port(args, self.format),
             CliCommand::Down(args) => campaigns::down(args, self.format),
-            CliCommand::Verify(args) => verify::run(*args, self.format, detail),
+            CliCommand::Verify(args) => verify::run(&args, self.format, detail),
             CliCommand::Convert(args) => convert::run(args, self.format),
             CliCommand::Replay(args) => campaigns::replay(args, self.format, detail),
             CliCommand::Shrink(args) => campaigns::shrink(&args, self.format, detail),

@@ -129,7 +129,10 @@ pub fn name_key(key: Option<&Value>) -> String {
 pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
     let value = brief(finding.read.value);
     Some(match finding.cause {
-        Cause::FailedWrite(_) => format!("Every write of {value} to this key until then failed."),
+        Cause::FailedWrite(_) => format!(
+            "Every write of {value} to this key until then failed. If one only timed out, its client \
+             must record `info`."
+        ),
         Cause::Missed(..) if finding.suspects.contains(&Suspect::FailedWrite) => {
             format!("Every write of {value} in between failed.")
         }

@@ -3,10 +3,11 @@
 use tribunal_checker::checkers::CheckerReport;
 use tribunal_histories::faults::faults;
 use tribunal_histories::{Kind, Pair};
+use tribunal_judge::streamed::Streamed;
 use tribunal_report::counts::describe_few_effects;
 use tribunal_report::node_logs::merge_ranges;
 
-use super::{InputFile, Streamed};
+use super::load::InputFile;
 
 /// The words next to the verdict, if there are any to say.
 pub fn describe(case: &InputFile, judged: &CheckerReport) -> Option<String> {

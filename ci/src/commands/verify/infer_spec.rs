@@ -1,50 +1,31 @@
 //! Infers the specification of a file that does not name one.
 
 use std::collections::{BTreeSet, HashMap};
-use std::path::Path;
 
 use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::crdt::CrdtKind;
 use tribunal_checker::total_queue::Delivery;
-use tribunal_histories::formats::Format;
 use tribunal_histories::formats::workload::{CHOICES, forget_repeated_amounts};
-use tribunal_histories::{Event, History, Kind, Operation, Process, Value, objects, split};
-use tribunal_terminal::exit::{FileQuestion, read_error, usage};
-use tribunal_terminal::output::{joined, shell_flag};
+use tribunal_histories::formats::{Format, RealOrder};
+use tribunal_histories::{
+    Answer, Choice, Event, History, Kind, Operation, Process, Value, objects, split,
+};
+use tribunal_terminal::exit::{read_error, usage};
+use tribunal_terminal::output::joined;
 use tribunal_terminal::program;
 use tribunal_workload::Judge;
 
-use super::VerifyArgs;
+use super::load::FilePrompt;
 
 const MODEL_HINT: &str = "For operations of your own, write a model and pass it with --model";
 
-/// Asks the user about a file.
-pub struct FilePrompt<'a> {
-    /// The file or folder that the user named, and the history in it.
-    pub file: &'a Path,
-    pub path: &'a Path,
-    pub args: &'a VerifyArgs,
-}
-
-impl FilePrompt<'_> {
-    /// A question with the flags of each answer.
-    pub fn ask(&self, text: &str, flags: impl IntoIterator<Item: ToString>) -> FileQuestion {
-        FileQuestion {
-            text: format!("{}: {text}", self.path.display()),
-            again: self.args.to_command(self.file),
-            flags: flags.into_iter().map(|it| it.to_string()).collect(),
-            is_open_ended: false,
-        }
-    }
-
-    /// A question whose answers are only proposals.
-    fn propose(&self, text: &str, flags: &[String]) -> anyhow::Error {
-        let mut question = self.ask(text, flags);
-        question.is_open_ended = true;
-        question.into()
-    }
+/// A question whose answers are only proposals.
+fn propose(prompt: &FilePrompt, text: &str, answers: Vec<Answer>) -> anyhow::Error {
+    let mut unclear = prompt.ask(text, answers);
+    unclear.question.is_open_ended = true;
+    unclear.into()
 }
 
 /// The judge of a history, by its header or its operations.
@@ -60,9 +41,9 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
         return Ok(Judge::History(judge));
     }
     if let Some(choice) = CHOICES.iter().find(|choice| choice.workload == workload) {
-        let only = by_name(choice.specs[0]).filter(|_| choice.specs.len() == 1);
-        let flags = choice.specs.iter().map(|spec| format!("--spec {spec}"));
-        let checker = only.ok_or_else(|| prompt.ask(choice.question, flags))?;
+        let answers = choice.answers();
+        let only = by_name(choice.specs[0]).filter(|_| answers.len() == 1);
+        let checker = only.ok_or_else(|| prompt.ask(choice.question, answers))?;
         return Ok(Judge::History(checker));
     }
     let functions: BTreeSet<String> = history.client_events().map(|it| it.f.clone()).collect();
@@ -75,7 +56,7 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
         Checker::Order(Spec::FencedLock | Spec::Lease) if !has_tokens => false,
         Checker::Order(Spec::Semaphore) if has_tokens => false,
         // With enough permits, a semaphore explains any lock.
-        Checker::Order(Spec::Semaphore) if prompt.args.initial.is_none() => false,
+        Checker::Order(Spec::Semaphore) if prompt.reading.initial.is_none() => false,
         Checker::Order(spec) => functions.iter().all(|f| spec.allows(f)),
         Checker::Drained => functions.iter().all(|f| f == "enqueue" || f == "dequeue"),
         _ => false,
@@ -96,8 +77,8 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
             let question = format!(
                 "several specifications have these operations ({names}); which one is meant?"
             );
-            let flags = several.iter().map(|it| format!("--spec {}", it.name()));
-            Err(prompt.ask(&question, flags).into())
+            let answers = several.iter().map(|it| Choice::Spec(it.name().to_owned()));
+            Err(prompt.ask(&question, answers).into())
         }
     }
 }
@@ -127,14 +108,16 @@ pub fn ask_clients(judge: Judge, history: &History, prompt: &FilePrompt) -> anyh
     let why =
         format!("{name} needs the client of each operation, and no field is known to name it");
     if fields.is_empty() {
-        refuse!("{}: {why}; call it `client`", prompt.path.display());
+        refuse!("{}: {why}; call it `client`", prompt.path().display());
     }
     let clients = fields.iter().take(4).map(|name| (name, "client"));
     let keys = fields.iter();
     let keys = keys.filter(|name| history.may_be_keys.contains(name));
     let all = clients.chain(keys.take(4).map(|name| (name, "key")));
-    let flags = all.map(|(name, what)| shell_flag("--field", format!("{name}={what}")));
-    Err(prompt.ask(&format!("{why}; which one does?"), flags).into())
+    let answers = all.map(|(name, what)| Choice::field(name, what));
+    Err(prompt
+        .ask(&format!("{why}; which one does?"), answers)
+        .into())
 }
 
 fn no_spec_error(
@@ -148,7 +131,7 @@ fn no_spec_error(
         return usage(format!(
             "{}: there is no check for the workload `{}`; choose a specification with --spec (`{} list \
              specs` shows all), or, for transactions, a level with --level, such as serializable. {MODEL_HINT}",
-            prompt.path.display(),
+            prompt.path().display(),
             history.header.workload,
             program::name()
         ));
@@ -159,16 +142,16 @@ fn no_spec_error(
     let (mut meant, mut left_out) = (Vec::new(), Vec::new());
     for f in unknown.iter().take(8) {
         let guess = did_you_mean(f, &known).or(guesses.get(f).copied());
-        meant.push(op_flag(f, guess.unwrap_or("write")));
-        left_out.push(op_flag(f, "none"));
+        meant.push(Choice::operation(f, guess.unwrap_or("write")));
+        left_out.push(Choice::operation(f, "none"));
     }
-    let mut answers = vec![meant.join(" ")];
-    answers.extend((unknown.len() < functions.len()).then(|| left_out.join(" ")));
+    let mut answers = vec![Answer::from_iter(meant)];
+    answers.extend((unknown.len() < functions.len()).then(|| Answer::from_iter(left_out)));
     let usual = "--op says what it does, such as read, write or enqueue; `none` leaves it out.";
     let hint =
         did_you_mean(first, &known).map_or(usual.into(), |it| format!("did you mean `{it}`?"));
     let question = format!("no specification has the operation `{first}`; {hint} {MODEL_HINT}.");
-    prompt.propose(&question, &answers)
+    propose(prompt, &question, answers)
 }
 
 /// Guesses from its arguments whether each name stands for a read, a write or a cas.
@@ -191,10 +174,6 @@ fn guess_operations(operations: &[Operation]) -> HashMap<&String, &'static str> 
     guesses.collect()
 }
 
-fn op_flag(name: &str, meaning: &str) -> String {
-    shell_flag("--op", format!("{name}={meaning}"))
-}
-
 /// Asks about the size of a whole key-value store, which no specification has.
 pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
     let mut invocations = history.client_events().filter(|it| it.kind == Kind::Invoke);
@@ -207,7 +186,11 @@ pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<
         let text = format!(
             "`{f}` is about all keys of a store, which cannot be checked; leave it out with"
         );
-        return Err(prompt.propose(&text, &[op_flag(f, "none")]));
+        return Err(propose(
+            prompt,
+            &text,
+            vec![Choice::operation(f, "none").into()],
+        ));
     }
     Ok(())
 }
@@ -259,13 +242,13 @@ fn rewrite_amounts(history: &mut History) {
 
 /// Puts the events into the order that is asked for; asks where it is in doubt.
 pub fn order_events(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<()> {
-    match (prompt.args.order.as_deref(), &history.doubt) {
+    match (prompt.reading.order, &history.doubt) {
         (None, Some(doubt)) => {
             let question = "is the order of the lines right (file), or that of the times (time)?";
-            let flags = ["--order file", "--order time"];
-            return Err(prompt.ask(&format!("{doubt}; {question}"), flags).into());
+            let answers = [RealOrder::Lines, RealOrder::Times].map(Choice::Order);
+            return Err(prompt.ask(&format!("{doubt}; {question}"), answers).into());
         }
-        (Some("time"), _) => history.order_by_time(),
+        (Some(RealOrder::Times), _) => history.order_by_time(),
         _ => {}
     }
     Ok(())

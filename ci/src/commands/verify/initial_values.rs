@@ -7,10 +7,12 @@ use std::str::FromStr;
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions};
-use tribunal_histories::{Event, History, Kind, Nil, OpenQuestion, PackedHistory, Process, Value};
-use tribunal_terminal::output::shell_flag;
+use tribunal_histories::{
+    Choice, Event, History, Kind, Nil, PackedHistory, Process, Question, Value,
+};
+use tribunal_judge::streamed::Streamed;
 
-use super::{InputFile, Streamed};
+use super::load::InputFile;
 
 /// The value of `--initial`.
 #[derive(Clone, Debug, PartialEq)]
@@ -60,7 +62,7 @@ impl std::fmt::Display for InitialArg {
 pub const AT_FIRST: &str = "what the keys held at first";
 
 /// Asks what the keys held at first, unless all that was found was written before.
-pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<OpenQuestion> {
+pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     let history = &case.history;
     let mut first = match &case.streamed {
         Some(Streamed::Registers(packed)) => InitialScan::of_registers(packed),
@@ -75,30 +77,39 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<OpenQuestion
     if first.written.is_empty() && first.added.is_empty() {
         first.held.clear();
     }
-    let may_begin_at_zero = first.found_zero && !first.found_nil;
+    let may_begin_at_zero = first.found_zero && !first.found_nil || may_delete_to_zero(case);
     let was_in_use = !first.held.is_empty() || !first.deleted.is_empty();
     if !was_in_use && !may_begin_at_zero {
         return None;
     }
 
-    let mut ways = vec![history.header.initial.to_string()];
+    let mut ways = vec![Some(history.header.initial.clone())];
     let values: BTreeSet<&Value> = first.held.values().collect();
     if values.len() == 1 {
-        ways.extend(values.iter().map(ToString::to_string));
+        ways.extend(values.iter().map(|it| Some((*it).clone())));
     }
-    if may_begin_at_zero && !ways.iter().any(|way| way == "0") {
-        ways.push("0".to_owned());
+    if may_begin_at_zero && !ways.contains(&Some(Value::Int(0))) {
+        ways.push(Some(Value::Int(0)));
     }
     if write_op(checker).is_some() && was_in_use {
         let each = first.held.iter();
         let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();
         let named = named.filter(|named| values.len() > 1 && named.len() <= 4);
-        ways.extend(named.map(|named| Value::Map(named).to_string()));
-        ways.push(InitialArg::Unknown.to_string());
+        ways.extend(named.map(|named| Some(Value::Map(named))));
+        ways.push(None);
     }
-    let flags = ways.iter().map(|it| shell_flag("--initial", it));
-    Some(OpenQuestion::new(AT_FIRST, flags))
+    Some(Question::new(
+        AT_FIRST,
+        ways.into_iter().map(Choice::Initial),
+    ))
+}
+
+/// Whether reads may show a deleted key as 0, which Go prints for what is not set.
+fn may_delete_to_zero(case: &InputFile) -> bool {
+    let has_read =
+        |found: Value| case.has_answer(|f, value| matches!(f, "read" | "get") && *value == found);
+    case.has_answer(|f, _| f == "delete") && has_read(Value::Int(0)) && !has_read(Value::Null)
 }
 
 /// What lets a key of such an object hold a value.

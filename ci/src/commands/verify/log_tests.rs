@@ -1,18 +1,17 @@
 //! Logs as people write them, from the file to the report.
 
 mod damage;
+mod files;
 mod logging;
 mod order;
+mod recorders;
 mod story;
-
-use std::time::Duration;
 
 use clap::Parser;
 use proptest::test_runner::{Config, RngSeed};
-use tribunal_terminal::exit::Conclusion;
-use tribunal_terminal::units::Time;
 
-use super::{FileReport, VerifyArgs, judge_loaded, load_file, ties};
+use super::report::FileReport;
+use super::{VerifyArgs, groups, judge_all};
 
 fn verify(text: &str, flags: &[&str]) -> anyhow::Result<FileReport> {
     let folder = tempfile::tempdir().unwrap();
@@ -20,7 +19,23 @@ fn verify(text: &str, flags: &[&str]) -> anyhow::Result<FileReport> {
     std::fs::write(&file, text).unwrap();
 
     let args = VerifyArgs::parse_from([&["verify", "-"], flags].concat());
-    judge_loaded(&file, load_file(&file, &args), None, &args)
+    let reading = args.to_reading()?;
+    super::FirstReading::of(&[file], &reading).judge(&reading, None)
+}
+
+/// The reports on the histories in these files, which are called `1`, `2` and so on.
+fn verify_files(texts: &[String], flags: &[&str]) -> Vec<FileReport> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut files = Vec::new();
+    for (text, name) in texts.iter().zip(1..) {
+        files.push(folder.path().join(format!("{name}")));
+        std::fs::write(&files[name - 1], text).unwrap();
+    }
+
+    let args = VerifyArgs::parse_from([&["verify", "-"], flags].concat());
+    let reading = args.to_reading().unwrap();
+    let groups = groups::group(files, args.are_files_together(), &reading);
+    judge_all(&groups, &reading, Vec::new()).0
 }
 
 /// `PROPTEST_CASES` asks for more.
@@ -30,22 +45,4 @@ fn seeded() -> Config {
         failure_persistence: None,
         ..Config::default()
     }
-}
-
-#[test]
-fn a_limit_in_the_second_reading_is_unknown() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("log.csv");
-    std::fs::write(
-        &file,
-        "client,op,value,start,end\n1,write,1,1,1\n1,read,2,1,1\n",
-    )
-    .unwrap();
-    let mut args = VerifyArgs::parse_from(["verify", "-"]);
-    let case = load_file(&file, &args).unwrap();
-
-    args.timeout = Some(Time(Duration::ZERO));
-    let report = ties::judge_again(&case, &args).unwrap();
-    assert_eq!(report.verdict, Conclusion::Unknown);
-    assert_eq!(report.checker, "–");
 }

@@ -3,58 +3,58 @@
 use std::cell::Cell;
 
 use tribunal_checker::checkers::Checker;
+use tribunal_judge::streamed::Streamed;
 use tribunal_terminal::oom;
 
-use super::{InputFile, Streamed, VerifyArgs, interpretations, recorded, ties};
+use super::load::InputFile;
+use super::reading::Reading;
+use super::{questions, recorded, ties};
 
 /// The whole report on a shorter history follows at once.
 const OPERATIONS_MIN: usize = 50_000;
 
-pub struct EarlyNotice<'a> {
-    case: &'a InputFile,
-    checker: Checker,
-    args: &'a VerifyArgs,
+pub struct EarlyNotice {
     is_due: Cell<bool>,
 }
 
-impl<'a> EarlyNotice<'a> {
-    pub fn new(case: &'a InputFile, checker: Checker, args: &'a VerifyArgs) -> Self {
-        // Another way to read the file has no verdict of its own.
-        let is_due = Cell::new(args.tried == 0);
+impl EarlyNotice {
+    pub fn new() -> Self {
         EarlyNotice {
-            case,
-            checker,
-            args,
-            is_due,
+            is_due: Cell::new(true),
+        }
+    }
+
+    /// For a reading that has no verdict of its own.
+    pub fn none() -> Self {
+        EarlyNotice {
+            is_due: Cell::new(false),
         }
     }
 
     /// Waits if the file can also be read in another way.
-    pub fn give_if_certain(&self) {
+    pub fn give_if_certain(&self, case: &InputFile, checker: Checker, reading: &Reading) {
         if self.is_due.get()
-            && !ties::is_guessed(self.case)
-            && interpretations::open_questions(self.case, self.checker, false, self.args).is_empty()
+            && !ties::is_guessed(case)
+            && questions::open_questions(case, checker, false, reading).is_empty()
         {
-            self.give();
+            self.give(case);
         }
     }
 
-    pub fn give(&self) {
-        if !self.is_due.take() || recorded::is_beyond_contract(&self.case.file) {
+    pub fn give(&self, case: &InputFile) {
+        let file = case.subject.file();
+        if !self.is_due.take() || recorded::is_beyond_contract(file) {
             return;
         }
         oom::keep_violation();
 
-        let operations = match &self.case.streamed {
+        let operations = match &case.streamed {
             Some(Streamed::Registers(packed)) => packed.pairs().len(),
             Some(Streamed::Transactions(file, _)) => file.transactions.txns.len(),
-            None => self.case.history.events.len() / 2,
+            None => case.history.events.len() / 2,
         };
         if operations >= OPERATIONS_MIN {
-            eprintln!(
-                "{}: invalid; preparing the counterexample",
-                self.case.file.display()
-            );
+            eprintln!("{}: invalid; preparing the counterexample", file.display());
         }
     }
 }

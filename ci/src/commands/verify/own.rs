@@ -9,33 +9,38 @@ use tribunal_adapter::manifest_schema::{Command, HISTORY, WorkloadTable, Workloa
 use tribunal_checker::model::OWN_WORKLOAD;
 use tribunal_histories::{History, Kind, Meanings};
 use tribunal_judge::own_check;
+use tribunal_report::run::Check;
 use tribunal_terminal::exit::{Conclusion, is_usage, read_error, usage};
 use tribunal_terminal::output::{shell_path, shell_words};
 use tribunal_workload::own::{OwnPrograms, kept};
 
-use super::{FilePrompt, FileReport, InputFile, VerifyArgs, recorded};
+use super::check::NO_SUCCESS;
+use super::load::{FilePrompt, InputFile};
+use super::reading::Reading;
+use super::recorded;
+use super::report::FileReport;
 
 /// The name of a model in reports, if no manifest gives it one.
 const MODEL: &str = "model";
 
 /// Returns the programs that the flags choose for this file, and starts the model.
-pub fn programs(file: &Path, args: &VerifyArgs) -> anyhow::Result<Option<&'static OwnPrograms>> {
-    let programs = if args.trust {
+pub fn programs(file: &Path, reading: &Reading) -> anyhow::Result<Option<&'static OwnPrograms>> {
+    let programs = if reading.trust {
         kept::read(run_folder(file))?
     } else {
-        given_programs(args)?
+        given_programs(reading)?
     };
 
     if let Some(programs) = programs {
         let started = programs.start_model();
-        started.map_err(|error| with_advice(error, file, args))?;
+        started.map_err(|error| with_advice(error, file, reading))?;
     }
     Ok(programs)
 }
 
 /// Adds to the failure of a program what to do if it is a run's copy, and lacks a file.
-fn with_advice(error: anyhow::Error, file: &Path, args: &VerifyArgs) -> anyhow::Error {
-    if !args.trust || !is_usage(&error) {
+fn with_advice(error: anyhow::Error, file: &Path, reading: &Reading) -> anyhow::Error {
+    if !reading.trust || !is_usage(&error) {
         return error;
     }
     match kept::advise_on_failure(run_folder(file)) {
@@ -53,13 +58,16 @@ fn run_folder(file: &Path) -> &Path {
 }
 
 /// The programs that `--model` and `--check` name.
-pub fn given_programs(args: &VerifyArgs) -> anyhow::Result<Option<&'static OwnPrograms>> {
-    if args.model.is_none() && args.check.is_none() {
+pub fn given_programs(reading: &Reading) -> anyhow::Result<Option<&'static OwnPrograms>> {
+    if reading.model.is_none() && reading.check.is_none() {
         return Ok(None);
     }
 
-    let model = args.model.as_deref().map(|text| words_of("--model", text));
-    let mut check = args
+    let model = reading
+        .model
+        .as_deref()
+        .map(|text| words_of("--model", text));
+    let mut check = reading
         .check
         .as_deref()
         .map(|text| words_of("--check", text))
@@ -126,9 +134,9 @@ fn to_command(words: Vec<String>) -> anyhow::Result<Command<WorkloadWord>> {
 }
 
 /// Whether the programs judge the history by themselves, without a built-in checker.
-pub fn judge_alone(programs: &OwnPrograms, args: &VerifyArgs) -> bool {
-    let has_built_in = args.spec.is_some() || args.level.is_some();
-    programs.has_own_operations() || !args.trust && !has_built_in
+pub fn judge_alone(programs: &OwnPrograms, reading: &Reading) -> bool {
+    let has_built_in = reading.checker().is_some();
+    programs.has_own_operations() || !reading.trust && !has_built_in
 }
 
 /// Tells the reader of a file that the names of operations have no usual meaning.
@@ -145,13 +153,13 @@ pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Resul
         return Ok(());
     };
 
-    let again = prompt.args.to_command(prompt.file);
+    let again = prompt.command();
     let mut text = format!(
         "{}: the workload `{name}` has a model or a checker of its own, and `verify` starts no \
          program unless you ask for it",
-        prompt.path.display()
+        prompt.path().display()
     );
-    if let Some(commands) = prompt.path.parent().and_then(kept::commands_file) {
+    if let Some(commands) = prompt.path().parent().and_then(kept::commands_file) {
         let commands = shell_path(&commands);
         text += &format!("\n  {again} --trust            runs the commands in {commands}");
     }
@@ -159,23 +167,23 @@ pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Resul
 }
 
 /// Fails if the model has made a mistake. The next file then gets another chance.
-pub fn check_model(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<()> {
+pub fn check_model(case: &InputFile, reading: &Reading) -> anyhow::Result<()> {
     let model = case.programs.and_then(OwnPrograms::model);
     let Some(why) = model.and_then(|model| model.take_failure()) else {
         return Ok(());
     };
 
-    let file = case.file.display();
+    let file = case.subject.file().display();
     let error = usage(format!(
         "{why}\nthis is a mistake in the model, so {file} has no verdict"
     ));
-    Err(with_advice(error, &case.file, args))
+    Err(with_advice(error, case.subject.file(), reading))
 }
 
 /// The report on a history before its only checker has run.
 pub fn count_operations(
     case: &InputFile,
-    args: &VerifyArgs,
+    reading: &Reading,
     report: FileReport,
 ) -> anyhow::Result<FileReport> {
     let operations = case.history.operations().map_err(read_error)?;
@@ -190,25 +198,25 @@ pub fn count_operations(
 
     if !case.history.client_events().any(|it| it.kind == Kind::Ok) {
         report.verdict = Conclusion::Unknown;
-        report.reason = Some(super::NO_SUCCESS.to_owned());
+        report.reason = Some(NO_SUCCESS.to_owned());
     }
-    Ok(recorded::compare_with_run(report, "", args))
+    Ok(recorded::compare_with_run(report, "", reading))
 }
 
 /// The report on a run that had only tests. Each operation is an execution, and has its verdict.
 pub fn judge_executions(
     case: &InputFile,
-    args: &VerifyArgs,
+    reading: &Reading,
     report: FileReport,
 ) -> anyhow::Result<FileReport> {
     let mut events = case.history.client_events();
     let Some(failed) = events.find(|event| event.kind == Kind::Fail) else {
-        return count_operations(case, args, report);
+        return count_operations(case, reading, report);
     };
 
     let how = failed.error.as_deref().unwrap_or("failed");
     let name = format!("`{}`", failed.f);
-    let says = match recorded::full_sentence(&case.file, name.clone()) {
+    let says = match recorded::full_sentence(case.subject.file(), name.clone()) {
         only_name if only_name == name => format!("{name} {how}."),
         sentence => sentence,
     };
@@ -219,12 +227,12 @@ pub fn judge_executions(
         says: Some(says),
         ..report
     };
-    Ok(recorded::compare_with_run(report, "", args))
+    Ok(recorded::compare_with_run(report, "", reading))
 }
 
 /// A verdict without the run's own model or checker may miss what they would find.
 fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
-    let folder = run_folder(&case.file);
+    let folder = run_folder(case.subject.file());
     // Reading the commands starts none of them.
     let (Some(commands), Ok(Some(kept))) = (kept::commands_file(folder), kept::read(folder)) else {
         return;
@@ -250,40 +258,40 @@ fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
 }
 
 /// Makes the verdict unknown if the checker did not get a field that changes what an operation does.
-pub fn doubt_lost_fields(case: &InputFile, args: &VerifyArgs, report: &mut FileReport) {
+pub fn doubt_lost_fields(case: &InputFile, reading: &Reading, report: &mut FileReport) {
     if report.verdict == Conclusion::Unknown {
         return;
     }
 
     let is_valid = report.verdict == Conclusion::Valid;
-    for question in &case.history.questions {
+    for question in case.history.asked() {
         if question.is_open_ended
             && question.if_valid == Some(is_valid)
             && let Some(flags) = question.answers.first()
         {
-            let (topic, again) = (&question.topic, args.to_command(&case.file));
-            report.reason = Some(format!("it depends on {topic}:\n  {again} {flags}"));
-            report.verdict = Conclusion::Unknown;
-            (report.kind, report.says) = (None, None);
-            (report.witness, report.shown) = (None, None);
+            let (topic, again) = (&question.topic, reading.to_command(&case.subject.files));
+            report.make_unknown(format!("it depends on {topic}:\n  {again} {flags}"));
             return;
         }
     }
 }
 
-/// Runs the user's checker, whose verdict counts if it is worse than the one in the report.
-pub fn add_check(
-    case: &InputFile,
-    args: &VerifyArgs,
-    report: &mut FileReport,
-) -> anyhow::Result<()> {
-    warn_of_skipped_programs(case, report);
-    let Some(programs) = case.programs else {
-        return Ok(());
+/// Runs the user's checker, if there is one.
+pub fn run_check(case: &InputFile, reading: &Reading) -> anyhow::Result<Option<Check>> {
+    let Some(programs) = case.programs.filter(|it| it.has_check()) else {
+        return Ok(None);
     };
+    let check = own_check::check_history(programs, &*case.full_history(reading)?, reading.time());
+    check.map_err(|error| with_advice(error, case.subject.file(), reading))
+}
 
-    let check = own_check::check_history(programs, &*case.full_history(args)?, args.time());
-    let check = check.map_err(|error| with_advice(error, &case.file, args))?;
+/// The verdict of the user's checker counts if it is worse than the one in the report.
+pub fn add_check(case: &InputFile, check: Option<Check>, report: &mut FileReport) {
+    warn_of_skipped_programs(case, report);
+    if case.programs.is_none() {
+        return;
+    }
+
     if let Some(check) = check.filter(|check| check.verdict > report.verdict) {
         report.checker = check.checker;
         report.verdict = check.verdict;
@@ -301,5 +309,4 @@ pub fn add_check(
     {
         run.differs = None;
     }
-    Ok(())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use tribunal_checker::checkers::CheckerReport;
 use tribunal_pages::history_page::{self, HistoryPage, NextCommand, PageFact, PageInfo};
 use tribunal_report::diagnosis::Diagnosis;
@@ -11,14 +12,30 @@ use tribunal_report::excerpt::Excerpt;
 use tribunal_terminal::exit::{page_error, read_error};
 use tribunal_terminal::output::{Detail, can_write};
 
-use super::{InputFile, VerifyArgs};
+use super::load::InputFile;
+use super::reading::Reading;
 
 /// The characters that fit below the drawing in a window of 1,200 pixels.
 const STORY_WIDTH: usize = 94;
 
+pub struct PageTarget {
+    pub path: PathBuf,
+    /// Its folder is then made when it is needed.
+    pub is_one_of_several: bool,
+}
+
+/// One for each of these histories.
+pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PageTarget>> {
+    let target = |path| PageTarget {
+        path,
+        is_one_of_several: inputs.len() > 1,
+    };
+    Ok(paths_for(html, inputs)?.into_iter().map(target).collect())
+}
+
 /// A single history gets the page `html`; several get pages in that folder. Refuses unwritable
 /// paths before the search, which may take minutes.
-pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
+fn paths_for(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     if inputs.len() == 1 {
         if html.is_dir() {
             return Err(page_error(html, &"it is a folder; name a file"));
@@ -65,15 +82,16 @@ fn file_names(inputs: &[PathBuf]) -> Vec<String> {
 pub fn write(
     case: &InputFile,
     judged: &CheckerReport,
-    explained: Option<(&Excerpt<'_>, &Diagnosis)>,
-    args: &VerifyArgs,
-) -> anyhow::Result<Option<PathBuf>> {
-    let refuted = judged.proof().zip(explained);
-    let Some((target, (proof, (excerpt, diagnosis)))) = case.page.as_ref().zip(refuted) else {
-        return Ok(None);
-    };
-    let page =
-        HistoryPage::of_headline(excerpt, proof, diagnosis, args.nil(), page_info(case, args));
+    excerpt: &Excerpt<'_>,
+    diagnosis: &Diagnosis,
+    reading: &Reading,
+    target: &PageTarget,
+) -> anyhow::Result<()> {
+    let proof = judged
+        .proof()
+        .context("only a refuted history has a page")?;
+    let info = page_info(case, reading);
+    let page = HistoryPage::of_headline(excerpt, proof, diagnosis, reading.nil, info);
     let mut page = page.map_err(read_error)?;
     if diagnosis.anomalies.are_complete
         || page.text.is_some()
@@ -82,27 +100,28 @@ pub fn write(
         page.anomalies = diagnosis.anomalies.show("", Detail::Full, STORY_WIDTH);
     }
 
-    let folder = target.parent().filter(|_| args.files.len() > 1);
+    let path = &target.path;
+    let folder = path.parent().filter(|_| target.is_one_of_several);
     let made = folder.map_or(Ok(()), fs::create_dir_all);
-    let written = made.and_then(|()| history_page::write(target, &page));
-    written.map_err(|error| page_error(target, &error))?;
-    Ok(Some(target.clone()))
+    let written = made.and_then(|()| history_page::write(path, &page));
+    written.map_err(|error| page_error(path, &error))
 }
 
-fn page_info(case: &InputFile, args: &VerifyArgs) -> PageInfo {
-    let again = args.to_command(&case.file);
-    if case.file.is_dir()
-        && let Ok(plan) = tribunal_campaign::read_plan(&case.file, "verify")
+fn page_info(case: &InputFile, reading: &Reading) -> PageInfo {
+    let again = reading.to_command(&case.subject.files);
+    let file = case.subject.file();
+    if file.is_dir()
+        && let Ok(plan) = tribunal_campaign::read_plan(file, "verify")
     {
-        let mut about = history_page::page_info(&plan, &case.file);
+        let mut about = history_page::page_info(&plan, file);
         about.next[1].command = again;
         return about;
     }
     PageInfo {
-        title: case.file.display().to_string(),
+        title: file.display().to_string(),
         facts: vec![
-            PageFact::new("file", case.file.display()),
-            PageFact::new("read as", case.format.name()),
+            PageFact::new("file", file.display()),
+            PageFact::new("read as", case.subject.format().name()),
             PageFact::new("checked as", case.judge.name()),
         ],
         next: vec![NextCommand {
@@ -134,7 +153,7 @@ mod tests {
         let history = folder.path().join("a.jsonl");
         fs::write(&history, "{}").expect("the folder is mine");
         let refused = |html: &Path, inputs: &[PathBuf]| {
-            targets(html, inputs)
+            paths_for(html, inputs)
                 .expect_err("it cannot be written")
                 .to_string()
         };
@@ -144,11 +163,11 @@ mod tests {
         let nowhere = folder.path().join("none/page.html");
         assert!(refused(&nowhere, &inputs[..1]).contains("No such file"));
         let fresh = folder.path().join("page.html");
-        let one = targets(&fresh, &inputs[..1]).expect("it can");
+        let one = paths_for(&fresh, &inputs[..1]).expect("it can");
         assert_eq!(one, std::slice::from_ref(&fresh));
         assert!(!fresh.exists());
         let pages = folder.path().join("pages");
-        let two = targets(&pages, &inputs).expect("it can be made");
+        let two = paths_for(&pages, &inputs).expect("it can be made");
         assert_eq!(two, [pages.join("a.html"), pages.join("b.html")]);
         assert!(!pages.exists());
     }

@@ -17,7 +17,8 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
 
 use super::initial_values::InitialArg;
-use super::{FileReport, VerifyArgs};
+use super::reading::Reading;
+use super::report::FileReport;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedRun {
@@ -60,13 +61,13 @@ pub fn add_durability(
     report: FileReport,
     history: &History,
     run: &SavedReport,
-    args: &VerifyArgs,
+    reading: &Reading,
 ) -> FileReport {
     let had_check = run
         .checks
         .iter()
         .any(|it| it.checker.as_deref() == Some(DURABILITY));
-    if !had_check || args.spec.is_some() || report.verdict == Conclusion::Invalid {
+    if !had_check || reading.spec.is_some() || report.verdict == Conclusion::Invalid {
         return report;
     }
 
@@ -89,7 +90,7 @@ pub fn add_durability(
 
 /// Adds the verdict of the run to the report on its folder. `about` describes a check that has no
 /// sentence.
-pub fn compare_with_run(mut report: FileReport, about: &str, args: &VerifyArgs) -> FileReport {
+pub fn compare_with_run(mut report: FileReport, about: &str, reading: &Reading) -> FileReport {
     report.recorded = RecordedRun::read(&report.file, report.verdict);
     let Some(run) = &report.recorded else {
         return report;
@@ -97,7 +98,10 @@ pub fn compare_with_run(mut report: FileReport, about: &str, args: &VerifyArgs) 
     let seen = report.says.as_deref().unwrap_or(about);
     run.excuse(&mut report.verdict, &mut report.reason, seen);
     let (counted, found) = (run.operations.values().sum::<usize>(), report.operations);
-    let adds_writes = args.initial.as_ref().is_some_and(InitialArg::adds_writes);
+    let adds_writes = reading
+        .initial
+        .as_ref()
+        .is_some_and(InitialArg::adds_writes);
     let is_comparable = !run.operations.is_empty() && !adds_writes;
     if report.verdict == Conclusion::Valid && is_comparable && counted != found {
         report.verdict = Conclusion::Unknown;

@@ -2,35 +2,28 @@
 
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
-use tribunal_histories::{Header, Input, Order, PackedHistory};
-use tribunal_judge::streamed::register_spec;
-use tribunal_terminal::exit::read_error;
+use tribunal_histories::{Header, Order, PackedHistory};
+use tribunal_judge::streamed::{Streamed, register_spec};
 use tribunal_workload::Judge;
 
-use super::{FilePrompt, InputFile, Streamed, VerifyArgs, judge_for};
-use crate::commands::input;
+use super::load::{FilePrompt, InputFile, Subject, judge_for};
+use super::reading::Reading;
 
 /// Reads a file whose objects are registers. A night has tens of millions of their
 /// operations, so its events are packed. Returns none if the check needs the whole history.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
-    let FilePrompt { file, path, args } = *prompt;
-    let asked = args.checker()?;
+    let asked = prompt.reading.checker();
     let is_other_object = asked.is_some_and(|it| register_spec(it).is_none());
-    if args.changes_events() || is_other_object || !path.is_file() {
+    if prompt.reading.changes_events() || is_other_object {
         return Ok(None);
     }
 
-    let format = match args.from {
-        Some(format) => format,
-        None => Input::open(path).map_err(read_error)?.guess(),
-    };
     let is_wanted = |header: &Header| {
         let checker = asked.or_else(|| usual_checker(&header.workload));
         header.order == Order::Time && checker.and_then(register_spec).is_some()
     };
-    let packed = PackedHistory::read_as(path, format, &args.read_options(path), is_wanted);
-    let packed = packed.map_err(|error| input::question_or_error(error, &args.to_command(file)))?;
-    let Some(mut packed) = packed else {
+    let packed = prompt.subject.log.pack(&prompt.options, &is_wanted);
+    let Some(mut packed) = packed.map_err(|error| prompt.explain_error(error))? else {
         return Ok(None);
     };
 
@@ -42,36 +35,34 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     if !spec.is_some_and(|spec| packed.functions().iter().all(|f| spec.allows(f))) {
         return Ok(None);
     }
-    let judge = args.apply_flags(judge, &mut packed.outline)?;
-
-    if args.is_first_reading() {
-        input::print_notes(&packed.outline, path);
-    }
-    let outline = packed.outline.clone();
-    Ok(Some(InputFile {
-        streamed: Some(Streamed::Registers(Box::new(packed))),
-        ..InputFile::new(file, outline, format, judge)
-    }))
+    to_case(prompt.subject, packed, judge, prompt.reading).map(Some)
 }
 
-/// The same events under other flags, if these only say what values mean. `case` was read with `first`.
-pub fn reinterpret(case: &InputFile, first: &VerifyArgs, args: &VerifyArgs) -> Option<InputFile> {
+/// The same events in another reading, if that only says what values mean. `case` was read with `first`.
+pub fn reinterpret(case: &InputFile, first: &Reading, reading: &Reading) -> Option<InputFile> {
     let Some(Streamed::Registers(packed)) = &case.streamed else {
         return None;
     };
-    if args.changes_events()
-        || args.spec != first.spec
-        || args.meanings.to_flags() != first.meanings.to_flags()
-    {
+    // Its ties may have been read in another way since.
+    let has_ties = case.history.open_order.tied_clients > 0;
+    let is_same = reading.spec == first.spec && reading.words == first.words;
+    if reading.changes_events() || !is_same || has_ties && !case.history.open_order.is_guessed {
         return None;
     }
+    to_case(&case.subject, (**packed).clone(), case.judge, reading).ok()
+}
 
-    let mut packed = packed.clone();
-    let judge = args.apply_flags(case.judge, &mut packed.outline).ok()?;
+fn to_case(
+    subject: &Subject,
+    mut packed: PackedHistory,
+    judge: Judge,
+    reading: &Reading,
+) -> anyhow::Result<InputFile> {
+    let judge = reading.apply(judge, &mut packed.outline)?;
     let outline = packed.outline.clone();
-    Some(InputFile {
-        streamed: Some(Streamed::Registers(packed)),
-        ..InputFile::new(&case.file, outline, case.format, judge)
+    Ok(InputFile {
+        streamed: Some(Streamed::Registers(Box::new(packed))),
+        ..InputFile::new(subject, outline, judge)
     })
 }
 

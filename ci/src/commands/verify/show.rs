@@ -1,7 +1,7 @@
 //! The results of `verify` as text.
 
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tabled::builder::Builder;
 use tribunal_checker::transactions::{Level, Levels};
@@ -13,8 +13,8 @@ use tribunal_terminal::output::{self, Detail, joined, shell_path};
 use tribunal_terminal::program;
 use tribunal_terminal::units::HumanTime;
 
-use super::FileReport;
 use super::joint::ReportText;
+use super::report::FileReport;
 
 pub fn report(files: &[FileReport], has_pages: bool, detail: Detail) -> ReportText {
     let invalid = files.iter().filter(|it| it.verdict == Conclusion::Invalid);
@@ -79,7 +79,7 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
         let recorded = file.recorded.as_ref();
         let recorded = recorded.map(|recorded| recorded.verdict.word());
         let mut row = vec![
-            file.file.display().to_string(),
+            file.name(),
             file.operations.to_string(),
             file.keys.to_string(),
             file.spec.to_owned(),
@@ -94,7 +94,7 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
     }
     let mut text = format!("{}\n", output::table(rows));
     for file in files {
-        let name = file.file.display();
+        let name = file.name();
         if let Some(witness) = &file.shown {
             let broken = match file.checker {
                 "linearizability" => "is not linearizable".to_owned(),
@@ -109,6 +109,9 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
             text.extend(file.levels.as_ref().map(levels_text));
         }
         let mut note = |note: String| text += &format!("\n{name}: {note}\n");
+        if !file.joined_files.is_empty() && file.readings.is_empty() {
+            note("checked as one history; `--files apart` checks each file alone".to_owned());
+        }
         if let Some(staleness) = file.staleness.filter(|_| file.verdict == Conclusion::Valid) {
             note(staleness.to_string());
         }
@@ -146,10 +149,15 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
 }
 
 /// For input from a pipe, which is gone, `…` stands for the command that produced it.
-pub fn command(file: &Path) -> String {
-    match file == Path::new("-") || file.starts_with("/dev") {
-        true => format!("… | {} verify -", program::name()),
-        false => format!("{} verify {}", program::name(), shell_path(file)),
+pub fn command(files: &[PathBuf]) -> String {
+    match files {
+        [file] if file == Path::new("-") || file.starts_with("/dev") => {
+            format!("… | {} verify -", program::name())
+        }
+        _ => {
+            let files = joined(files.iter().map(|it| shell_path(it)), " ");
+            format!("{} verify {files}", program::name())
+        }
     }
 }
 

@@ -1,35 +1,43 @@
-//! Files whose times leave the order of some calls open.
+//! Histories whose times leave the order of some calls open.
 //!
-//! Such a file is first read with more order than it proves. If it is valid even so, that is the verdict.
-//! If not, it is read with only the proved order, and then with that of one client at a time. If
-//! few orders are possible, each of them is tried in the end.
+//! Such a file is read with more order than it proves, so that each session stays whole. The checker of
+//! linearizability takes that guess back by itself. For any other, only *valid* is a verdict in the guess, and
+//! only *invalid* in the proved order. If they disagree, every possible order is tried, as long as these are
+//! few.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::consistency::Property;
 use tribunal_checker::transactions::level::ExtraOrder;
-use tribunal_histories::formats::{OpenOrder, Ties};
-use tribunal_histories::{HistoryError, OpenQuestion};
-use tribunal_terminal::exit::Conclusion;
+use tribunal_histories::Choice;
+use tribunal_histories::formats::Ties;
+use tribunal_terminal::exit::Conclusion::{Invalid, Unknown, Valid};
 use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
 
-use super::interpretations::{FlagVerdict, command_lines};
-use super::{FileReport, InputFile, VerifyArgs, cut_short_report, judge_file, load_file};
-
-/// The readings after the one with the proved order only add to a verdict. Together they get this many
-/// operations, which take a few seconds, and this time if their searches are hard.
-const OPERATIONS_MAX: usize = 1_000_000;
-const TIME_MAX: Duration = Duration::from_secs(10);
+use super::candidates::Budget;
+use super::check::{Checked, check, check_guessed};
+use super::load::{FilePrompt, InputFile, load};
+use super::notice::EarlyNotice;
+use super::reading::Reading;
 
 /// Enough for six ticks in which two sessions take a turn.
 const GUESSES_MAX: usize = 64;
 
+/// So many readings of a log of this size take a few seconds.
+const SHORT_LOG: usize = 10_000;
+
+/// The time for a better counterexample, once the verdict is known.
+const COUNTEREXAMPLE_TIME: Duration = Duration::from_secs(10);
+
+const ASSUMES_ORDER: &str =
+    "no order of the calls with equal times fits; the counterexample assumes one of them";
+
 /// Whether a violation may rest on an order that the file does not prove.
 pub fn is_guessed(case: &InputFile) -> bool {
     let open = &case.history.open_order;
-    open.is_guessed && (needs_times(case.judge) || open.doubt.is_some())
+    open.is_guessed && (needs_times(case.judge) || open.about_sessions.is_some())
 }
 
 fn needs_times(judge: Judge) -> bool {
@@ -44,174 +52,179 @@ fn needs_times(judge: Judge) -> bool {
     }
 }
 
-/// Judges a file that is invalid in a guessed order.
-pub fn judge_again(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
-    match judge_without_guess(case, args) {
-        Err(error) if let Some(&HistoryError::Ended { ended, .. }) = error.downcast_ref() => {
-            Ok(cut_short_report(&case.file, ended, args))
-        }
-        judged => judged,
-    }
-}
-
-fn judge_without_guess(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
-    let (mut report, open) = judge_with(Ties::Proved, case, args)?;
-    if report.verdict != Conclusion::Valid {
-        return Ok(report);
+/// Checks a history by the order that it proves.
+pub fn check_proved(
+    case: InputFile,
+    reading: &Reading,
+    budget: &mut Budget,
+    notice: &EarlyNotice,
+) -> anyhow::Result<Checked> {
+    if !is_guessed(&case) {
+        return check(case, reading, notice);
     }
 
-    let mut readings = FurtherReadings {
-        case,
-        args,
-        began: Instant::now(),
-        left: OPERATIONS_MAX / report.operations.max(1),
-    };
-    match (readings.check_sessions(&open)?, &open.doubt) {
-        (Sessions::Fail(_), Some(doubt)) => return Ok(ask(doubt, args, report)),
-        (Sessions::Fail(ties), None) => {
-            let (mut report, _) = judge_with(ties, case, args)?;
-            if let Ties::Candidate(_) = ties {
-                report.warn("no order of the calls with equal times fits; the counterexample assumes one of them");
-            }
-            return Ok(report);
-        }
-        (Sessions::Hold, _) => {}
-        (Sessions::HoldAlone(checked), _) => {
-            report.warn(describe_coverage(checked, open.tied_clients))
-        }
+    let guessed = check_guessed(case, reading, notice)?;
+    let mut readings = FurtherReadings { reading, budget };
+    match (guessed.verdict(), guessed.ties) {
+        (Invalid, Some(ties)) => readings.explain_violation(guessed, ties.blamed_process),
+        (Invalid, None) => readings.confirm_violation(guessed),
+        (Valid, Some(ties)) if ties.is_guess_right != Some(true) => readings.confirm_order(guessed),
+        (Valid | Unknown, _) => Ok(guessed),
     }
-
-    Ok(match &open.doubt_about_lines {
-        Some(doubt) => ask(doubt, args, report),
-        None => report,
-    })
-}
-
-/// What the order within sessions adds to a valid verdict.
-enum Sessions {
-    Hold,
-    /// That of this many clients holds, each without the others.
-    HoldAlone(usize),
-    /// This reading shows the violation.
-    Fail(Ties),
 }
 
 struct FurtherReadings<'a> {
-    case: &'a InputFile,
-    args: &'a VerifyArgs,
-    began: Instant,
-    left: usize,
+    reading: &'a Reading,
+    budget: &'a mut Budget,
+}
+
+/// The result of trying all orders.
+enum AllOrders {
+    OneFits,
+    NoneFits,
+    /// They are too many, or one was not decided.
+    Unknown,
 }
 
 impl FurtherReadings<'_> {
-    fn check_sessions(&mut self, open: &OpenOrder) -> anyhow::Result<Sessions> {
-        // A checker that ignores times has failed in every guess.
-        if !needs_times(self.case.judge) {
-            return Ok(Sessions::Fail(Ties::Candidate(0)));
+    /// The violation is certain, if clients are sessions. A reading with less order tells it as a story.
+    fn explain_violation(
+        &mut self,
+        mut guessed: Checked,
+        blamed_process: Option<u64>,
+    ) -> anyhow::Result<Checked> {
+        let clients = &guessed.case.history.clients;
+        let client = blamed_process.map(|it| clients.get(&it).cloned().unwrap_or(it.to_string()));
+        let brief = Reading {
+            timeout: Some(Time(self.reading.time().min(COUNTEREXAMPLE_TIME))),
+            ..self.reading.clone()
+        };
+
+        let prompt = FilePrompt::new(&guessed.case.subject, self.reading);
+        let case = load(prompt.with_ties(Ties::Proved, client))?;
+        let proved = check(case, &brief, &EarlyNotice::none())?;
+        if proved.verdict() == Invalid {
+            return Ok(proved);
         }
 
-        for client in 0..open.tied_clients {
-            match self.is_valid(Ties::OfClient(client))? {
-                Some(true) => {}
-                Some(false) => return Ok(Sessions::Fail(Ties::OfClient(client))),
-                None => return Ok(Sessions::HoldAlone(client)),
+        guessed.question = proved.case.history.open_order.about_sessions;
+        Ok(guessed)
+    }
+
+    /// The guess is refuted, and the checker knows no other order.
+    fn confirm_violation(&mut self, mut guessed: Checked) -> anyhow::Result<Checked> {
+        let mut proved = self.check_with(&guessed, Ties::Proved)?;
+        if proved.verdict() != Valid {
+            return Ok(proved);
+        }
+
+        let open = proved.case.history.open_order.clone();
+        // A checker that ignores times has failed in every guess.
+        let orders = match needs_times(guessed.case.judge) {
+            true => self.try_all_orders(&proved)?,
+            false => AllOrders::NoneFits,
+        };
+        match orders {
+            AllOrders::OneFits => {
+                ask_about_lines(&mut proved);
+                Ok(proved)
+            }
+            AllOrders::NoneFits => {
+                guessed.report.warn(ASSUMES_ORDER);
+                guessed.question = open.about_sessions;
+                Ok(guessed)
+            }
+            AllOrders::Unknown => {
+                proved.make_unknown(self.describe_unchecked(&guessed));
+                Ok(proved)
             }
         }
-        if open.tied_clients <= 1 {
-            return Ok(Sessions::Hold);
+    }
+
+    /// Each key has an order, but not the guessed one. Two keys may then need two sessions to take their
+    /// turns of one tick in opposite orders, which only a short log can be searched for.
+    fn confirm_order(&mut self, mut valid: Checked) -> anyhow::Result<Checked> {
+        ask_about_lines(&mut valid);
+        if valid.report.keys < 2 {
+            return Ok(valid);
+        }
+
+        if valid.report.operations <= SHORT_LOG {
+            let proved = self.check_with(&valid, Ties::Proved)?;
+            match self.try_all_orders(&proved)? {
+                AllOrders::OneFits => return Ok(valid),
+                AllOrders::NoneFits => {
+                    let mut refuted = self.check_with(&valid, Ties::Candidate(0))?;
+                    refuted.report.warn(ASSUMES_ORDER);
+                    refuted.question = proved.case.history.open_order.about_sessions;
+                    return Ok(refuted);
+                }
+                AllOrders::Unknown => {}
+            }
+        }
+
+        let limit = "some calls have equal times; each key has an order that fits the times and its clients";
+        valid.report.warn(limit);
+        Ok(valid)
+    }
+
+    fn try_all_orders(&mut self, proved: &Checked) -> anyhow::Result<AllOrders> {
+        let open = &proved.case.history.open_order;
+        if open.tied_clients == 0 {
+            return Ok(AllOrders::OneFits);
         }
         if open.guesses > GUESSES_MAX {
-            return Ok(Sessions::HoldAlone(open.tied_clients));
+            return Ok(AllOrders::Unknown);
         }
 
-        for guess in 0..open.guesses {
-            match self.is_valid(Ties::Candidate(guess))? {
-                Some(true) => return Ok(Sessions::Hold),
-                Some(false) => {}
-                None => return Ok(Sessions::HoldAlone(open.tied_clients)),
+        for number in 0..open.guesses {
+            if !self.budget.take_reading() {
+                return Ok(AllOrders::Unknown);
+            }
+            match self.check_with(proved, Ties::Candidate(number))?.verdict() {
+                Valid => return Ok(AllOrders::OneFits),
+                Invalid => {}
+                Unknown => return Ok(AllOrders::Unknown),
             }
         }
-        Ok(Sessions::Fail(Ties::Candidate(0)))
+        Ok(AllOrders::NoneFits)
     }
 
-    /// `None` at a limit. A reading that raises a question is not valid.
-    fn is_valid(&mut self, ties: Ties) -> anyhow::Result<Option<bool>> {
-        let time = self
-            .args
-            .time()
-            .min(TIME_MAX)
-            .saturating_sub(self.began.elapsed());
-        if self.left == 0 || time.is_zero() {
-            return Ok(None);
-        }
-        self.left -= 1;
+    fn check_with(&self, earlier: &Checked, ties: Ties) -> anyhow::Result<Checked> {
+        let prompt = FilePrompt::new(&earlier.case.subject, self.reading);
+        let case = load(prompt.with_ties(ties, None))?;
+        check(case, self.reading, &EarlyNotice::none())
+    }
 
-        let args = VerifyArgs {
-            tried: self.args.tried + 1,
-            timeout: Some(Time(time)),
-            certificate: None,
-            ..self.args.clone()
-        };
-        match judge_with(ties, self.case, &args) {
-            Ok((report, _))
-                if report.verdict == Conclusion::Unknown && report.readings.is_empty() =>
-            {
-                Ok(None)
-            }
-            Ok((report, _)) => Ok(Some(report.verdict == Conclusion::Valid)),
-            Err(error) if matches!(error.downcast_ref(), Some(HistoryError::Ended { .. })) => {
-                Ok(None)
-            }
-            Err(error) => Err(error),
+    fn describe_unchecked(&self, guessed: &Checked) -> String {
+        let InputFile {
+            subject, history, ..
+        } = &guessed.case;
+        let mut reason = format!(
+            "it is valid if calls with equal times count as concurrent, but the order of these calls within each \
+             client could not be checked: one guess fails, and {}; record finer times",
+            self.budget
+                .describe_end()
+                .unwrap_or("there are too many others".to_owned())
+        );
+
+        // Events that pair up by their client cannot do without it.
+        let field = history.client_field();
+        if let Some(field) = field.filter(|_| history.open_order.tied_clients > 0) {
+            let without = self.reading.with(&Choice::field(field, "none").into());
+            reason += &format!(
+                ", or leave it out:\n  {}",
+                without.to_command(&subject.files)
+            );
         }
+        reason
     }
 }
 
-fn judge_with(
-    ties: Ties,
-    first: &InputFile,
-    args: &VerifyArgs,
-) -> anyhow::Result<(FileReport, OpenOrder)> {
-    let args = VerifyArgs {
-        ties: Some(ties),
-        piped_text: first.history.open_order.piped_text.clone(),
-        ..args.clone()
-    };
-    let mut case = load_file(&first.file, &args)?;
-    if args.tried == 0 || ties == Ties::Proved {
-        case.page = first.page.clone();
+/// A valid verdict has ignored the order of lines with equal times, which may be real.
+fn ask_about_lines(valid: &mut Checked) {
+    valid.question = valid.case.history.open_order.about_lines.clone();
+    if let Some(question) = &mut valid.question {
+        question.answers.reverse();
     }
-    Ok((judge_file(&case, &args)?, case.history.open_order))
-}
-
-/// The file is invalid after the first answer, and valid after the other.
-fn ask(doubt: &OpenQuestion, args: &VerifyArgs, mut report: FileReport) -> FileReport {
-    for (flags, verdict) in doubt
-        .answers
-        .iter()
-        .zip([Conclusion::Invalid, Conclusion::Valid])
-    {
-        report.readings.push(FlagVerdict {
-            flags: flags.clone(),
-            verdict: Some(verdict),
-        });
-    }
-    let lines = command_lines(&report.file, args, &report.readings);
-    FileReport {
-        verdict: Conclusion::Unknown,
-        reason: Some(format!("it depends on {}:{lines}", doubt.topic)),
-        few_effects: None,
-        ..report
-    }
-}
-
-fn describe_coverage(checked: usize, tied: usize) -> String {
-    let clients = if checked < tied {
-        format!("only {checked} of {tied} clients")
-    } else {
-        "one client at a time".to_owned()
-    };
-    format!(
-        "calls with equal times count as concurrent; their order within a client was checked for {clients}"
-    )
 }

@@ -55,7 +55,7 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
             "{}: the nodes of {} record no traces; `{}` checks the history",
             run.display(),
             plan.system.info.name,
-            command(run)
+            command(&[run.to_owned()])
         );
     };
     if !plan.system.trace {
@@ -147,6 +147,6 @@ fn show(files: &[TraceReport]) -> ReportText {
         rows: text,
         caveat: earlier.map(|_| "nodes followed the rules of an earlier release".to_owned()),
         pages: String::new(),
-        again: invalid.map(|row| format!("{} --trace", command(&row.file))),
+        again: invalid.map(|row| format!("{} --trace", command(std::slice::from_ref(&row.file)))),
     }
 }

@@ -2,34 +2,39 @@
 
 use std::borrow::Cow;
 
-use tribunal_checker::Limits;
 use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_checker::transactions::level::ExtraOrder;
 use tribunal_checker::transactions::{Analysis, Level, Levels};
+use tribunal_histories::formats::Ties;
 use tribunal_histories::transactions::{self, TXN, Transactions};
 use tribunal_histories::{Format, History, Order, Value};
+use tribunal_judge::streamed::Streamed;
 use tribunal_terminal::exit::{Conclusion, read_error};
 use tribunal_terminal::output;
 use tribunal_workload::Judge;
 
-use super::{FilePrompt, InputFile, Streamed, VerifyArgs, judge_for};
+use super::load::{FilePrompt, InputFile, judge_for};
+use super::reading::Reading;
 
 const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
 
 /// Reads a file that contains only transactions. It can have millions, so no history is built.
 /// Returns none if the check needs a history, or if flags say how to read the file.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
-    let FilePrompt { file, path, args } = *prompt;
-    let has_flags = args.changes_events()
-        || !args.meanings.to_flags().is_empty()
-        || args.ties.is_some()
-        || args.initial.is_some()
-        || args.engine.is_some();
+    let (reading, Some(path)) = (prompt.reading, prompt.subject.log.only_file()) else {
+        return Ok(None);
+    };
+    let has_flags = reading.changes_events()
+        || !reading.words.choices.is_empty()
+        || reading.as_written
+        || prompt.options.meanings.ties != Some(Ties::Guessed)
+        || reading.initial.is_some()
+        || reading.engine.is_some();
     let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
-    if has_flags || !path.is_file() || !args.checker()?.iter().all(is_level) {
+    if has_flags || !reading.checker().iter().all(is_level) {
         return Ok(None);
     }
-    let read = transactions::read(path, args.from, &args.read_options(path)).map_err(read_error)?;
+    let read = transactions::read(path, reading.from, &prompt.options).map_err(read_error)?;
     let Some(read) = read.filter(|read| !read.transactions.txns.is_empty()) else {
         return Ok(None);
     };
@@ -40,10 +45,9 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     }
     let judge = judge_for(&mut history, prompt)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
-    let format = read.format;
     Ok(is_level.then(|| InputFile {
         streamed: Some(Streamed::Transactions(Box::new(read), path.to_owned())),
-        ..InputFile::new(file, history, format, judge)
+        ..InputFile::new(prompt.subject, history, judge)
     }))
 }
 
@@ -63,10 +67,10 @@ pub fn put_reads_first(case: &mut InputFile) {
 
 /// Chooses the level for a history that has no times, only the order within each session. The tools
 /// for these formats include that order in every level.
-pub fn adapt_level(case: &mut InputFile, args: &VerifyArgs) -> anyhow::Result<()> {
+pub fn adapt_level(case: &mut InputFile, reading: &Reading) -> anyhow::Result<()> {
     let (level, order) = match case.judge {
         _ if case.history.header.order == Order::Time => return Ok(()),
-        Judge::History(Checker::Level(it)) => (it, args.level.as_ref().map(|_| it.keeps_to)),
+        Judge::History(Checker::Level(it)) => (it, reading.level.map(|_| it.keeps_to)),
         _ => (Level::Serializable, Some(ExtraOrder::Time)),
     };
     let kept = session_level(level);
@@ -78,13 +82,13 @@ pub fn adapt_level(case: &mut InputFile, args: &VerifyArgs) -> anyhow::Result<()
              in {level}"
         )),
         Some(ExtraOrder::Time) => {
-            let mut args = args.clone();
-            (args.level, args.spec) = (None, None);
+            let mut reading = reading.clone();
+            (reading.level, reading.spec) = (None, None);
             refuse!(
                 "{}: {} needs times, and {NO_TIMES}; the strongest possible check is\n  {} --level {kept}",
-                case.file.display(),
+                case.subject.file().display(),
                 case.judge.name(),
-                args.to_command(&case.file)
+                reading.to_command(&case.subject.files)
             );
         }
     }
@@ -125,10 +129,9 @@ pub fn write_certificate(
     case: &InputFile,
     checker: Checker,
     judged: &CheckerReport,
-    args: &VerifyArgs,
-    limits: &Limits,
+    reading: &Reading,
 ) -> anyhow::Result<()> {
-    let (Some(path), Checker::Level(level)) = (&args.certificate, checker) else {
+    let (Some(path), Checker::Level(level)) = (&reading.certificate, checker) else {
         return Ok(());
     };
     if judged.verdict != Conclusion::Valid {
@@ -139,9 +142,9 @@ pub fn write_certificate(
         Some(Streamed::Transactions(file, _)) => Cow::Borrowed(&file.transactions),
         _ => Cow::Owned(Transactions::of(&case.history).map_err(read_error)?),
     };
-    let nil = args.nil().unwrap_or(all.nil);
+    let nil = reading.nil.unwrap_or(all.nil);
     let known = Analysis::of(&all, Some(nil)).ok();
-    let found = known.and_then(|known| known.certificate(level, limits));
+    let found = known.and_then(|known| known.certificate(level, &reading.limits()));
     let Some(certificate) = found else {
         eprintln!("no certificate: no order that proves {level} was found in time");
         return Ok(());

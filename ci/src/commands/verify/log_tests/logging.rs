@@ -1,14 +1,14 @@
 //! An execution on a register with exact times, and the ways in which people log it.
 
 use proptest::prelude::*;
-use proptest::sample::select;
+use proptest::sample::{Index, select};
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
 /// Exact times count thousandths of a tick.
 const TICK: u64 = 1_000;
-const THREADS: u64 = 4;
+pub const THREADS: u64 = 4;
 const CALLS_PER_THREAD: usize = 10;
 
 #[derive(Clone, Copy)]
@@ -22,13 +22,18 @@ pub struct Call {
 
 /// A linearizable execution. Its calls take from a fraction of a tick to several ticks.
 pub fn execute(seed: u64) -> Vec<Call> {
+    execute_long(seed, CALLS_PER_THREAD)
+}
+
+/// Its calls are in the order of their effects.
+pub fn execute_long(seed: u64, calls_per_thread: usize) -> Vec<Call> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let longest = [TICK / 2, 2 * TICK, 6 * TICK][random.random_range(0..3)];
 
     let mut calls = Vec::new();
     for thread in 0..THREADS {
         let mut end = 10 * TICK;
-        for _ in 0..CALLS_PER_THREAD {
+        for _ in 0..calls_per_thread {
             let start = end + random.random_range(1..longest / 4);
             end = start + random.random_range(2..longest);
             // Only an effect close to one end shows an invented order.
@@ -69,6 +74,37 @@ pub fn add_stale_read(calls: &mut Vec<Call>) {
             end,
         });
     }
+}
+
+/// Lets a read of this thread return the latest value that whole ticks and sessions prove to be stale.
+pub fn make_read_stale(calls: &mut [Call], thread: u64, place: Index) {
+    let precedes = |one: &Call, other: &Call| match one.thread == other.thread {
+        true => one.end < other.start,
+        false => one.end / TICK < other.start / TICK,
+    };
+    let writes = Vec::from_iter(calls.iter().copied().filter(|it| it.is_write));
+    let stale_value = |read: &Call| {
+        let newer = writes.iter().rfind(|it| precedes(it, read))?;
+        Some(writes.iter().rfind(|it| precedes(it, newer))?.value)
+    };
+
+    let reads = calls
+        .iter_mut()
+        .filter(|it| it.thread == thread && !it.is_write);
+    let mut reads = Vec::from_iter(reads.filter_map(|read| Some((stale_value(read)?, read))));
+    let (value, read) = place.get_mut(&mut reads);
+    read.value = *value;
+}
+
+/// The log that one thread writes, in whole ticks.
+pub fn log_of_thread(calls: &[Call], thread: u64) -> String {
+    let mut text = "thread,op,key,value,start,end\n".to_owned();
+    for call in calls.iter().filter(|it| it.thread == thread) {
+        let f = if call.is_write { "write" } else { "read" };
+        let (start, end) = (call.start / TICK, call.end / TICK);
+        text += &format!("{thread},{f},x,{},{start},{end}\n", call.value);
+    }
+    text
 }
 
 #[derive(Clone, Copy, Debug)]

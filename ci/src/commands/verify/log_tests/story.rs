@@ -1,12 +1,12 @@
 //! A counterexample can be found in its file.
 
-use clap::Parser;
 use expect_test::expect;
 use serde_json::json;
 use tribunal_report::counterexample::list_steps;
 use tribunal_terminal::output::{Detail, joined};
 
-use super::{VerifyArgs, judge_loaded, load_file, verify};
+use super::super::{FirstReading, Reading, pages};
+use super::verify;
 
 /// The steps of the first example.
 fn steps(text: &str, detail: Detail) -> String {
@@ -103,8 +103,10 @@ fn the_page_draws_the_key_of_its_headline() {
         b,read,worst,9,9,10\n";
     std::fs::write(&file, text).unwrap();
 
-    let args = VerifyArgs::parse_from(["verify", "-"]);
-    let report = judge_loaded(&file, load_file(&file, &args), Some(page.clone()), &args).unwrap();
+    let (files, reading) = ([file], Reading::default());
+    let targets = pages::targets(&page, &files).unwrap();
+    let report = FirstReading::of(&files, &reading).judge(&reading, targets.first());
+    let report = report.unwrap();
     assert_eq!(report.witness.unwrap()["key"], "early");
     assert!(report.says.unwrap().contains("worst"));
 

@@ -1,0 +1,281 @@
+//! The one loop through the ways to read a history.
+//!
+//! Where a file does not say what something means, each answer makes a *candidate*: a reading that is checked
+//! like the first one, and may raise further questions. The candidates form a tree, which
+//! [`resolution`](super::resolution) turns into one result.
+
+use std::time::{Duration, Instant};
+
+use tribunal_checker::interrupt;
+use tribunal_histories::{Answer, HistoryError, LimitReached, Question};
+use tribunal_report::witness::WitnessFields;
+use tribunal_terminal::exit::{Conclusion, is_usage};
+use tribunal_terminal::units::Time;
+
+use super::check::Checked;
+use super::load::{FilePrompt, InputFile, Subject, Unclear, load};
+use super::notice::EarlyNotice;
+use super::reading::Reading;
+use super::{questions, registers, ties};
+
+/// The most readings that are tried, and the most questions that one of them answers.
+const READINGS_MAX: usize = 500;
+const ANSWERS_MAX: usize = 12;
+
+/// Unknown outcomes excuse much, and can make a search very long. So fewer such answers are combined, and
+/// they get less time.
+const DOUBTS_MAX: usize = 4;
+const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Once the verdict is known to depend on a question, so many of its answers are enough to show.
+const ANSWERS_SHOWN: usize = 5;
+
+/// Limits the number of further readings of a history, and the time in which they begin.
+pub struct Budget {
+    begun: Instant,
+    time: Duration,
+    used: usize,
+    is_spent: bool,
+}
+
+pub struct Candidate {
+    /// The position of the candidate that has raised a question, and that of the question among its own.
+    pub origin: Option<(usize, usize)>,
+    pub answer: Answer,
+    pub reading: Reading,
+    /// The number of questions that it answers.
+    depth: usize,
+    pub finding: Finding,
+}
+
+pub enum Finding {
+    /// A limit has stopped it, which these words name.
+    Undecided(String),
+    /// Its verdict would add nothing.
+    Skipped,
+    /// The file cannot be read in this way.
+    Misfit(anyhow::Error),
+    /// It cannot be checked without an answer.
+    Asks(Unclear),
+    Checked(Summary),
+}
+
+pub struct Summary {
+    pub verdict: Conclusion,
+    /// Why it is unknown.
+    pub reason: Option<String>,
+    /// How far its proof gets: minus the number of events after the first that no order explains.
+    pub reach: Option<i64>,
+    /// Their answers may change the verdict.
+    pub questions: Vec<Question>,
+}
+
+/// All candidates of a history. Each comes after the one that has raised its question.
+pub struct Candidates<'a> {
+    subject: &'a Subject,
+    pub all: Vec<Candidate>,
+    /// The first one that was checked, with its position. It is mostly the one that is reported.
+    pub first: Option<(usize, Checked)>,
+    budget: Budget,
+}
+
+impl Budget {
+    fn new(time: Duration) -> Budget {
+        Budget {
+            begun: Instant::now(),
+            time,
+            used: 0,
+            is_spent: false,
+        }
+    }
+
+    pub fn take_reading(&mut self) -> bool {
+        self.used += 1;
+        self.is_spent |= self.used > READINGS_MAX
+            || self.begun.elapsed() >= self.time
+            || interrupt::is_requested();
+        !self.is_spent
+    }
+
+    /// Why a reading was refused, if one was.
+    pub fn describe_end(&self) -> Option<String> {
+        self.is_spent.then(|| match self.used {
+            _ if interrupt::is_requested() => "the check was interrupted".to_owned(),
+            ..=READINGS_MAX => format!("the time for further readings is {}", Time(self.time)),
+            _ => format!("at most {READINGS_MAX} readings are tried"),
+        })
+    }
+}
+
+impl<'a> Candidates<'a> {
+    /// Checks the user's own reading, which is `loaded` already, and all that follow from it.
+    pub fn explore(
+        subject: &'a Subject,
+        reading: &Reading,
+        loaded: anyhow::Result<InputFile>,
+        notice: &EarlyNotice,
+    ) -> anyhow::Result<Candidates<'a>> {
+        let mut candidates = Candidates {
+            subject,
+            all: Vec::new(),
+            first: None,
+            budget: Budget::new(reading.time()),
+        };
+        let own = Candidate {
+            origin: None,
+            answer: Answer::default(),
+            reading: reading.clone(),
+            depth: 0,
+            finding: Finding::Skipped,
+        };
+
+        let (mut waiting, mut loaded) = (vec![own], Some(loaded));
+        while let Some(mut candidate) = waiting.pop() {
+            candidate.finding = match loaded.take() {
+                Some(loaded) => candidates.check(loaded, &candidate.reading, notice)?,
+                None => candidates.try_answer(&candidate)?,
+            };
+            let position = candidates.all.len();
+            waiting.extend(candidate.successors(position).into_iter().rev());
+            candidates.all.push(candidate);
+        }
+        Ok(candidates)
+    }
+
+    /// The history of a candidate with its verdict. Only that of the first one was kept.
+    pub fn take_checked(&mut self, position: usize) -> anyhow::Result<Checked> {
+        let reading = &self.all[position].reading;
+        let case = match self.first.take() {
+            Some((first, checked)) if first == position => return Ok(checked),
+            _ => load(FilePrompt::new(self.subject, reading))?,
+        };
+        let mut budget = Budget::new(reading.time());
+        ties::check_proved(case, reading, &mut budget, &EarlyNotice::none())
+    }
+
+    fn try_answer(&mut self, candidate: &Candidate) -> anyhow::Result<Finding> {
+        if self.is_needless(candidate) {
+            return Ok(Finding::Skipped);
+        }
+        let casts_doubt = candidate.answer.casts_doubt();
+        let depth_max = if casts_doubt { DOUBTS_MAX } else { ANSWERS_MAX };
+        if candidate.depth > depth_max {
+            let limit = format!("at most {depth_max} answers are combined");
+            return Ok(Finding::Undecided(limit));
+        }
+        if !self.budget.take_reading() {
+            return Ok(Finding::Undecided(
+                self.budget.describe_end().unwrap_or_default(),
+            ));
+        }
+
+        let mut reading = candidate.reading.clone();
+        let same_events = self.first.as_ref().and_then(|(position, first)| {
+            registers::reinterpret(&first.case, &self.all[*position].reading, &reading)
+        });
+        let loaded = same_events.map_or_else(|| load(FilePrompt::new(self.subject, &reading)), Ok);
+        if casts_doubt {
+            reading.timeout = Some(Time(reading.time().min(DOUBT_TIMEOUT)));
+        }
+
+        match self.check(loaded, &reading, &EarlyNotice::none()) {
+            Err(error) if is_usage(&error) => Ok(Finding::Misfit(error)),
+            Err(error) => match reading_limit(&error) {
+                Some(ended) => Ok(Finding::Undecided(ended.to_string())),
+                None => Err(error),
+            },
+            finding => finding,
+        }
+    }
+
+    fn check(
+        &mut self,
+        loaded: anyhow::Result<InputFile>,
+        reading: &Reading,
+        notice: &EarlyNotice,
+    ) -> anyhow::Result<Finding> {
+        let case = match loaded {
+            Ok(case) => case,
+            Err(error) => return error.downcast().map(Finding::Asks),
+        };
+
+        let checked = ties::check_proved(case, reading, &mut self.budget, notice)?;
+        let summary = Summary {
+            verdict: checked.verdict(),
+            reason: checked.report.reason.clone(),
+            reach: reach_of(&checked),
+            questions: questions::of_checked(&checked, reading),
+        };
+        self.first.get_or_insert((self.all.len(), checked));
+        Ok(Finding::Checked(summary))
+    }
+
+    /// Whether enough earlier answers to its question were tried, of which one has changed the verdict.
+    fn is_needless(&self, candidate: &Candidate) -> bool {
+        let asker = candidate.origin.map(|(position, _)| &self.all[position]);
+        let Some(Finding::Checked(usual)) = asker.map(|it| &it.finding) else {
+            return false;
+        };
+
+        let earlier = || self.all.iter().filter(|it| it.origin == candidate.origin);
+        let differs = |it: &Candidate| matches!(&it.finding, Finding::Checked(it) if it.verdict != usual.verdict);
+        let is_slow = self.budget.begun.elapsed() > DOUBT_TIMEOUT;
+        (earlier().count() >= ANSWERS_SHOWN || is_slow) && earlier().any(differs)
+    }
+}
+
+impl Candidate {
+    /// The candidates that answer its questions, in the order in which they are tried.
+    fn successors(&self, position: usize) -> Vec<Candidate> {
+        let successor = |question: usize, earlier: &Answer, answer: &Answer| Candidate {
+            origin: Some((position, question)),
+            answer: answer.clone(),
+            reading: self.reading.with(earlier).with(answer),
+            depth: self.depth + 1 + usize::from(self.has_verdict()),
+            finding: Finding::Skipped,
+        };
+
+        match &self.finding {
+            Finding::Asks(Unclear { question, .. }) => {
+                // An answer that has changed nothing would be asked for again and again.
+                if question.answers.contains(&self.answer) {
+                    return Vec::new();
+                }
+                let answers = question.answers.iter();
+                answers
+                    .map(|it| successor(0, &Answer::default(), it))
+                    .collect()
+            }
+            // Each answer is combined with the usual answers to earlier questions, and raises the later ones.
+            Finding::Checked(Summary { questions, .. }) => {
+                let mut successors = Vec::new();
+                for (number, question) in questions.iter().enumerate().rev() {
+                    let usual = questions[..number].iter().flat_map(|it| it.answers.first());
+                    let earlier = usual.fold(Answer::default(), Answer::and);
+                    let others = question.answers.iter().skip(1);
+                    successors.extend(others.map(|it| successor(number, &earlier, it)));
+                }
+                successors
+            }
+            Finding::Undecided(_) | Finding::Skipped | Finding::Misfit(_) => Vec::new(),
+        }
+    }
+
+    fn has_verdict(&self) -> bool {
+        matches!(self.finding, Finding::Checked(_))
+    }
+}
+
+/// The limit that has stopped a reader, if that is the error.
+pub fn reading_limit(error: &anyhow::Error) -> Option<LimitReached> {
+    match error.downcast_ref() {
+        Some(HistoryError::Ended { ended, .. }) => Some(*ended),
+        _ => None,
+    }
+}
+
+fn reach_of(checked: &Checked) -> Option<i64> {
+    let (witness, _) = checked.judged.as_ref()?.witness.as_ref()?;
+    let last = WitnessFields::of(witness).end_of_prefix()?;
+    Some(last as i64 - 2 * checked.report.operations as i64)
+}

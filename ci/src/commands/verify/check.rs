@@ -1,0 +1,241 @@
+//! Finds the verdict of a history that was read in one way. Nothing here explains it.
+
+use std::collections::BTreeSet;
+
+use tribunal_checker::checkers::{Checker, CheckerReport, of_tied};
+use tribunal_checker::{ClientNames, Engine, Options, Prepared};
+use tribunal_histories::{Format, Kind, Question};
+use tribunal_judge::detection;
+use tribunal_judge::streamed::Streamed;
+use tribunal_report::files::VERDICT;
+use tribunal_report::run::Check;
+use tribunal_terminal::exit::{Conclusion, read_error, usage};
+use tribunal_workload::Judge;
+use tribunal_workload::own::OwnPrograms;
+
+use super::load::InputFile;
+use super::notice::EarlyNotice;
+use super::reading::Reading;
+use super::report::FileReport;
+use super::{own, recorded, transactions};
+
+pub const NO_SUCCESS: &str = "no operation succeeded, so the system was not tested";
+
+/// A history with its verdict.
+pub struct Checked {
+    pub case: InputFile,
+    /// All that is known without a diagnosis, and without the user's checker.
+    pub report: FileReport,
+    /// `None` unless a built-in checker of histories has judged it.
+    pub judged: Option<CheckerReport>,
+    pub own_check: Option<Check>,
+    /// Set if the verdict is for the proved order, although the events are in a guessed one.
+    pub ties: Option<TiedCheck>,
+    /// A question about that order, on whose first answer the verdict rests.
+    pub question: Option<Question>,
+}
+
+#[derive(Clone, Copy)]
+pub struct TiedCheck {
+    pub is_guess_right: Option<bool>,
+    pub blamed_process: Option<u64>,
+}
+
+impl Checked {
+    pub fn verdict(&self) -> Conclusion {
+        let own = self.own_check.as_ref().map(|it| it.verdict);
+        own.map_or(self.report.verdict, |it| it.max(self.report.verdict))
+    }
+
+    pub fn make_unknown(&mut self, reason: String) {
+        self.report.make_unknown(reason);
+        (self.judged, self.own_check) = (None, None);
+    }
+}
+
+/// Checks the events in their order. `notice` learns of a violation at once.
+pub fn check(case: InputFile, reading: &Reading, notice: &EarlyNotice) -> anyhow::Result<Checked> {
+    let (report, mut judged) = (empty_report(&case), None);
+    let report = match case.judge {
+        Judge::History(checker) => {
+            let judged = judged.insert(judge_history(&case, checker, reading, notice)?);
+            summarize(&case, checker, judged, reading, report)
+        }
+        Judge::Detection => judge_detection(&case, reading, report)?,
+        Judge::OwnCheck => own::count_operations(&case, reading, report)?,
+        Judge::Tests => own::judge_executions(&case, reading, report)?,
+    };
+
+    Ok(Checked {
+        own_check: own::run_check(&case, reading)?,
+        case,
+        report,
+        judged,
+        ties: None,
+        question: None,
+    })
+}
+
+/// Checks events in a guessed order by what they prove, if their checker can. Otherwise like [`check`].
+pub fn check_guessed(
+    case: InputFile,
+    reading: &Reading,
+    notice: &EarlyNotice,
+) -> anyhow::Result<Checked> {
+    let has_own_check = case.programs.is_some_and(OwnPrograms::has_check);
+    let (Judge::History(checker @ Checker::Order(spec)), false) = (case.judge, has_own_check)
+    else {
+        return check(case, reading, notice);
+    };
+
+    let options = Options {
+        spec,
+        nil: reading.nil,
+        engine: reading.engine,
+        limits: reading.limits(),
+    };
+    let prepared = match &case.streamed {
+        Some(Streamed::Registers(packed)) => Prepared::of_packed(packed, &options),
+        _ => Prepared::new(&case.history, &options).ok(),
+    };
+    // The usual check also says what is wrong with a history.
+    let Some(mut tied) = prepared.and_then(|it| of_tied(&it, &options)) else {
+        return check(case, reading, notice);
+    };
+    own::check_model(&case, reading)?;
+
+    let report = empty_report(&case);
+    Ok(Checked {
+        report: summarize(&case, checker, &mut tied.report, reading, report),
+        case,
+        judged: Some(tied.report),
+        own_check: None,
+        ties: Some(TiedCheck {
+            is_guess_right: tied.is_guess_right,
+            blamed_process: tied.blamed_process,
+        }),
+        question: None,
+    })
+}
+
+fn empty_report(case: &InputFile) -> FileReport {
+    let mut report = FileReport {
+        format: case.subject.format().name(),
+        spec: case.judge.name(),
+        left_out: case.history.left_out.clone(),
+        warning: case.history.truncated.as_ref().map(ToString::to_string),
+        ..FileReport::of_files(&case.subject.files)
+    };
+    case.history.warnings.iter().for_each(|it| report.warn(it));
+    report
+}
+
+fn judge_history(
+    case: &InputFile,
+    checker: Checker,
+    reading: &Reading,
+    notice: &EarlyNotice,
+) -> anyhow::Result<CheckerReport> {
+    let (nil, engine, limits) = (reading.nil, reading.engine, reading.limits());
+    let on_violation = || notice.give_if_certain(case, checker, reading);
+    if let Some(streamed) = &case.streamed
+        && let Some(judged) = streamed.judge(checker, nil, engine, &limits, &on_violation)
+    {
+        return Ok(judged);
+    }
+
+    // Only a history knows the place of a mistake in its operations.
+    let history = case.full_history(reading)?;
+    let names = ClientNames::of(&case.history).without_events();
+    let judged = checker.judge_with_names(&history, nil, engine, limits, names);
+    own::check_model(case, reading)?;
+    judged.map_err(read_error)
+}
+
+/// Adds what a checker has found to a report. A history that tests nothing is not valid.
+fn summarize(
+    case: &InputFile,
+    checker: Checker,
+    judged: &mut CheckerReport,
+    reading: &Reading,
+    mut report: FileReport,
+) -> FileReport {
+    if judged.verdict == Conclusion::Valid
+        && let Some(reason) = untested_reason(case, checker, judged)
+    {
+        // Knossos's tests are cut out of longer histories, and it calls such a part valid.
+        if case.subject.format() == Format::Knossos && judged.operations > 0 {
+            report.warn(reason);
+        } else {
+            (judged.verdict, judged.reason) = (Conclusion::Unknown, Some(reason.to_owned()));
+        }
+    }
+
+    let levels = judged.levels.clone();
+    FileReport {
+        staleness: judged.staleness,
+        levels: levels.map(|levels| transactions::session_levels(levels, &case.history)),
+        operations: judged.operations,
+        keys: judged.keys,
+        checker: checker.checker(),
+        engine: reading.engine.map(Engine::name),
+        verdict: judged.verdict,
+        reason: judged.reason.clone(),
+        because: case.history.because.clone(),
+        ..report
+    }
+}
+
+/// Holds a run's history against its faults once more.
+fn judge_detection(
+    case: &InputFile,
+    reading: &Reading,
+    report: FileReport,
+) -> anyhow::Result<FileReport> {
+    let path = case.subject.file().join(VERDICT);
+    let (file, kept) = (path.display(), std::fs::read_to_string(&path));
+    let why = "the check needs the faults in this file";
+    let kept = kept.map_err(|error| usage(format!("{file}: {error}; {why}")))?;
+    let check = detection::check_again(&case.history, &kept);
+    let check = check.map_err(|error| usage(format!("{file}: {error:#}")))?;
+    let operations = case.history.operations().map_err(read_error)?;
+    let keys: BTreeSet<_> = operations.iter().map(|operation| &operation.key).collect();
+    let report = FileReport {
+        operations: operations.len(),
+        keys: keys.len(),
+        checker: check.checker,
+        verdict: check.verdict,
+        reason: check.reason,
+        says: check.says,
+        witness: check.witness,
+        shown: check.shown.map(|shown| format!("{shown}\n")),
+        ..report
+    };
+    let mut report = recorded::compare_with_run(report, &check.about, reading);
+    report.again =
+        (report.verdict == Conclusion::Invalid).then(|| reading.to_command(&case.subject.files));
+    Ok(report)
+}
+
+/// Why a history tests nothing: any order explains it if nothing took effect.
+fn untested_reason(
+    case: &InputFile,
+    checker: Checker,
+    judged: &CheckerReport,
+) -> Option<&'static str> {
+    if judged.operations == 0 {
+        return Some("it contains no operations, so there was nothing to check");
+    }
+    if judged.completed_ok == 0 {
+        return Some(NO_SUCCESS);
+    }
+
+    let mut succeeded = case
+        .history
+        .client_events()
+        .filter(|it| it.kind == Kind::Ok);
+    if matches!(checker, Checker::Converging(_)) && succeeded.all(|it| it.f == "read") {
+        return Some("no update succeeded, so the replicas had nothing to agree on");
+    }
+    None
+}

@@ -1,0 +1,156 @@
+//! Diagnoses and draws the one reading of a history that is reported.
+
+use tribunal_checker::ClientNames;
+use tribunal_checker::checkers::CheckerReport;
+use tribunal_histories::History;
+use tribunal_report::diagnosis::{self, Diagnosis};
+use tribunal_report::excerpt::{Excerpt, Scope};
+use tribunal_report::saved::SavedReport;
+use tribunal_report::weaker_model;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_workload::Judge;
+
+use super::check::Checked;
+use super::load::InputFile;
+use super::pages::{self, PageTarget};
+use super::reading::Reading;
+use super::report::FileReport;
+use super::{few_effects, own, recorded, transactions};
+
+pub fn explain(
+    checked: Checked,
+    reading: &Reading,
+    page: Option<&PageTarget>,
+) -> anyhow::Result<FileReport> {
+    let (case, mut report) = (&checked.case, checked.report);
+    if let Judge::History(checker) = case.judge {
+        let saved = SavedReport::of_run(case.subject.file()).unwrap_or_default();
+        if let Some(judged) = &checked.judged {
+            let explainer = Explainer {
+                case,
+                judged,
+                reading,
+                saved: &saved,
+                is_order_guessed: checked.ties.is_some(),
+            };
+            explainer.add_to(&mut report, page);
+            transactions::write_certificate(case, checker, judged, reading)?;
+        }
+
+        report = compare_with_run(report, case, &saved, reading);
+        report.again = next_command(&report, case, checked.judged.as_ref(), reading);
+    }
+
+    own::add_check(case, checked.own_check, &mut report);
+    if case.judge == Judge::OwnCheck {
+        own::doubt_lost_fields(case, reading, &mut report);
+    }
+    Ok(report)
+}
+
+struct Explainer<'a> {
+    case: &'a InputFile,
+    judged: &'a CheckerReport,
+    reading: &'a Reading,
+    saved: &'a SavedReport,
+    is_order_guessed: bool,
+}
+
+impl Explainer<'_> {
+    fn add_to(&self, report: &mut FileReport, page: Option<&PageTarget>) {
+        let Explainer { case, judged, .. } = *self;
+        if judged.verdict == Conclusion::Valid {
+            report.few_effects = few_effects::describe(case, judged);
+        }
+        (report.witness, report.shown) = judged.witness.clone().unzip();
+        (report.others, report.broken_keys) = (judged.others.clone(), judged.broken.clone());
+
+        let Some(excerpt) = case.excerpt(judged, &self.reading.limits()) else {
+            return;
+        };
+        let Some(found) = self.diagnose(&excerpt) else {
+            return;
+        };
+
+        // The verdict is reported even if its page cannot be written.
+        if let Some(target) = page {
+            match pages::write(case, judged, &excerpt, &found, self.reading, target) {
+                Ok(()) => report.page = Some(target.path.clone()),
+                Err(error) => eprintln!("error: {error:#}"),
+            }
+        }
+        report.kind = Some(found.headline.kind);
+        report.says = Some(found.headline.text);
+        report.anomalies = found.anomalies;
+    }
+
+    fn diagnose(&self, excerpt: &Excerpt<'_>) -> Option<Diagnosis> {
+        let nil = self.reading.nil;
+        let context = |scope| diagnosis::Context {
+            names: ClientNames::of(&self.case.history).without_events(),
+            nil,
+            roles: self.saved.roles(),
+            ends_at_rest: false,
+            scope,
+        };
+
+        // A story would take the guess for a fact, so only the witness speaks.
+        if self.is_order_guessed {
+            let nothing = Scope::default();
+            return diagnosis::diagnose(&History::default(), self.judged, context(Some(&nothing)));
+        }
+
+        let context = context(excerpt.scope.as_ref());
+        let mut found = diagnosis::diagnose(&excerpt.history, self.judged, context)?;
+        let folder = self.case.subject.file();
+        found.headline.text = recorded::full_sentence(folder, found.headline.text);
+        weaker_model::add_strongest(&mut found.anomalies, excerpt, nil, &self.reading.limits());
+        Some(found)
+    }
+}
+
+fn compare_with_run(
+    report: FileReport,
+    case: &InputFile,
+    saved: &SavedReport,
+    reading: &Reading,
+) -> FileReport {
+    let report = recorded::add_durability(report, &case.history, saved, reading);
+    let mut report = recorded::compare_with_run(report, "", reading);
+    if report.recorded.is_some() && reading.failed_cas.is_some() {
+        report.warn(
+            "--failed-cas changes only the cas that ended with an error; the run has recorded the others as answers",
+        );
+    }
+
+    // Another level is another question than the run's.
+    if reading.checker().is_some() {
+        (report.recorded, report.because) = (None, None);
+    }
+    report
+}
+
+/// The command that shows more: a page, or a verdict within higher limits.
+fn next_command(
+    report: &FileReport,
+    case: &InputFile,
+    judged: Option<&CheckerReport>,
+    reading: &Reading,
+) -> Option<String> {
+    let files = &case.subject.files;
+    if report.verdict == Conclusion::Invalid {
+        let page = report.page.as_ref().map_or(" --html refuted.html", |_| "");
+        return Some(reading.to_command(files) + page);
+    }
+
+    let judged = judged.filter(|it| it.limited && it.operations > 0)?;
+    if reading.engine.is_none() {
+        return Some(reading.with_higher_limits(files, judged.ran_out));
+    }
+    // Another engine may succeed.
+    let with_any_engine = Reading {
+        engine: None,
+        ..reading.clone()
+    };
+    Some(with_any_engine.to_command(files))
+}

@@ -1,0 +1,139 @@
+//! Finds the files that form one history, such as one file for each client.
+
+use std::path::{Path, PathBuf};
+
+use tribunal_histories::Format;
+use tribunal_histories::formats::{Kinship, Log, Survey};
+use tribunal_terminal::exit::Conclusion;
+
+use super::reading::Reading;
+use super::report::{FileReport, FlagVerdict};
+use super::resolution::command_line;
+use super::show;
+
+/// Files that may belong together.
+pub struct FileGroup {
+    /// The files of each history that is checked.
+    pub histories: Vec<Vec<PathBuf>>,
+    /// How likely it is that these histories are one.
+    kinship: Kinship,
+}
+
+/// The groups are in the order of their first files. `are_together` is what the user has said.
+pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading) -> Vec<FileGroup> {
+    let alone = |files| FileGroup {
+        histories: vec![files],
+        kinship: Kinship::Apart,
+    };
+    if are_together == Some(true) || files.len() < 2 {
+        return vec![alone(files)];
+    }
+    if are_together == Some(false) {
+        return files.into_iter().map(|file| alone(vec![file])).collect();
+    }
+
+    let surveys = Vec::from_iter(files.iter().map(|file| survey(file, reading)));
+    let kinship = |one: usize, other: usize| match (&surveys[one], &surveys[other]) {
+        _ if files[one] == files[other] => Kinship::Apart,
+        (Some((format, one)), Some((same, other))) if format == same => one.kinship(other),
+        _ => Kinship::Apart,
+    };
+
+    let all = Vec::from_iter(0..files.len());
+    let mut groups = Vec::new();
+    for related in connect(all, |one, other| kinship(one, other) > Kinship::Apart) {
+        let histories = connect(related, |one, other| {
+            kinship(one, other) == Kinship::Together
+        });
+        let mut closest = Kinship::Apart;
+        for (number, history) in histories.iter().enumerate() {
+            for &earlier in histories[..number].iter().flatten() {
+                closest = history
+                    .iter()
+                    .fold(closest, |it, file| it.max(kinship(earlier, *file)));
+            }
+        }
+
+        let paths = |numbers: &Vec<usize>| numbers.iter().map(|it| files[*it].clone()).collect();
+        groups.push(FileGroup {
+            histories: histories.iter().map(paths).collect(),
+            kinship: closest,
+        });
+    }
+    groups
+}
+
+fn survey(file: &Path, reading: &Reading) -> Option<(Format, Survey)> {
+    // Opening a pipe would take its beginning away.
+    let options = file.is_file().then(|| reading.read_options(file))?;
+    let log = Log::open(file, reading.from, &options).ok()?;
+    Some((log.format(), log.survey(&options)?))
+}
+
+/// The connected components of a graph, each sorted.
+fn connect(mut left: Vec<usize>, are_linked: impl Fn(usize, usize) -> bool) -> Vec<Vec<usize>> {
+    let mut components = Vec::new();
+    while !left.is_empty() {
+        let mut component = vec![left.remove(0)];
+        let mut next = 0;
+        while let Some(&member) = component.get(next) {
+            component.extend(left.extract_if(.., |other| are_linked(member, *other)));
+            next += 1;
+        }
+        component.sort_unstable();
+        components.push(component);
+    }
+    components
+}
+
+impl FileGroup {
+    pub fn files(&self) -> Vec<PathBuf> {
+        self.histories.concat()
+    }
+
+    /// Whether its files must also be checked as one history, after these reports on them.
+    pub fn needs_joint_check(&self, reports: &[FileReport]) -> bool {
+        match self.kinship {
+            Kinship::Apart => false,
+            // Tests that follow each other are common. One that misses the writes of another fails.
+            Kinship::InTurn => worst_of(reports) != Conclusion::Valid,
+            _ => true,
+        }
+    }
+
+    /// Asks if the verdict of all files `together` is another than that of their `reports`.
+    pub fn compare(
+        &self,
+        reports: &mut Vec<FileReport>,
+        mut together: FileReport,
+        reading: &Reading,
+    ) {
+        let apart = worst_of(reports);
+        let is_better = together.verdict < apart;
+        if together.verdict == apart || self.kinship == Kinship::InTurn && !is_better {
+            return;
+        }
+
+        let are_single = self.histories.iter().all(|files| files.len() == 1);
+        let readings = [
+            ("--files together", Some(together.verdict)),
+            ("--files apart", are_single.then_some(apart)),
+        ];
+        let command = show::command(&self.files()) + &reading.to_flags();
+        let mut reason = "it depends on whether the files are one history:".to_owned();
+        together.readings.clear();
+        for (flags, verdict) in readings {
+            reason += &command_line(verdict, &format!("{command} {flags}"));
+            let flags = flags.to_owned();
+            together.readings.push(FlagVerdict { flags, verdict });
+        }
+
+        together.make_unknown(reason);
+        *reports = vec![together];
+    }
+}
+
+fn worst_of(reports: &[FileReport]) -> Conclusion {
+    let verdicts = reports.iter().map(|it| it.verdict);
+    verdicts.max().unwrap_or(Conclusion::Unknown)
+}

@@ -1,0 +1,285 @@
+//! Reads a history in one way, and finds out what to judge it by.
+
+use std::borrow::Cow;
+use std::path::{Path, PathBuf};
+
+use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_checker::{Limits, Spec};
+use tribunal_histories::formats::{Log, ReadError, Ties};
+use tribunal_histories::{Answer, Format, History, Kind, Question, ReadOptions, Value};
+use tribunal_judge::streamed::Streamed;
+use tribunal_plan::folder::judge_of;
+use tribunal_report::excerpt::Excerpt;
+use tribunal_terminal::exit::{read_error, usage};
+use tribunal_workload::Judge;
+use tribunal_workload::own::OwnPrograms;
+
+use super::jepsen_store::JepsenTest;
+use super::reading::Reading;
+use super::{infer_spec, outside_accounts, own, registers, transactions};
+use crate::commands::input;
+
+/// A history as the user has named it.
+#[derive(Clone)]
+pub struct Subject {
+    /// A file, the folder of a run, or several files.
+    pub files: Vec<PathBuf>,
+    pub log: Log,
+}
+
+/// A history that was read, and what to judge it by.
+pub struct InputFile {
+    pub subject: Subject,
+    pub history: History,
+    /// Its operations, where they were read without a whole history. That has only faults then.
+    pub streamed: Option<Streamed>,
+    pub judge: Judge,
+    /// The user's own model and checker.
+    pub programs: Option<&'static OwnPrograms>,
+}
+
+/// One reading of a history, while it is loaded.
+pub struct FilePrompt<'a> {
+    pub subject: &'a Subject,
+    pub reading: &'a Reading,
+    pub options: ReadOptions,
+}
+
+/// A history cannot be judged without an answer.
+#[derive(Debug, thiserror::Error)]
+#[error("{place}: {}", question.topic)]
+pub struct Unclear {
+    pub place: String,
+    pub question: Question,
+}
+
+impl Subject {
+    pub fn open(files: &[PathBuf], reading: &Reading) -> anyhow::Result<Subject> {
+        let path = input::history_path(&files[0], "verify")?;
+        let mut log = Log::open(&path, reading.from, &reading.read_options(&path));
+        if files.len() > 1 {
+            log = log.map(|first| Log::of_files(files.to_vec(), first.format()));
+        }
+        Ok(Subject {
+            files: files.to_vec(),
+            log: log.map_err(read_error)?,
+        })
+    }
+
+    /// The file or folder that the user has named; of several, the first.
+    pub fn file(&self) -> &Path {
+        &self.files[0]
+    }
+
+    /// The history in it.
+    pub fn path(&self) -> &Path {
+        &self.log.paths()[0]
+    }
+
+    pub fn format(&self) -> Format {
+        self.log.format()
+    }
+}
+
+impl InputFile {
+    pub fn new(subject: &Subject, history: History, judge: Judge) -> InputFile {
+        InputFile {
+            subject: subject.clone(),
+            history,
+            streamed: None,
+            judge,
+            programs: None,
+        }
+    }
+
+    /// The history with all its events. Reads the file again if only its operations were kept.
+    pub fn full_history(&self, reading: &Reading) -> anyhow::Result<Cow<'_, History>> {
+        if self.streamed.is_none() {
+            return Ok(Cow::Borrowed(&self.history));
+        }
+        let mut history = FilePrompt::new(&self.subject, reading).read()?;
+        if let Some(Streamed::Registers(_)) = self.streamed {
+            // Flags may have changed it.
+            history.header = self.history.header.clone();
+        }
+        Ok(Cow::Owned(history))
+    }
+
+    /// Whether an operation with such a name has succeeded with such a value.
+    pub fn has_answer(&self, is_wanted: impl Fn(&str, &Value) -> bool) -> bool {
+        if let Some(Streamed::Registers(packed)) = &self.streamed {
+            let ends = packed.pairs().iter().filter_map(|pair| pair.completed);
+            let mut ends = ends.map(|end| packed.view(end));
+            return ends.any(|it| it.kind == Kind::Ok && is_wanted(it.f, &it.value));
+        }
+        let mut events = self.history.client_events();
+        events.any(|it| it.kind == Kind::Ok && is_wanted(&it.f, &it.value))
+    }
+
+    /// The events that explain a violation, if there is one.
+    pub fn excerpt(&self, judged: &CheckerReport, limits: &Limits) -> Option<Excerpt<'_>> {
+        judged.proof()?;
+        Some(match &self.streamed {
+            Some(streamed) => streamed.excerpt(judged, limits),
+            None => Excerpt::whole(Cow::Borrowed(&self.history)),
+        })
+    }
+}
+
+impl<'a> FilePrompt<'a> {
+    pub fn new(subject: &'a Subject, reading: &'a Reading) -> Self {
+        FilePrompt {
+            subject,
+            reading,
+            options: reading.read_options(subject.path()),
+        }
+    }
+
+    /// Orders the calls with equal times in another way than by the first guess.
+    pub fn with_ties(mut self, ties: Ties, favoured_client: Option<String>) -> Self {
+        self.options.meanings.ties = Some(ties);
+        self.options.meanings.favoured_client = favoured_client;
+        self
+    }
+
+    pub fn path(&self) -> &Path {
+        self.subject.path()
+    }
+
+    pub fn command(&self) -> String {
+        self.reading.to_command(&self.subject.files)
+    }
+
+    pub fn ask(&self, text: &str, answers: impl IntoIterator<Item: Into<Answer>>) -> Unclear {
+        Unclear {
+            place: self.path().display().to_string(),
+            question: Question::new(text, answers),
+        }
+    }
+
+    pub fn explain_error(&self, error: ReadError) -> anyhow::Error {
+        match error {
+            ReadError::Unclear(place, question) => Unclear { place, question }.into(),
+            ReadError::Failed(error) => {
+                let guessed = self.reading.from.is_none().then(|| self.subject.format());
+                input::explain_error(error, guessed)
+            }
+        }
+    }
+
+    fn read(&self) -> anyhow::Result<History> {
+        let history = self.subject.log.read(&self.options);
+        history.map_err(|error| self.explain_error(error))
+    }
+}
+
+/// Fails with [`Unclear`] if only an answer is missing.
+pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
+    let reading = prompt.reading;
+    let programs = own::programs(prompt.subject.file(), reading)?;
+    let mut case = match programs.filter(|it| own::judge_alone(it, reading)) {
+        Some(programs) => {
+            own::define_operations(programs, &mut prompt.options.meanings);
+            load_own_history(&prompt, programs)?
+        }
+        None if let Some(case) = transactions::read(&prompt)? => case,
+        None if programs.is_none()
+            && let Some(case) = registers::read(&prompt)? =>
+        {
+            case
+        }
+        None => load_history(&prompt)?,
+    };
+
+    case.programs = programs;
+    transactions::adapt_level(&mut case, reading)?;
+    if reading.own_writes_unseen {
+        transactions::put_reads_first(&mut case);
+    }
+    Ok(case)
+}
+
+/// Loads a history whose operations only the user's programs know.
+fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Result<InputFile> {
+    let mut history = prompt.read()?;
+    infer_spec::order_events(&mut history, prompt)?;
+    if prompt.reading.as_numbers {
+        infer_spec::unify_numbers(&mut history, true);
+    }
+
+    // No guess about its object applies.
+    history.because = None;
+    let judge = prompt.reading.apply(programs.judge(), &mut history)?;
+    Ok(InputFile::new(prompt.subject, history, judge))
+}
+
+fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
+    let (subject, reading) = (prompt.subject, prompt.reading);
+    let mut history = prompt.read()?;
+    infer_spec::order_events(&mut history, prompt)?;
+    infer_spec::unify_numbers(&mut history, reading.as_numbers);
+    infer_spec::ask_about_size(&history, prompt)?;
+
+    let judge = judge_for(&mut history, prompt)?;
+    let judge = infer_spec::allow_repeats_for_jepsen(judge, &history, subject.format());
+    infer_spec::adapt_operations(judge, &mut history)?;
+    infer_spec::ask_clients(judge, &history, prompt)?;
+    if judge == Judge::Detection && !subject.file().is_dir() {
+        refuse!(
+            "{}: a failure detector is checked against the faults of its run; pass the run's folder",
+            prompt.path().display()
+        );
+    }
+
+    let judge = reading.apply(judge, &mut history)?;
+    let is_semaphore = judge == Judge::History(Checker::Order(Spec::Semaphore));
+    if is_semaphore && history.header.initial == Value::Null {
+        refuse!(
+            "{}: a semaphore needs its number of permits, as in\n  {} --initial 1",
+            prompt.path().display(),
+            prompt.command()
+        );
+    }
+    if matches!(judge, Judge::History(Checker::Bank { .. })) {
+        outside_accounts::add_to_reads(&mut history);
+    }
+    Ok(InputFile::new(subject, history, judge))
+}
+
+/// The judge of a history: the requested one, or by its header or its operations, at the level of
+/// its run. Refuses a level that does not apply to its workload.
+pub fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    let judge = match prompt.reading.checker() {
+        Some(checker) => Judge::History(checker.meant_for(history)),
+        None => default_judge(history, prompt)?,
+    };
+    let mut entries = tribunal_workload::WORKLOADS.iter();
+    let entry = entries.find(|entry| entry.name == history.header.workload);
+    match (judge, entry) {
+        (Judge::History(checker), Some(it)) if let Some(why) = it.level_error(checker) => {
+            Err(usage(why))
+        }
+        _ => Ok(judge),
+    }
+}
+
+/// The judge of a history for which no flag names one. The folder of its run may say more than the
+/// history does.
+fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    if history.header.workload == tribunal_workload::TESTS_ONLY.name {
+        return Ok(Judge::Tests);
+    }
+    own::require_programs(history, prompt)?;
+    let test = JepsenTest::of_history(prompt.path());
+    if let Some(checker) = test.converging_checker(history) {
+        return Ok(Judge::History(checker));
+    }
+
+    let judge = infer_spec::infer_judge(history, prompt)?;
+    if matches!(judge, Judge::History(Checker::Level(_)))
+        && let Some(level) = test.level(history)
+    {
+        return Ok(Judge::History(Checker::Level(level)));
+    }
+    Ok(judge_of(prompt.path(), judge))
+}

@@ -1,0 +1,120 @@
+//! The habits of programs that record histories.
+
+use tribunal_terminal::exit::Conclusion::{self, Invalid, Unknown, Valid};
+
+use super::verify;
+
+/// Calls that follow each other, with the fields of these lines.
+fn calls(lines: &[&str]) -> String {
+    let line = |(fields, at): (&&str, u32)| {
+        format!("{{\"client\":1,\"start\":{at}0,\"end\":{at}5,{fields}}}\n")
+    };
+    lines.iter().zip(1..).map(line).collect()
+}
+
+fn verdict(text: &str, flags: &[&str]) -> Conclusion {
+    verify(text, flags).unwrap().verdict
+}
+
+const PUT: &str = r#""op":"put","key":"x","value":7"#;
+const GET: &str = r#""op":"get","key":"x","result":7"#;
+
+#[test]
+fn an_unset_value_is_no_observation() {
+    let after_delete = |written: &str, unset: &str| {
+        calls(&[
+            &format!(r#""input":{{"op":"put","key":"x","value":{written}}}"#),
+            &format!(r#""input":{{"op":"delete","key":"x","value":{unset}}}"#),
+            &format!(
+                r#""input":{{"op":"get","key":"x","value":{unset}}},"output":{{"value":{unset}}}"#
+            ),
+        ])
+    };
+    assert_eq!(verdict(&after_delete("\"a1\"", "\"\""), &[]), Valid);
+
+    let report = verify(&after_delete("7", "0"), &[]).unwrap();
+    assert_eq!(report.verdict, Unknown);
+    assert!(report.reason.unwrap().contains("--initial 0"));
+}
+
+#[test]
+fn an_unset_end_leaves_the_outcome_unknown() {
+    for end in [
+        "0",
+        "-1",
+        "9223372036854775807",
+        "18446744073709551615",
+        "\"0001-01-01T00:00:00Z\"",
+    ] {
+        let unanswered =
+            format!(r#"{{"client":2,"op":"get","key":"x","result":0,"start":30,"end":{end}}}"#);
+        let report = verify(&(calls(&[PUT, GET]) + &unanswered), &[]).unwrap();
+        assert_eq!(report.verdict, Valid, "{end}");
+        assert!(report.warning.unwrap().contains("line 3: no end"), "{end}");
+    }
+}
+
+#[test]
+fn a_missing_false_is_a_question() {
+    let confirmed = format!(r#"{PUT},"ok":true"#);
+    let text = calls(&[&confirmed, &PUT.replace('7', "8"), GET]);
+    let report = verify(&text, &[]).unwrap();
+    assert_eq!(report.verdict, Unknown);
+    assert!(report.reason.unwrap().contains("--outcome without-ok=fail"));
+
+    assert_eq!(verdict(&text, &["--outcome", "without-ok=fail"]), Valid);
+    assert_eq!(verdict(&text, &["--outcome", "without-ok=ok"]), Invalid);
+}
+
+#[test]
+fn arguments_may_stand_in_an_object() {
+    for (seen, wanted) in [(2, Valid), (1, Invalid)] {
+        let inputs = calls(&[
+            r#""op":"put","key":"x","input":{"value":1}"#,
+            r#""op":"cas","key":"x","input":{"expected":1,"value":2},"output":{"swapped":true}"#,
+            &format!(r#""op":"get","key":"x","output":{{"value":{seen},"found":true}}"#),
+        ]);
+        assert_eq!(verdict(&inputs, &[]), wanted);
+
+        let commands = calls(&[
+            r#""command":{"argv":["SET","x",1]}"#,
+            r#""command":{"argv":["SET","x",2]}"#,
+            &format!(r#""command":{{"argv":["GET","x"]}},"result":{seen}"#),
+        ]);
+        assert_eq!(verdict(&commands, &[]), wanted);
+    }
+}
+
+#[test]
+fn a_message_is_a_warning_and_a_torn_record_an_error() {
+    let with_line = |line: &str| calls(&[PUT, GET]).replacen('\n', &format!("\n{line}\n"), 1);
+    for message in ["reconnecting to node 2", r#"[WARN] Get "/kv/x": EOF"#] {
+        let warning = verify(&with_line(message), &[]).unwrap().warning;
+        assert_eq!(warning.unwrap(), "line 2: no operation, and ignored");
+    }
+    for torn in [r#"ey":"x","value":8}"#, r#"retry {"op":"put"}"#, "85"] {
+        assert!(verify(&with_line(torn), &[]).is_err(), "{torn}");
+    }
+}
+
+#[test]
+fn lists_may_follow_each_other() {
+    let text = calls(&[PUT, &PUT.replace('7', "8"), GET]);
+    let lists: String = text.lines().map(|it| format!("[{it}]\n[]")).collect();
+    let report = verify(&lists, &[]).unwrap();
+    assert_eq!((report.verdict, report.operations), (Invalid, 3));
+}
+
+#[test]
+fn calls_with_different_durations_are_no_repeats() {
+    let counted = |second: &str| {
+        let text = format!(
+            "client,op,result,start,duration_ms
+            a,incr,,1798000000100,0.25
+            a,incr,,1798000000100,{second}
+            b,get,2,1798000000110,0.5\n"
+        );
+        verdict(&text, &[])
+    };
+    assert_eq!((counted("0.31"), counted("0.25")), (Valid, Unknown));
+}

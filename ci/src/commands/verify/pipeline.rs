@@ -1,0 +1,123 @@
+//! Takes one history from its files to its report.
+
+use std::path::PathBuf;
+
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output::joined;
+
+use super::candidates::{Candidates, Finding, reading_limit};
+use super::explain::explain;
+use super::load::{FilePrompt, InputFile, Subject, Unclear, load};
+use super::notice::EarlyNotice;
+use super::pages::PageTarget;
+use super::reading::Reading;
+use super::report::FileReport;
+use super::resolution::{Resolution, Settled, resolve};
+use crate::commands::input;
+
+/// A history after the user's own reading of it, which may have failed or raised a question.
+pub struct FirstReading {
+    files: Vec<PathBuf>,
+    read: anyhow::Result<(Subject, anyhow::Result<InputFile>)>,
+}
+
+impl FirstReading {
+    pub fn of(files: &[PathBuf], reading: &Reading) -> FirstReading {
+        let read = Subject::open(files, reading).map(|subject| {
+            let loaded = load(FilePrompt::new(&subject, reading));
+            (subject, loaded)
+        });
+        if let Ok((subject, Ok(case))) = &read {
+            input::print_notes(&case.history, subject.path());
+        }
+        FirstReading {
+            files: files.to_vec(),
+            read,
+        }
+    }
+
+    pub fn judge(self, reading: &Reading, page: Option<&PageTarget>) -> anyhow::Result<FileReport> {
+        let judged = (self.read).and_then(|(subject, case)| judge(&subject, case, reading, page));
+        judged.or_else(|error| match reading_limit(&error) {
+            Some(ended) => Ok(FileReport::cut_short(&self.files, ended, reading)),
+            None => Err(error),
+        })
+    }
+}
+
+fn judge(
+    subject: &Subject,
+    loaded: anyhow::Result<InputFile>,
+    reading: &Reading,
+    page: Option<&PageTarget>,
+) -> anyhow::Result<FileReport> {
+    let notice = EarlyNotice::new();
+    let mut candidates = Candidates::explore(subject, reading, loaded, &notice)?;
+    let resolution = resolve(&mut candidates.all)?;
+    let unclear = match std::mem::replace(&mut candidates.all[0].finding, Finding::Skipped) {
+        Finding::Asks(unclear) => Some(unclear),
+        _ => None,
+    };
+
+    let command = reading.to_command(&subject.files);
+    let Some(settled) = &resolution.settled else {
+        let reason = match &unclear {
+            Some(unclear) => ask(unclear, &resolution, &command)?,
+            None => describe_dependence(&resolution, &command),
+        };
+        let (_, mut checked) = candidates.first.take().expect("some way has a verdict");
+        checked.make_unknown(reason);
+        checked.report.readings = resolution.readings();
+        checked.report.because.take_if(|_| unclear.is_some());
+        return explain(checked, reading, page);
+    };
+
+    let checked = candidates.take_checked(settled.best)?;
+    if checked.report.verdict == Conclusion::Invalid {
+        notice.give(&checked.case);
+    }
+    let mut report = explain(checked, &candidates.all[settled.best].reading, page)?;
+    report.warning = add_before(settled.remark.clone(), "; ", report.warning);
+    if let Some(unclear) = unclear {
+        let answer = describe_answer(&unclear, &resolution, settled);
+        report.warning = add_before(Some(answer), " Also, ", report.warning);
+        report.because = None;
+    }
+    Ok(report)
+}
+
+/// The reason for an unknown verdict if a file can be read in several ways. It is an error if its answers are
+/// only proposals, or if none could be checked.
+fn ask(unclear: &Unclear, resolution: &Resolution, command: &str) -> anyhow::Result<String> {
+    let question = &unclear.question;
+    let more = match resolution.has_further_answers(question) {
+        true => " Each line also answers the questions that would follow.",
+        false => "",
+    };
+    let lines = resolution.command_lines(command);
+
+    let has_verdict = resolution.ways.iter().any(|it| it.verdict.is_some());
+    if question.is_open_ended || question.answers.len() < 2 || !has_verdict {
+        return Err(usage(format!("{unclear}{more}{lines}")));
+    }
+    Ok(format!("{}{more}{lines}", question.topic))
+}
+
+fn describe_dependence(resolution: &Resolution, command: &str) -> String {
+    let lines = resolution.command_lines(command);
+    let colon = if lines.is_empty() { "" } else { ":" };
+    let topics = resolution.topics.join("; and on ");
+    format!("it depends on {topics}{colon}{lines}")
+}
+
+fn describe_answer(unclear: &Unclear, resolution: &Resolution, settled: &Settled) -> String {
+    let asked = &unclear.question.topic;
+    match resolution.ways.len() {
+        1 => format!("{asked} Only {} fits.", settled.answer),
+        _ => format!("{asked} The verdict is the same for each answer."),
+    }
+}
+
+fn add_before(first: Option<String>, separator: &str, rest: Option<String>) -> Option<String> {
+    Some(joined(first.iter().chain(&rest), separator)).filter(|it| !it.is_empty())
+}

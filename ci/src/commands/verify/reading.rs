@@ -1,0 +1,238 @@
+//! One way to read and check a history: all that the user has said, and the answers that are being tried.
+
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::consistency::Property;
+use tribunal_checker::{Engine, Limits, Resource, Spec};
+use tribunal_histories::formats::{RealOrder, Ties};
+use tribunal_histories::{Answer, Choice, FailedCas, Format, History, Nil, ReadOptions};
+use tribunal_terminal::output::shell_flag;
+use tribunal_terminal::units::{Size, Time};
+use tribunal_workload::Judge;
+
+use super::initial_values::{self, InitialArg};
+use super::jepsen_store::JepsenTest;
+use super::show;
+
+/// How long an order is searched for, where nobody says.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How many bytes the search may hold, where nobody says.
+const MEMORY: usize = 4 << 30;
+
+/// Whatever is `None` is left to the file. The help of `verify` explains the fields.
+#[derive(Clone, Debug, Default)]
+pub struct Reading {
+    pub spec: Option<Checker>,
+    pub level: Option<Checker>,
+    pub model: Option<String>,
+    pub check: Option<String>,
+    pub trust: bool,
+    pub staleness: Option<NonZeroUsize>,
+    pub negative_balances: bool,
+    pub engine: Option<Engine>,
+
+    pub from: Option<Format>,
+    pub nil: Option<Nil>,
+    pub failed_cas: Option<FailedCas>,
+    pub initial: Option<InitialArg>,
+    pub order: Option<RealOrder>,
+    /// The meanings of fields, operations, outcomes and repeated lines.
+    pub words: Answer,
+    pub as_written: bool,
+    pub own_writes_unseen: bool,
+    pub as_numbers: bool,
+
+    pub timeout: Option<Time>,
+    pub memory_limit: Option<Size>,
+    pub certificate: Option<PathBuf>,
+}
+
+impl Reading {
+    /// The same, as if the flags of this answer had been typed, too.
+    pub fn with(&self, answer: &Answer) -> Reading {
+        let mut reading = self.clone();
+        for choice in &answer.choices {
+            match choice {
+                Choice::Spec(name) => {
+                    reading.spec = Checker::SPECS.iter().copied().find(|it| it.name() == name);
+                }
+                Choice::Nil(nil) => reading.nil = Some(*nil),
+                Choice::Initial(value) => {
+                    let known = value.clone().map(InitialArg::Value);
+                    reading.initial = Some(known.unwrap_or(InitialArg::Unknown));
+                }
+                Choice::Order(order) => reading.order = Some(*order),
+                word => reading.words.choices.push(word.clone()),
+            }
+        }
+        reading
+    }
+
+    /// What is to judge every file, if that is said.
+    pub fn checker(&self) -> Option<Checker> {
+        self.spec.or(self.level)
+    }
+
+    /// Lets flags about values outrank the header, and refuses those that do not apply to `judge`.
+    pub fn apply(&self, mut judge: Judge, history: &mut History) -> anyhow::Result<Judge> {
+        let (checker, spec) = match judge {
+            Judge::History(checker @ Checker::Order(spec)) => (Some(checker), Some(spec)),
+            Judge::History(checker) => (Some(checker), None),
+            Judge::Detection | Judge::OwnCheck | Judge::Tests => (None, None),
+        };
+        let is_level = matches!(checker, Some(Checker::Level(_)));
+        let is_bank = matches!(checker, Some(Checker::Bank { .. }));
+        let is_txn = is_level || spec == Some(Spec::MultiRegister);
+        let has_keys =
+            is_level || spec.is_some() || matches!(checker, Some(Checker::Weaker { .. }));
+        let is_stale = checker.is_some_and(|it| it.name() == Property::KAtomicity.name());
+        let may_be_unknown = spec.is_none_or(Spec::has_unknown_values);
+        let is_unknown = self.nil == Some(Nil::Unknown);
+        let has_conditions = spec.is_some_and(Spec::has_conditions);
+        let misplaced = match self {
+            _ if self.staleness.is_some() && !is_stale => "--staleness is about k-atomicity",
+            _ if self.negative_balances && !is_bank => "--negative-balances is about banks",
+            _ if self.engine.is_some() && spec.is_none() => {
+                "--check-engine is about the search for an order"
+            }
+            _ if self.certificate.is_some() && !is_level => "--certificate is about transactions",
+            _ if self.own_writes_unseen && !is_txn => "--own-writes-unseen is about transactions",
+            _ if self.nil.is_some() && !has_keys => "--nil is about reads of single keys",
+            _ if is_unknown && !may_be_unknown => {
+                "--nil unknown is about values that a read returns"
+            }
+            _ if self.failed_cas.is_some() && !has_conditions => {
+                "--failed-cas is about conditional operations such as cas"
+            }
+            _ if self.initial.is_some() && !has_keys && !is_bank => {
+                "--initial is about initial values"
+            }
+            _ => "",
+        };
+        if !misplaced.is_empty() {
+            let name = judge.name();
+            refuse!("{misplaced}, but the history is checked as {name}");
+        }
+        match &mut judge {
+            Judge::History(Checker::Weaker { staleness, .. }) => {
+                *staleness = self.staleness.map_or(*staleness, NonZeroUsize::get);
+            }
+            Judge::History(Checker::Bank { overdrafts, .. }) => {
+                *overdrafts = self.negative_balances
+            }
+            _ => {}
+        }
+        history.header.failed_cas = self.failed_cas.unwrap_or(history.header.failed_cas);
+        if let (Some(initial), Some(checker)) = (&self.initial, checker) {
+            initial_values::apply(history, initial, checker)?;
+        }
+        if spec == Some(Spec::Counter) && !is_unknown {
+            initial_values::fill_nil_counts(history);
+        }
+        Ok(judge)
+    }
+
+    /// Whether flags change the events of a file after they were read, or add some.
+    pub fn changes_events(&self) -> bool {
+        self.order.is_some()
+            || self.as_numbers
+            || self.initial.as_ref().is_some_and(InitialArg::adds_writes)
+    }
+
+    pub fn time(&self) -> Duration {
+        self.timeout.map_or(TIMEOUT, |time| time.0)
+    }
+
+    fn memory(&self) -> usize {
+        self.memory_limit
+            .map_or(MEMORY, |size| usize::try_from(size.0).unwrap_or(usize::MAX))
+    }
+
+    pub fn limits(&self) -> Limits {
+        Limits {
+            time: Some(self.time()),
+            memory: Some(self.memory()),
+            ..Limits::default()
+        }
+    }
+
+    /// Calls with equal times get a guessed order, which keeps each session whole.
+    pub fn read_options(&self, path: &Path) -> ReadOptions {
+        let mut options = ReadOptions {
+            time: Some(self.time()),
+            memory: Some(self.memory()),
+            ..ReadOptions::default()
+        };
+
+        let meanings = &mut options.meanings;
+        self.words.choices.iter().for_each(|it| meanings.choose(it));
+        meanings.ties = Some(Ties::Guessed);
+        meanings.order = self.order;
+        meanings.is_literal = self.as_written || JepsenTest::of_history(path).is_literal();
+        // The user's checker may compute with values, also next to a built-in one.
+        if self.check.is_some() {
+            meanings.keep_numbers();
+        }
+        options
+    }
+
+    /// The command that gives a history more of the resource that ran out, or of both if that is unknown.
+    pub fn with_higher_limits(&self, files: &[PathBuf], ran_out: Option<Resource>) -> String {
+        let time = match ran_out {
+            Some(Resource::Memory) => self.timeout,
+            _ => Some(Time(self.time().saturating_mul(12))),
+        };
+        let memory = match ran_out {
+            Some(Resource::Time) => self.memory_limit,
+            _ => Some(Size((self.memory() as u64).saturating_mul(4))),
+        };
+        let mut command = self.to_command(files);
+        command.extend(time.map(|time| format!(" --check-timeout {time}")));
+        command.extend(memory.map(|memory| format!(" --check-memory {memory}")));
+        command
+    }
+
+    /// The command that checks these files as one history, with the same flags as far as they decide a verdict.
+    pub fn to_command(&self, files: &[PathBuf]) -> String {
+        let together = if files.len() > 1 {
+            " --files together"
+        } else {
+            ""
+        };
+        format!("{}{together}{}", show::command(files), self.to_flags())
+    }
+
+    /// Each flag has a space before it.
+    pub fn to_flags(&self) -> String {
+        let failed_cas = self.failed_cas.map(|it| match it {
+            FailedCas::Fail => "fail",
+            FailedCas::Observed => "observed",
+        });
+        let with_value = |flag, value: Option<&str>| value.map(|it| shell_flag(flag, it));
+        let switch = |flag: &str, is_on: bool| is_on.then(|| flag.to_owned());
+        let flags = [
+            with_value("--spec", self.spec.map(Checker::name)),
+            with_value("--level", self.level.map(Checker::name)),
+            with_value("--model", self.model.as_deref()),
+            with_value("--check", self.check.as_deref()),
+            self.staleness.map(|it| format!("--staleness {it}")),
+            with_value("--check-engine", self.engine.map(Engine::name)),
+            with_value("--from", self.from.map(Format::name)),
+            self.nil.map(|it| Choice::Nil(it).to_string()),
+            with_value("--failed-cas", failed_cas),
+            (self.initial.as_ref()).map(|it| shell_flag("--initial", it.to_string())),
+            self.order.map(|it| Choice::Order(it).to_string()),
+            Some(self.words.to_string()).filter(|it| !it.is_empty()),
+            switch("--as-written", self.as_written),
+            switch("--trust", self.trust),
+            switch("--negative-balances", self.negative_balances),
+            switch("--own-writes-unseen", self.own_writes_unseen),
+            switch("--as-numbers", self.as_numbers),
+        ];
+        flags.iter().flatten().map(|it| format!(" {it}")).collect()
+    }
+}

@@ -1,0 +1,277 @@
+//! Makes one result of the [candidates](super::candidates) of a history.
+//!
+//! If all agree, that is the verdict. Otherwise the user is told what each comes to, with the line to type.
+
+use std::cmp::Reverse;
+
+use tribunal_histories::{Answer, Choice, Question};
+use tribunal_terminal::exit::Conclusion;
+
+use super::candidates::{Candidate, Finding, Summary};
+use super::initial_values::AT_FIRST;
+use super::report::FlagVerdict;
+
+/// The most lines that are shown.
+const LINES_MAX: usize = 6;
+
+/// What a candidate and all that follow from it come to.
+#[derive(Default)]
+pub struct Resolution {
+    pub ways: Vec<Way>,
+    /// What the verdict depends on.
+    pub topics: Vec<String>,
+    /// Set if it depends on nothing.
+    pub settled: Option<Settled>,
+}
+
+/// A way to read a file, with the answers that make a difference.
+#[derive(Clone)]
+pub struct Way {
+    answer: Answer,
+    pub verdict: Option<Conclusion>,
+    /// Why it has no verdict, or an unknown one.
+    pub limit: Option<String>,
+}
+
+#[derive(Clone)]
+pub struct Settled {
+    /// The position of the candidate that explains the most.
+    pub best: usize,
+    /// The answers without which the file cannot be read.
+    pub answer: Answer,
+    verdict: Conclusion,
+    reach: Option<i64>,
+    /// Why that candidate is reported, or which one shows more.
+    pub remark: Option<String>,
+}
+
+/// A candidate that fits the file, with its result.
+struct Answered<'a> {
+    answer: &'a Answer,
+    resolution: Resolution,
+}
+
+/// The result of the first candidate. It is an error if the file cannot be read in any way.
+pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
+    let mut results: Vec<Option<anyhow::Result<Resolution>>> = Vec::new();
+    for candidate in candidates.iter_mut() {
+        let finding = std::mem::replace(&mut candidate.finding, Finding::Skipped);
+        results.push(match finding {
+            Finding::Misfit(error) => Some(Err(error)),
+            finding => {
+                candidate.finding = finding;
+                None
+            }
+        });
+    }
+
+    // The answers to a question come after it, so they are resolved before it.
+    for (position, candidate) in candidates.iter().enumerate().rev() {
+        let mut answers_to = |question: usize| {
+            let later = candidates.iter().zip(&mut results).skip(position);
+            let own = later.filter(|(it, _)| it.origin == Some((position, question)));
+            sort_out(own.filter_map(|(it, result)| Some((&it.answer, result.take()?))))
+        };
+
+        let result = match &candidate.finding {
+            Finding::Skipped | Finding::Misfit(_) => continue,
+            Finding::Undecided(limit) => Ok(Resolution::of_way(None, Some(limit.clone()))),
+            Finding::Asks(it) => answers_to(0).map(|answers| settle(&it.question, &answers)),
+            Finding::Checked(summary) => {
+                let answers = (0..summary.questions.len()).map(answers_to);
+                let answers = answers.map(Result::unwrap_or_default).collect();
+                Ok(compare(position, summary, answers))
+            }
+        };
+        results[position] = Some(result);
+    }
+    results
+        .swap_remove(0)
+        .expect("the first one is not skipped")
+}
+
+/// Leaves out the answers that do not fit the file, and fails if none does.
+fn sort_out<'a>(
+    results: impl Iterator<Item = (&'a Answer, anyhow::Result<Resolution>)>,
+) -> anyhow::Result<Vec<Answered<'a>>> {
+    let (mut fitting, mut misfit) = (Vec::new(), None);
+    for (answer, result) in results {
+        match result {
+            Ok(resolution) => fitting.push(Answered { answer, resolution }),
+            Err(error) => misfit = misfit.or(Some(error)),
+        }
+    }
+    match misfit {
+        Some(error) if fitting.is_empty() => Err(error),
+        _ => Ok(fitting),
+    }
+}
+
+/// The result of a candidate that cannot be checked without an answer.
+fn settle(question: &Question, answers: &[Answered<'_>]) -> Resolution {
+    if answers.is_empty() {
+        return Resolution::of_way(None, None);
+    }
+    Resolution {
+        ways: answers.iter().flat_map(Answered::ways).collect(),
+        topics: Vec::new(),
+        settled: find_agreement(question, answers),
+    }
+}
+
+/// The best of the answers, if all have the same verdict.
+fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settled> {
+    // One answer to a question that has no other would be a guess.
+    if question.is_open_ended || question.answers.len() < 2 {
+        return None;
+    }
+
+    // What a lock may do, a semaphore may, too, and what a queue may, one without an order.
+    let verdict = answers.first()?.settled()?.verdict;
+    let is_weaker = |it: &&Answered| match &it.answer.choices[..] {
+        [Choice::Spec(name)] => name == "semaphore" || name == "total-queue",
+        _ => false,
+    };
+    let compared = answers.iter();
+    let compared = compared.filter(|it| verdict != Conclusion::Valid || !is_weaker(it));
+
+    let all = compared.map(|it| it.settled().filter(|it| it.verdict == verdict));
+    let all: Vec<Settled> = all.collect::<Option<_>>()?;
+    all.into_iter().min_by_key(|it| Reverse(it.reach))
+}
+
+/// The result of a candidate that has a verdict. `answers` has the other answers to each of its questions.
+fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) -> Resolution {
+    let mut result = Resolution::of_way(Some(summary.verdict), summary.reason.clone());
+    let mut settled = Settled {
+        best: position,
+        answer: Answer::default(),
+        verdict: summary.verdict,
+        reach: summary.reach,
+        remark: None,
+    };
+
+    for (question, answers) in summary.questions.iter().zip(answers).rev() {
+        if question.is_open_ended || answers.iter().any(|it| result.differs_from(&it.resolution)) {
+            for way in &mut result.ways {
+                let usual = question.answers.first().cloned().unwrap_or_default();
+                way.answer = usual.and(&way.answer);
+            }
+            result.ways.extend(answers.iter().flat_map(Answered::ways));
+            result.topics.insert(0, question.topic.clone());
+        } else {
+            settled.improve(question, &answers);
+        }
+    }
+
+    result.settled = result.topics.is_empty().then_some(settled);
+    result
+}
+
+impl Settled {
+    /// Turns to an answer whose proof explains more, if there is one.
+    fn improve(&mut self, question: &Question, answers: &[Answered<'_>]) {
+        // A proof is not better because it doubts some operations.
+        let sure = answers.iter().filter(|it| !it.answer.casts_doubt());
+        let best = sure.filter_map(Answered::settled);
+        match best.min_by_key(|it| Reverse(it.reach)) {
+            Some(best) if best.reach > self.reach => {
+                (self.best, self.reach) = (best.best, best.reach);
+                self.remark = Some(format!(
+                    "it is invalid however it is read; this proof is for {}, which explains the most",
+                    best.answer
+                ));
+            }
+            _ if question.topic == AT_FIRST && self.remark.is_none() => {
+                self.remark = question.answers.last().map(|flag| {
+                    format!("it is invalid whatever the keys held at first; {flag} shows what else is wrong")
+                });
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Answered<'_> {
+    fn ways(&self) -> impl Iterator<Item = Way> {
+        self.resolution.ways.iter().map(|way| Way {
+            answer: self.answer.clone().and(&way.answer),
+            ..way.clone()
+        })
+    }
+
+    fn settled(&self) -> Option<Settled> {
+        let mut settled = self.resolution.settled.clone()?;
+        settled.answer = self.answer.clone().and(&settled.answer);
+        Some(settled)
+    }
+}
+
+impl Resolution {
+    fn of_way(verdict: Option<Conclusion>, limit: Option<String>) -> Resolution {
+        let answer = Answer::default();
+        Resolution {
+            ways: vec![Way {
+                answer,
+                verdict,
+                limit,
+            }],
+            ..Resolution::default()
+        }
+    }
+
+    /// Whether another answer changes what is known so far.
+    fn differs_from(&self, other: &Resolution) -> bool {
+        let verdicts = |it: &Resolution| Vec::from_iter(it.ways.iter().map(|way| way.verdict));
+        match (&other.settled, self.topics.is_empty()) {
+            (Some(settled), true) => Some(settled.verdict) != self.ways[0].verdict,
+            (None, true) => true,
+            (_, false) => verdicts(self) != verdicts(other),
+        }
+    }
+
+    pub fn readings(&self) -> Vec<FlagVerdict> {
+        let reading = |way: &Way| FlagVerdict {
+            flags: way.answer.to_string(),
+            verdict: way.verdict,
+        };
+        self.ways.iter().map(reading).collect()
+    }
+
+    /// Whether some way has more answers than one of these.
+    pub fn has_further_answers(&self, question: &Question) -> bool {
+        let mut ways = self.ways.iter();
+        ways.any(|it| !question.answers.contains(&it.answer))
+    }
+
+    /// Each way on a line that adds its flags to `command`. Of many, the first few with each verdict.
+    pub fn command_lines(&self, command: &str) -> String {
+        let has_many = self.ways.len() > LINES_MAX;
+        let mut ways = Vec::from_iter(&self.ways);
+        ways.sort_by_key(|it| has_many && it.answer.casts_doubt());
+
+        let mut shown: Vec<&Way> = Vec::new();
+        for way in ways {
+            let same = shown.iter().filter(|it| it.verdict == way.verdict);
+            let same_max = way.verdict.map_or(1, |_| LINES_MAX / 2);
+            if !has_many || same.count() < same_max && shown.len() < LINES_MAX {
+                shown.push(way);
+            }
+        }
+        shown.retain(|it| !it.answer.choices.is_empty());
+
+        let lines = shown.iter();
+        let mut text: String = lines
+            .map(|way| command_line(way.verdict, &format!("{command} {}", way.answer)))
+            .collect();
+        let limit = self.ways.iter().find_map(|it| it.limit.as_deref());
+        text.extend(limit.map(|it| format!("\nNot every reading was decided: {it}")));
+        text
+    }
+}
+
+/// A new line with a command, and the verdict that it gives.
+pub fn command_line(verdict: Option<Conclusion>, command: &str) -> String {
+    let verdict = verdict.map_or(String::new(), |it| format!("{}:", it.word()));
+    format!("\n  {verdict:<8} {command}")
+}
