@@ -94,6 +94,7 @@ mod comparison {
             },
             old,
         )?;
+        table.add_coarse_clock()?;
         table.add_busy_clients()?;
         table.add_other_objects()?;
         Ok(ExitCode::from(u8::from(table.is_any_above)))
@@ -141,6 +142,17 @@ mod comparison {
                 self.compare(&row, (NEW, invalid(shape)), (NEW, shape), Limit::Both(2.0))?;
             }
             Ok(())
+        }
+
+        fn add_coarse_clock(&mut self) -> anyhow::Result<()> {
+            let [coarse, fine] =
+                [Notation::CallsInMilliseconds, Notation::Calls].map(|notation| Shape {
+                    notation,
+                    clients: 16,
+                    ..REGISTERS
+                });
+            let row = "16 clients: milliseconds / nanoseconds";
+            self.compare(row, (NEW, coarse), (NEW, fine), Limit::Both(2.0))
         }
 
         fn add_busy_clients(&mut self) -> anyhow::Result<()> {

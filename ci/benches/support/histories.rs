@@ -17,6 +17,9 @@ const OPERATIONS_PER_KEY: u64 = 300;
 const TRANSACTIONS_PER_KEY: u64 = 16;
 const STEPS: usize = 4;
 
+/// A call of one of 16 clients then takes 0.16 ms, as it does with Redis on loopback.
+const EVENTS_PER_MILLISECOND: u64 = 200;
+
 /// No client writes this value or a higher one, except for the violation.
 const RARE: u64 = 2_000_000_000;
 
@@ -34,6 +37,8 @@ pub enum Notation {
     Jsonl,
     Edn,
     Calls,
+    /// The same with a coarse clock.
+    CallsInMilliseconds,
 }
 
 #[derive(Clone, Copy)]
@@ -260,7 +265,10 @@ impl<W: Write> Generator<W> {
     }
 
     fn time(&self) -> u64 {
-        1_000 * self.events
+        match self.shape.notation {
+            Notation::CallsInMilliseconds => self.events / EVENTS_PER_MILLISECOND,
+            _ => 1_000 * self.events,
+        }
     }
 
     fn write_event(&mut self, process: usize, call: &Call) -> io::Result<()> {
@@ -297,8 +305,8 @@ impl<W: Write> Generator<W> {
                     "{{:index {index}, :time {time}, :type :{kind}, :process {process}, :f :{f}, :value {value}}}"
                 )
             }
-            Notation::Calls if outcome.is_none() => Ok(()),
-            Notation::Calls => {
+            Notation::Calls | Notation::CallsInMilliseconds if outcome.is_none() => Ok(()),
+            Notation::Calls | Notation::CallsInMilliseconds => {
                 let field = if *f == "read" { "result" } else { "value" };
                 writeln!(
                     self.out,
