@@ -109,6 +109,8 @@ pub fn run(
     joint::print_report(format, begun, &set_aside, &reports, judged, text)
 }
 
+const UNJOINED: &str = "it may be one history with other files, but these could not be read together; `--files together` says why";
+
 /// One history at a time is in memory, since a store can have hundreds. `pages` has one for each, or none.
 fn judge_all(
     groups: &[FileGroup],
@@ -141,11 +143,11 @@ fn judge_all(
         for files in &group.histories {
             reports.extend(set_aside.catch_panic(&files[0], || judge(files, pages.next())));
         }
-        // Files that cannot be read together are no history.
-        if group.needs_joint_check(&reports)
-            && let Ok(together) = judge(&group.files(), None)
-        {
-            group.compare(&mut reports, together, reading);
+        if group.needs_joint_check(&reports) {
+            match judge(&group.files(), None) {
+                Ok(together) => group.compare(&mut reports, together, reading),
+                Err(_) => reports.iter_mut().for_each(|it| it.warn(UNJOINED)),
+            }
         }
 
         if reports.iter().any(|it| it.verdict == Conclusion::Invalid) {

@@ -970,6 +970,7 @@ impl RecordSet {
                 named.or_else(|| name.parse().ok())
             }),
             declared: meanings.order,
+            has_several_files: self.file_clients.has_several_files(),
             client_field,
             slack: self.decisions.slack,
             coarse_clients: (self.clock.resolution)

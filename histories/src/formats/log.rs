@@ -27,7 +27,8 @@ use crate::{Header, History, HistoryError, LimitReached, PackedHistory, ReadOpti
 #[derive(Clone)]
 pub struct Log {
     paths: Vec<PathBuf>,
-    format: Format,
+    /// One for each path.
+    formats: Vec<Format>,
     pipe: Option<Arc<Mutex<Pipe>>>,
 }
 
@@ -78,17 +79,18 @@ impl Log {
         }
         Ok(Log {
             paths: vec![path.to_owned()],
-            format,
+            formats: vec![format],
             pipe,
         })
     }
 
-    /// One history of the records of all these files, which have this format. A file stands for the
-    /// client of its records that name none. The same name in two files stands for two clients.
-    pub fn of_files(paths: Vec<PathBuf>, format: Format) -> Log {
+    /// One history of the records of all these files, of which there must be at least one. A file stands
+    /// for the client of its records that name none. The same name in two files stands for two clients.
+    pub fn of_files(files: Vec<(PathBuf, Format)>) -> Log {
+        let (paths, formats) = files.into_iter().unzip();
         Log {
             paths,
-            format,
+            formats,
             pipe: None,
         }
     }
@@ -98,9 +100,9 @@ impl Log {
         &self.paths
     }
 
-    /// The format of its files.
+    /// The format of its first file.
     pub fn format(&self) -> Format {
-        self.format
+        self.formats[0]
     }
 
     /// Its path, if it is a single file on a disk.
@@ -167,16 +169,16 @@ impl Log {
         Ok(Some(packed))
     }
 
-    /// What its first records say about who wrote it, and when. `None` if they are not those of another
-    /// tool, or cannot be read.
-    pub fn survey(&self, options: &ReadOptions) -> Option<Survey> {
+    /// What at most this many of its records say about who wrote it, and when. `None` if they are not those
+    /// of another tool, or cannot be read.
+    pub fn survey(&self, options: &ReadOptions, records_max: usize) -> Option<Survey> {
         self.only_file()?;
         let words = Vocabulary::new(options.meanings.clone());
         let files = OpenFiles::new(self, options.clone());
         let Contents::Records(notation) = files.open(&words).ok()? else {
             return None;
         };
-        Survey::of(notation, words)
+        Survey::of(notation, words, records_max)
     }
 }
 
@@ -235,7 +237,7 @@ impl<'a> OpenFiles<'a> {
             self.bytes.set(self.bytes.get() + count);
             Ok(count)
         });
-        self.decodings[number].open(counted, self.log.format, words)
+        self.decodings[number].open(counted, self.log.formats[number], words)
     }
 
     fn locate(&self, mut error: ParseError) -> ReadError {
@@ -256,9 +258,9 @@ impl<'a> OpenFiles<'a> {
     }
 
     fn finish(&self, history: &mut History) {
-        for (decoding, path) in self.decodings.iter().zip(&self.log.paths) {
+        for (number, path) in self.log.paths.iter().enumerate() {
             let known = history.warnings.len();
-            decoding.finish(history, path, self.log.format);
+            self.decodings[number].finish(history, path, self.log.formats[number]);
             if self.log.paths.len() > 1 {
                 for warning in &mut history.warnings[known..] {
                     *warning = format!("{}: {warning}", path.display());

@@ -89,6 +89,8 @@ pub(super) struct Evidence {
     pub(super) coarse_clients: BTreeMap<Option<u64>, u64>,
     /// Whether it has Jepsen's `:index`, which counts events as they happen.
     pub(super) is_indexed: bool,
+    /// Whether its lines are those of several files, one after the other.
+    pub(super) has_several_files: bool,
 }
 
 /// How far one end of each call was moved outwards, because it was computed from a rounded duration.

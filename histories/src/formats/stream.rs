@@ -45,7 +45,7 @@ impl PackedHistory {
     ) -> Result<Option<PackedHistory>, HistoryError> {
         let is_wanted = Cell::new(Some(is_wanted));
         let is_wanted = |header: &Header| is_wanted.take().is_some_and(|it| it(header));
-        let log = Log::of_files(vec![path.to_owned()], format);
+        let log = Log::of_files(vec![(path.to_owned(), format)]);
         match log.pack(reading, &is_wanted) {
             Ok(packed) => Ok(packed),
             Err(ReadError::Failed(error)) => Err(error),

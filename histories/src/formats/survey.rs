@@ -1,4 +1,4 @@
-//! Tells from their first records whether two files are parts of one history.
+//! Tells from their records whether two files are parts of one history.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -10,17 +10,15 @@ use super::rows::{RecordReader, RowReader};
 use super::times::{self, RawTime, UNIT};
 use crate::Value;
 
-/// Enough to meet the clients of a file and its busy keys, and read in a few milliseconds.
-const RECORDS_MAX: usize = 2_000;
-
 /// Who wrote a file, about what, and when.
 #[derive(Clone, Debug)]
 pub struct Survey {
     /// It is empty if no record names its client.
     clients: BTreeSet<String>,
-    /// `None` if the file is too long to know them.
-    keys: Option<BTreeSet<Option<Value>>>,
+    keys: BTreeSet<Option<Value>>,
     times: RangeInclusive<RawTime>,
+    /// Whether it is of all records. Otherwise the file may have further keys, and later times.
+    is_whole: bool,
     /// Whether its times are dates, and do not count from the start of a test.
     has_dates: bool,
 }
@@ -40,25 +38,47 @@ pub enum Kinship {
 }
 
 impl Survey {
-    pub(super) fn of(notation: impl RecordReader, words: Vocabulary) -> Option<Survey> {
+    pub(super) fn of(
+        notation: impl RecordReader,
+        words: Vocabulary,
+        records_max: usize,
+    ) -> Option<Survey> {
         let (mut rows, mut parsed) = (RowReader::new(notation), RecordSet::new(words));
+        let (mut numbers, mut keys) = (BTreeSet::new(), BTreeSet::new());
+        let (mut first, mut last) = (RawTime::MAX, RawTime::MIN);
         let mut is_whole = false;
-        while !is_whole && parsed.records.len() < RECORDS_MAX {
+
+        for _ in 0..records_max {
             is_whole = !add_next_row(&mut rows, &mut parsed, &mut None).ok()?;
+            if is_whole {
+                break;
+            }
+
+            // One record stays, because only a file with records may end in a cut line.
+            let earlier = parsed.records.len().saturating_sub(1);
+            parsed.records.drain(..earlier);
+            if let Some(record) = parsed.records.last().filter(|it| !it.is_nemesis()) {
+                numbers.extend(record.client_number().filter(|it| *it < FIRST_NAMED));
+                keys.insert(record.key.clone());
+                for time in [record.begin, record.end].into_iter().flatten() {
+                    (first, last) = (first.min(time), last.max(time));
+                }
+            }
         }
 
-        let records = || parsed.records.iter().filter(|it| !it.is_nemesis());
-        let numbers = records().filter_map(|it| it.client_number());
-        let numbers = numbers.filter(|it| *it < FIRST_NAMED);
-        let names = parsed.clients.keys().cloned();
-        let all_times = || records().flat_map(|it| [it.begin, it.end]).flatten();
-        let (first, last) = (all_times().min()?, all_times().max()?);
-        Some(Survey {
-            clients: numbers.map(|it| it.to_string()).chain(names).collect(),
-            keys: is_whole.then(|| records().map(|it| it.key.clone()).collect()),
-            times: first..=if is_whole { last } else { RawTime::MAX },
+        let numbers = numbers.iter().map(|it| it.to_string());
+        (first <= last).then(|| Survey {
+            clients: numbers.chain(parsed.clients.keys().cloned()).collect(),
+            keys,
+            times: first..=last,
+            is_whole,
             has_dates: times::epoch_ticks_per_second((first / UNIT) as f64).is_some(),
         })
+    }
+
+    /// Whether only the rest of its file can tell if that lasts until the other begins.
+    pub fn may_last_until(&self, other: &Survey) -> bool {
+        !self.is_whole && self.times.end() < other.times.start()
     }
 
     /// What these two surveys suggest.
@@ -77,11 +97,9 @@ impl Survey {
             (false, _, false) => Kinship::InTurn,
             (false, _, true) => Kinship::Apart,
         };
-        match (&self.keys, &other.keys) {
-            (Some(own), Some(others)) if kinship != Kinship::Apart && own.is_disjoint(others) => {
-                Kinship::Apart
-            }
-            _ => kinship,
+        if self.is_whole && other.is_whole && self.keys.is_disjoint(&other.keys) {
+            return Kinship::Apart;
         }
+        kinship
     }
 }

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use tribunal_histories::Format;
 use tribunal_histories::formats::{Kinship, Log, Survey};
 use tribunal_terminal::exit::Conclusion;
 
@@ -10,6 +9,9 @@ use super::reading::Reading;
 use super::report::{FileReport, FlagVerdict};
 use super::resolution::command_line;
 use super::show;
+
+/// Enough records to meet the clients of a file and its busy keys, and read in a few milliseconds.
+const FIRST_RECORDS: usize = 2_000;
 
 /// Files that may belong together.
 pub struct FileGroup {
@@ -32,10 +34,10 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
         return files.into_iter().map(|file| alone(vec![file])).collect();
     }
 
-    let surveys = Vec::from_iter(files.iter().map(|file| survey(file, reading)));
+    let surveys = survey_all(&files, reading);
     let kinship = |one: usize, other: usize| match (&surveys[one], &surveys[other]) {
         _ if files[one] == files[other] => Kinship::Apart,
-        (Some((format, one)), Some((same, other))) if format == same => one.kinship(other),
+        (Some(one), Some(other)) => one.kinship(other),
         _ => Kinship::Apart,
     };
 
@@ -63,11 +65,25 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
     groups
 }
 
-fn survey(file: &Path, reading: &Reading) -> Option<(Format, Survey)> {
+/// A file is read to its end only if another begins after its first records.
+fn survey_all(files: &[PathBuf], reading: &Reading) -> Vec<Option<Survey>> {
+    let beginnings = Vec::from_iter(files.iter().map(|it| survey(it, reading, FIRST_RECORDS)));
+    let sufficient = |(file, beginning): (&PathBuf, &Option<Survey>)| {
+        let beginning = beginning.as_ref()?;
+        let mut others = beginnings.iter().flatten();
+        match others.any(|other| beginning.may_last_until(other)) {
+            true => survey(file, reading, usize::MAX),
+            false => Some(beginning.clone()),
+        }
+    };
+    files.iter().zip(&beginnings).map(sufficient).collect()
+}
+
+fn survey(file: &Path, reading: &Reading, records_max: usize) -> Option<Survey> {
     // Opening a pipe would take its beginning away.
     let options = file.is_file().then(|| reading.read_options(file))?;
     let log = Log::open(file, reading.from, &options).ok()?;
-    Some((log.format(), log.survey(&options)?))
+    log.survey(&options, records_max)
 }
 
 /// The connected components of a graph, each sorted.

@@ -55,14 +55,25 @@ pub struct Unclear {
 
 impl Subject {
     pub fn open(files: &[PathBuf], reading: &Reading) -> anyhow::Result<Subject> {
-        let path = input::history_path(&files[0], "verify")?;
-        let mut log = Log::open(&path, reading.from, &reading.read_options(&path));
-        if files.len() > 1 {
-            log = log.map(|first| Log::of_files(files.to_vec(), first.format()));
-        }
+        let open = |file: &PathBuf| {
+            let path = input::history_path(file, "verify")?;
+            Log::open(&path, reading.from, &reading.read_options(&path)).map_err(read_error)
+        };
+        let log = match files {
+            [file] => open(file)?,
+            _ => {
+                let with_format = |file: &PathBuf| Ok((file.clone(), open(file)?.format()));
+                Log::of_files(
+                    files
+                        .iter()
+                        .map(with_format)
+                        .collect::<anyhow::Result<_>>()?,
+                )
+            }
+        };
         Ok(Subject {
             files: files.to_vec(),
-            log: log.map_err(read_error)?,
+            log,
         })
     }
 

@@ -82,8 +82,9 @@ struct FurtherReadings<'a> {
 enum AllOrders {
     OneFits,
     NoneFits,
-    /// They are too many, or one was not decided.
-    Unknown,
+    TooMany,
+    /// A limit has ended the search for one that fits.
+    Undecided,
 }
 
 impl FurtherReadings<'_> {
@@ -134,7 +135,7 @@ impl FurtherReadings<'_> {
                 guessed.question = open.about_sessions;
                 Ok(guessed)
             }
-            AllOrders::Unknown => {
+            AllOrders::TooMany | AllOrders::Undecided => {
                 proved.make_unknown(self.describe_unchecked(&guessed));
                 Ok(proved)
             }
@@ -159,7 +160,15 @@ impl FurtherReadings<'_> {
                     refuted.question = proved.case.history.open_order.about_sessions;
                     return Ok(refuted);
                 }
-                AllOrders::Unknown => {}
+                AllOrders::Undecided => {
+                    let limit = self.budget.describe_end();
+                    let limit = limit.unwrap_or("one took more than --check-timeout".to_owned());
+                    valid.make_unknown(format!(
+                        "each key fits, but not all orders of the calls with equal times were tried: {limit}"
+                    ));
+                    return Ok(valid);
+                }
+                AllOrders::TooMany => {}
             }
         }
 
@@ -174,17 +183,17 @@ impl FurtherReadings<'_> {
             return Ok(AllOrders::OneFits);
         }
         if open.guesses > GUESSES_MAX {
-            return Ok(AllOrders::Unknown);
+            return Ok(AllOrders::TooMany);
         }
 
         for number in 0..open.guesses {
             if !self.budget.take_reading() {
-                return Ok(AllOrders::Unknown);
+                return Ok(AllOrders::Undecided);
             }
             match self.check_with(proved, Ties::Candidate(number))?.verdict() {
                 Valid => return Ok(AllOrders::OneFits),
                 Invalid => {}
-                Unknown => return Ok(AllOrders::Unknown),
+                Unknown => return Ok(AllOrders::Undecided),
             }
         }
         Ok(AllOrders::NoneFits)

@@ -21,6 +21,10 @@ pub(in crate::formats) struct FileClients {
 }
 
 impl FileClients {
+    pub(super) fn has_several_files(&self) -> bool {
+        self.file.is_some()
+    }
+
     pub(in crate::formats) fn enter(&mut self, number: usize, path: &Path) {
         if self.file.as_ref().is_none_or(|(last, _)| *last != number) {
             self.file = Some((number, path.display().to_string()));

@@ -138,6 +138,8 @@ impl<'a> RowFields<'a> {
             && times::is_unset_end(&start.value, &end.value)
         {
             self.take(Field::End);
+            // It would stand in for the end, and was never set either.
+            self.take_if(Field::Duration, |it| *it == Value::Int(0));
         }
     }
 

@@ -101,7 +101,10 @@ impl EventLog<'_> {
             return arrangement;
         }
         if self.lacks_times || times.clone().all(|time| time == 0) {
-            if !times.filter(|time| *time > 0).is_sorted() {
+            if evidence.has_several_files {
+                let topic = "whether each file began after the one before: they have no times";
+                history.ask(Question::new(topic, [BY_LINES]).limited_to(false, true));
+            } else if !times.filter(|time| *time > 0).is_sorted() {
                 let topic = "whether the order of the lines is real: some have no time, and other times go back";
                 history.ask(Question::new(topic, [BY_LINES]).limited_to(false, true));
             }

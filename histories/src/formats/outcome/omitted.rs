@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::status_words::{StatusKind, Vocabulary};
+use super::status_words::{StatusKind, Vocabulary, is_nothing};
 use crate::formats::fields::{Field, OpRecord, RecordPart};
 use crate::{Choice, Kind, Question, Value};
 
@@ -83,9 +83,16 @@ fn confirmation(record: &OpRecord) -> Option<(&str, bool)> {
     })
 }
 
-/// Whether no field says how it ended.
+/// Whether no field says how it ended. An error that was never set says nothing.
 fn is_silent(record: &OpRecord) -> bool {
-    let is_status = |name: &String| matches!(Field::named(name), Some(Field::Status(_)));
-    let answer = record.result().and_then(Value::as_map);
-    record.extras().statuses.is_empty() && !answer.is_some_and(|it| it.keys().any(is_status))
+    let is_set = |value: &Value| *value != Value::Null && !value.as_text().is_some_and(is_nothing);
+    let is_status = |name: &str| matches!(Field::named(name), Some(Field::Status(_)));
+
+    let mut answer = record
+        .result()
+        .and_then(Value::as_map)
+        .into_iter()
+        .flatten();
+    !record.extras().statuses.iter().any(|it| is_set(&it.value))
+        && !answer.any(|(name, value)| is_status(name) && is_set(value))
 }

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use proptest::sample::Index;
+use proptest::test_runner::TestRunner;
 use tribunal_terminal::exit::Conclusion::{self, Invalid, Unknown, Valid};
 
 use super::logging::{Call, THREADS, execute_long, log_of_thread, make_read_stale};
@@ -16,21 +17,32 @@ fn split(calls: &[Call]) -> Vec<String> {
     (0..THREADS).map(|it| log_of_thread(calls, it)).collect()
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: seeded().cases / 16, ..seeded() })]
+#[test]
+fn a_violation_counts_at_any_client_and_any_place() {
+    // `proptest!` would take the number of cases from the environment, and each is long.
+    let mut runner = TestRunner::new(ProptestConfig {
+        cases: seeded().cases.div_ceil(16),
+        ..seeded()
+    });
 
-    #[test]
-    fn a_violation_counts_at_any_client_and_any_place(
-        seed: u64,
-        thread in 0..THREADS,
-        place: Index,
-    ) {
+    let cases = (any::<u64>(), 0..THREADS, any::<Index>());
+    let result = runner.run(&cases, |(seed, thread, place)| {
         let mut calls = execute_long(seed, 400);
         prop_assert_eq!(verdicts(&split(&calls), &[]), [Valid]);
 
         make_read_stale(&mut calls, thread, place);
-        prop_assert_eq!(verdicts(&split(&calls), &[]), [Invalid]);
-    }
+        let files = split(&calls);
+        let found = verdicts(&files, &[]);
+        if found == [Unknown] {
+            // The stale read may equal an earlier line, which could have been collected twice.
+            prop_assert_eq!(verdicts(&files, &["--repeated-lines", "drop"]), [Valid]);
+            prop_assert_eq!(verdicts(&files, &["--repeated-lines", "keep"]), [Invalid]);
+        } else {
+            prop_assert_eq!(found, [Invalid]);
+        }
+        Ok(())
+    });
+    result.unwrap();
 }
 
 fn logs(first: &str, second: &str) -> [String; 2] {
@@ -78,4 +90,40 @@ fn clients_that_follow_each_other_get_a_question() {
             .unwrap()
             .contains("--files together")
     );
+}
+
+#[test]
+fn the_files_may_have_different_formats() {
+    let [first, _] = logs("a,put,x,1,10,20 a,get,x,1,50,60", "");
+    let second = r#"{"client":"b","op":"put","key":"x","value":2,"start":30,"end":40}"#;
+    assert_eq!(verdicts(&[first, format!("{second}\n")], &[]), [Invalid]);
+}
+
+#[test]
+fn long_tests_that_follow_each_other_stay_apart() {
+    let counts = |client: &str, first: u32| {
+        let lines = (first..first + 2_100).map(|at| format!("{client},incr,,{at}0,{at}5\n"));
+        let read = format!("{client},get,2100,{0}0,{0}5\n", first + 2_100);
+        format!(
+            "client,op,result,start,end\n{}{read}",
+            String::from_iter(lines)
+        )
+    };
+    let in_turn = [counts("a", 1), counts("b", 9_000)];
+    assert_eq!(verdicts(&in_turn, &[]), [Valid, Valid]);
+
+    let overlapping = [counts("a", 1), counts("b", 2_050)];
+    assert_eq!(verdicts(&overlapping, &[]), [Invalid]);
+}
+
+#[test]
+fn files_without_times_have_no_order() {
+    let call = |process: u8, f: &str| {
+        let event =
+            |kind| format!(r#"{{"process":{process},"type":"{kind}","f":"{f}","value":1}}"#);
+        format!("{}\n{}\n", event("invoke"), event("ok"))
+    };
+    let texts = [call(0, "read"), call(1, "write")];
+    let flags = ["--files", "together", "--initial", "0"];
+    assert_eq!(verdicts(&texts, &flags), [Unknown]);
 }

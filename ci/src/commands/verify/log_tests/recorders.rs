@@ -67,6 +67,22 @@ fn a_missing_false_is_a_question() {
 }
 
 #[test]
+fn unset_fields_confirm_nothing() {
+    let confirmed = format!(r#"{PUT},"ok":true,"error":"""#);
+    let unconfirmed = format!(r#"{},"error":"""#, PUT.replace('7', "8"));
+    assert_eq!(
+        verdict(&calls(&[&confirmed, &unconfirmed, GET]), &[]),
+        Unknown
+    );
+
+    let unanswered = "client,op,value,start,end,duration_ns
+        a,put,7,10,20,10
+        b,put,8,30,0,0
+        a,get,7,50,60,10\n";
+    assert_eq!(verdict(unanswered, &[]), Valid);
+}
+
+#[test]
 fn arguments_may_stand_in_an_object() {
     for (seen, wanted) in [(2, Valid), (1, Invalid)] {
         let inputs = calls(&[
