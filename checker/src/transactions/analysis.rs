@@ -13,6 +13,7 @@ use super::level::Guarantee::*;
 use super::level::{ExtraOrder, Level, Levels};
 use super::order::{self, OrderResult};
 use super::versions::VersionIndex;
+use super::visible::Scope;
 use super::{Options, Report, Witness, WitnessTxn, explain, lost_update, visible};
 use crate::linearizability::budget::Budget;
 use crate::{Limit, Limits, Verdict};
@@ -25,7 +26,13 @@ pub struct Analysis<'a> {
     outlines: [OnceCell<BareGraph>; 3],
     /// Their edges that lie on cycles, once a level has forbidden one. These are usually few, so
     /// the other levels cost little.
-    cycles: [OnceCell<TxnGraph>; 3],
+    cycles: [OnceCell<CyclicPart>; 3],
+}
+
+/// The edges of a graph that lie on cycles.
+struct CyclicPart {
+    graph: TxnGraph,
+    outline: BareGraph,
 }
 
 /// The error for a transaction that appends a value to the same list a second time.
@@ -77,6 +84,11 @@ impl<'a> Analysis<'a> {
     pub fn levels(&self, known: &[(Level, bool)], limits: &Limits) -> Levels {
         let budget = Budget::new(limits);
         let mut levels = Levels::from_known(known);
+        // The cycles of the strongest order serve all levels.
+        if !self.versions.is_broken {
+            self.cyclic_part(ExtraOrder::Time);
+        }
+
         // A violation of a plain level also settles its strong variants.
         let guarantees = Level::ALL.into_iter().rev().step_by(3);
         for Level { guarantee, .. } in guarantees {
@@ -112,25 +124,37 @@ impl<'a> Analysis<'a> {
         outline.get_or_init(|| self.versions.outline(keeps_to))
     }
 
-    fn cyclic_graph(&self, keeps_to: ExtraOrder) -> &TxnGraph {
-        self.cycles[keeps_to as usize].get_or_init(|| {
-            let relate = |sink: &mut EdgeSink| self.versions.relate_all(keeps_to, sink);
-            EdgeSink::cyclic_graph(
-                self.versions.all.txns.len(),
-                self.outline(keeps_to),
-                &relate,
-            )
-        })
+    /// A level ignores the edges of a stronger order, so a graph with those serves it too.
+    fn known_cycles(&self, keeps_to: ExtraOrder) -> Option<&CyclicPart> {
+        let stronger = &self.cycles[keeps_to as usize..];
+        stronger.iter().find_map(OnceCell::get)
     }
 
-    /// A level ignores the edges of a stronger order, so a graph with those serves it too.
+    fn cyclic_part(&self, keeps_to: ExtraOrder) -> &CyclicPart {
+        let build = || {
+            let relate = |sink: &mut EdgeSink| self.versions.relate_all(keeps_to, sink);
+            let count = self.versions.all.txns.len();
+            let graph = EdgeSink::cyclic_graph(count, self.outline(keeps_to), &relate);
+            let outline = graph.outline();
+            CyclicPart { graph, outline }
+        };
+        let known = self.known_cycles(keeps_to);
+        known.unwrap_or_else(|| self.cycles[keeps_to as usize].get_or_init(build))
+    }
+
     fn may_have_cycle(&self, level: Level) -> bool {
-        match self.cycles[level.keeps_to as usize..]
-            .iter()
-            .find_map(OnceCell::get)
-        {
-            Some(graph) => cycles::may_exist(&graph.outline(), level),
+        match self.known_cycles(level.keeps_to) {
+            Some(part) => cycles::may_exist(&part.outline, level),
             None => cycles::may_exist(self.outline(level.keeps_to), level),
+        }
+    }
+
+    fn scope_of_visibility(&self, keeps_to: ExtraOrder) -> Scope<'_> {
+        let all = self.versions.all;
+        let are_lists = (0..all.keys.len() as u32).all(|key| all.is_list(key));
+        match self.known_cycles(keeps_to) {
+            Some(part) if are_lists => Scope::Cycles(&part.outline),
+            _ => Scope::Whole(self.outline(keeps_to)),
         }
     }
 
@@ -201,7 +225,7 @@ impl<'a> Analysis<'a> {
             if !explains && cycles::is_decided_by_kinds(level.guarantee) {
                 return LevelResult::Broken(Evidence::without_order(Vec::new()));
             }
-            let mut graph = self.cyclic_graph(level.keeps_to).clone();
+            let mut graph = self.cyclic_part(level.keeps_to).graph.clone();
             self.mark_read_only(level, &mut graph);
             match cycles::find(&graph, level) {
                 CycleResult::Cycle(cycle) => {
@@ -219,7 +243,8 @@ impl<'a> Analysis<'a> {
                 return LevelResult::Holds;
             }
             MonotonicAtomicView | ReadAtomic | Causal => {
-                match visible::find(versions, self.outline(level.keeps_to), level) {
+                let scope = self.scope_of_visibility(level.keeps_to);
+                match visible::find(versions, scope, level, explains) {
                     LevelResult::Open(_) => is_open = true,
                     found => return found,
                 }

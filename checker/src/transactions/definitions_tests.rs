@@ -11,11 +11,12 @@ use std::time::Duration;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use tribunal_histories::generate::transactions::{Object, Shape, history};
+use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{History, Operation, Outcome, Value};
 
 use super::differential_tests::{self, isolations, spoiled};
 use super::level::{ExtraOrder, Guarantee};
-use super::{Level, Options, decide};
+use super::{Analysis, Level, Options, decide};
 use crate::{Limits, Verdict};
 
 /// Which stands before which.
@@ -419,7 +420,35 @@ fn no_level_holds_where_a_weaker_one_fails(part: u32) {
     }
 }
 
+/// The list of all levels looks only at the transactions that lie on cycles.
+fn all_levels_at_once_are_as_each_alone(part: u32) {
+    for object in [Object::Lists, Object::Registers] {
+        let mut runner = TestRunner::new(ProptestConfig {
+            source_file: Some(file!()),
+            ..ProptestConfig::with_cases(10_000 / part)
+        });
+        let histories = (differential_tests::histories(object), any::<u32>());
+        let result = runner.run(&histories, |(history, choice)| {
+            let history = spoiled(history, choice);
+            let all = Transactions::of(&history).expect("transactions");
+            let analysis = || Analysis::of(&all, None).expect("distinct values");
+            let levels = analysis().levels(&[], &Limits::default());
+            for level in Level::ALL {
+                let holds = match analysis().at(level, &Limits::default()).verdict {
+                    Verdict::Valid => true,
+                    Verdict::Invalid(_) => false,
+                    Verdict::Unknown(_) => continue,
+                };
+                prop_assert_eq!(levels.holds(level), Some(holds), "{}", level);
+            }
+            Ok(())
+        });
+        result.unwrap_or_else(|error| panic!("{error}\n{runner}"));
+    }
+}
+
 swept! {
+    all_levels_at_once_are_as_each_alone: 1 in 100 as sweeps;
     no_level_holds_where_a_weaker_one_fails: 1 in 100 as sweeps;
     levels_are_what_their_definitions_say: 1 in 60 as sweeps;
 }

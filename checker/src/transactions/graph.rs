@@ -256,7 +256,13 @@ pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
         },
     };
     for root in 0..count {
-        if tarjan.low[root as usize] == UNSEEN {
+        if tarjan.low[root as usize] != UNSEEN {
+            continue;
+        }
+        // Most vertices of a graph of cycles have no edge.
+        if links.edges_from(root / walk.states).is_empty() {
+            tarjan.pass(root);
+        } else {
             tarjan.visit(root);
         }
     }
@@ -306,6 +312,14 @@ impl Tarjan<'_> {
         }
     }
 
+    /// Makes a vertex without edges a component of its own.
+    fn pass(&mut self, vertex: u32) {
+        self.low[vertex as usize] = self.next;
+        self.next += 1;
+        self.found.of[vertex as usize] = self.found.count;
+        self.found.count += 1;
+    }
+
     fn enter(&mut self, vertex: u32) {
         let edges = self.links.edges_from(vertex / self.walk.states);
         self.low[vertex as usize] = self.next;
@@ -341,6 +355,8 @@ impl Tarjan<'_> {
 pub(super) struct EdgeSink {
     vertices: u32,
     is_outline: bool,
+    /// With these, only the edges within a component are kept.
+    sccs: Option<SccMap>,
     edges: Vec<Edge>,
     /// Those of an outline instead, each after the vertex where it begins.
     links: Vec<(u32, u32)>,
@@ -349,7 +365,7 @@ pub(super) struct EdgeSink {
 impl EdgeSink {
     /// The graph of the edges that `relate` adds.
     pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> TxnGraph {
-        let built = EdgeSink::run(transactions, false, relate);
+        let built = EdgeSink::default().run(transactions, relate);
         TxnGraph::new(transactions as u32, built.vertices, built.edges)
     }
 
@@ -359,34 +375,37 @@ impl EdgeSink {
         outline: &BareGraph,
         relate: &dyn Fn(&mut EdgeSink),
     ) -> TxnGraph {
-        let sccs = find_sccs(outline, &WalkRule::along(EdgeMask::MAX));
-        let mut built = EdgeSink::run(transactions, false, relate);
-        built.edges.retain(|edge| sccs.same_scc(edge.from, edge.to));
+        let sink = EdgeSink {
+            sccs: Some(find_sccs(outline, &WalkRule::along(EdgeMask::MAX))),
+            ..EdgeSink::default()
+        };
+        let built = sink.run(transactions, relate);
         TxnGraph::new(transactions as u32, built.vertices, built.edges)
     }
 
     /// The outline of the same.
     pub(super) fn outline(transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> BareGraph {
-        let built = EdgeSink::run(transactions, true, relate);
+        let sink = EdgeSink {
+            is_outline: true,
+            ..EdgeSink::default()
+        };
+        let built = sink.run(transactions, relate);
         let (begins, links) = bucket_sort(built.vertices as usize, built.links.iter().copied());
         BareGraph { begins, links }
     }
 
-    fn run(transactions: usize, is_outline: bool, relate: &dyn Fn(&mut EdgeSink)) -> EdgeSink {
-        let mut builder = EdgeSink {
-            vertices: transactions as u32,
-            is_outline,
-            ..EdgeSink::default()
-        };
-        relate(&mut builder);
-        builder
+    fn run(mut self, transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> EdgeSink {
+        self.vertices = transactions as u32;
+        relate(&mut self);
+        self
     }
 
     /// Adds an edge between two micro-operations, each with its transaction.
     #[inline]
     pub(super) fn add(&mut self, kind: EdgeMask, front: TxnOp, back: TxnOp) {
+        let is_apart = |sccs: &SccMap| !sccs.same_scc(front.0, back.0);
         match self.is_outline {
-            _ if front.0 == back.0 => {}
+            _ if front.0 == back.0 || self.sccs.as_ref().is_some_and(is_apart) => {}
             true => self.links.push((front.0, pack_link(back.0, kind))),
             false => self.edges.push(Edge::new(kind, front, back)),
         }

@@ -14,7 +14,11 @@
 //! read on), and to later ones if sessions or real time count. Causal consistency makes this
 //! transitive. Vector clocks over the sessions track it, for a few sessions at a time so that
 //! memory stays small.
+//!
+//! If all keys are lists, a read that misses a visible write closes a cycle of the dependency graph.
+//! So once its cycles are known, the transactions that lie on none are left out.
 
+mod by_txn;
 mod total_order;
 
 use rustc_hash::FxHashMap;
@@ -27,6 +31,7 @@ use super::graph::{BareGraph, EdgeMask, EdgeSink, NOWHERE, RW, TxnGraph, WR, WW}
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::versions::{INITIAL, KeyRead, VersionIndex, show_write};
 use crate::sort::bucket_sort;
+use by_txn::{ByTxn, FinalWrite};
 use total_order::TotalOrder;
 
 /// The maximum size of all clocks in one pass over the sessions: 128 MiB.
@@ -54,10 +59,24 @@ struct MissedWrite {
     write: u32,
 }
 
+/// The part of the dependency graph in which a write may have been missed.
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
+    Whole(&'a BareGraph),
+    /// The edges that lie on cycles, in a history of lists.
+    Cycles(&'a BareGraph),
+}
+
 /// Checks that every transaction saw all that was visible to it. The history has no cycle of
-/// dependencies.
-pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Level) -> LevelResult {
-    let mut check = VisibilityCheck::new(versions, level);
+/// dependencies. Without `explains`, the evidence may be empty.
+pub(super) fn find(
+    versions: &VersionIndex<'_>,
+    scope: Scope<'_>,
+    level: Level,
+    explains: bool,
+) -> LevelResult {
+    let (Scope::Whole(outline) | Scope::Cycles(outline)) = scope;
+    let mut check = VisibilityCheck::new(versions, scope, level);
     let extra = extra_edges(level.keeps_to);
     for guess in 0.. {
         let along = WW | WR | extra;
@@ -70,8 +89,10 @@ pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Leve
 
         let known = check.follows.len();
         let is_known = check.check_all(outline, extra);
-        if let Some(missed) = check.missed {
-            return check.explain_missed(missed);
+        match check.missed {
+            Some(missed) if explains => return check.explain_missed(missed),
+            Some(_) => return LevelResult::Broken(Evidence::without_order(Vec::new())),
+            None => {}
         }
         if !is_known || versions.is_ambiguous() {
             break;
@@ -86,9 +107,10 @@ pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Leve
 struct VisibilityCheck<'a, 'b> {
     versions: &'b VersionIndex<'a>,
     level: Level,
-    /// The reads of each transaction, in their order, and where they begin.
-    reads: Vec<u32>,
-    begins: Vec<u32>,
+    /// By transaction, whether it lies in the scope.
+    counts: Vec<bool>,
+    reads: ByTxn<KeyRead>,
+    writes: ByTxn<FinalWrite>,
     /// By key, the transaction that was looked at last, and its read.
     read_of: Vec<(u32, u32)>,
     /// Whether it read some key again, and may have seen something else.
@@ -105,15 +127,18 @@ struct VisibilityCheck<'a, 'b> {
 }
 
 impl<'a, 'b> VisibilityCheck<'a, 'b> {
-    fn new(versions: &'b VersionIndex<'a>, level: Level) -> Self {
-        let sound = (0..).zip(&versions.reads).filter(|(_, read)| read.is_sound);
-        let sound = sound.map(|(number, read)| (read.txn, number));
-        let (begins, reads) = bucket_sort(versions.all.txns.len(), sound);
+    fn new(versions: &'b VersionIndex<'a>, scope: Scope<'_>, level: Level) -> Self {
+        let is_in_scope = |txn: u32| match scope {
+            Scope::Whole(_) => true,
+            Scope::Cycles(outline) => !outline.edges_from(txn).is_empty(),
+        };
+        let counts = Vec::from_iter((0..versions.all.txns.len() as u32).map(is_in_scope));
         VisibilityCheck {
             versions,
             level,
-            reads,
-            begins,
+            reads: by_txn::reads(versions, &counts),
+            writes: by_txn::final_writes(versions, &counts),
+            counts,
             read_of: vec![(NOWHERE, 0); versions.all.keys.len()],
             reads_again: false,
             follows: FxHashMap::default(),
@@ -133,20 +158,27 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
         self.check_writers();
         let sees_others = self.level.guarantee != Guarantee::MonotonicAtomicView;
-        if sees_others && has_sessions && self.missed.is_none() {
-            let along = if is_transitive { extra | WR } else { extra };
-            self.check_sessions(outline, along);
+        if !sees_others || !has_sessions || self.missed.is_some() {
+            return true;
+        }
+
+        if is_transitive {
+            self.check_sessions(outline, extra | WR);
+        } else if self.level.keeps_to == ExtraOrder::Time {
+            self.check_sessions(outline, extra);
+        } else {
+            self.check_own_sessions();
         }
         true
     }
 
     /// The reads of a transaction, by place.
     fn reads_of(&self, txn: u32) -> std::ops::Range<usize> {
-        self.begins[txn as usize] as usize..self.begins[txn as usize + 1] as usize
+        self.reads.of(txn)
     }
 
     fn read(&self, at: usize) -> KeyRead {
-        self.versions.reads[self.reads[at] as usize]
+        self.reads.items[at]
     }
 
     /// Requires a read to return a visible write, or a newer one.
@@ -181,16 +213,15 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     /// Requires the reads of a transaction to see all writes of a visible `writer`. With `since`,
     /// only the reads after that one count.
     fn must_see_all(&mut self, txn: u32, writer: u32, since: Option<u32>) {
-        let all = self.versions.all;
         let counts = |read: &KeyRead| since.is_none_or(|since| since < read.place);
-        let places = all.micros_of(writer);
+        let writes = self.writes.of(writer);
         let reads = self.reads_of(txn);
         // Over the fewer: the one's writes or the other's reads (Moldrup & Pavlogiannis 2025).
-        if self.reads_again || places.len() > 4 * reads.len() {
+        if self.reads_again || writes.len() > 4 * reads.len() {
             for at in reads {
                 let read = self.read(at);
                 if counts(&read)
-                    && let Some(write) = self.versions.final_write(read.key, writer)
+                    && let Some(write) = self.writes.find(writer, read.key)
                 {
                     self.must_see(read, write);
                 }
@@ -198,17 +229,11 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             return;
         }
 
-        for place in places {
-            let key = all.micros[place as usize].key;
-            let (reader, number) = self.read_of[key as usize];
-            if reader != txn || !all.is_write(place) {
-                continue;
-            }
-            let read = self.versions.reads[number as usize];
-            if counts(&read)
-                && let Some(write) = self.versions.final_write(key, writer)
-            {
-                self.must_see(read, write);
+        for at in writes {
+            let (key, write) = self.writes.items[at];
+            let (reader, place) = self.read_of[key as usize];
+            if reader == txn && counts(&self.read(place as usize)) {
+                self.must_see(self.read(place as usize), write);
             }
         }
     }
@@ -217,9 +242,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     fn index_reads(&mut self, txn: u32) {
         self.reads_again = false;
         for at in self.reads_of(txn) {
-            let number = self.reads[at];
-            let key = self.versions.reads[number as usize].key;
-            let before = std::mem::replace(&mut self.read_of[key as usize], (txn, number));
+            let key = self.read(at).key;
+            let before = std::mem::replace(&mut self.read_of[key as usize], (txn, at as u32));
             self.reads_again |= before.0 == txn;
         }
     }
@@ -286,18 +310,46 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         true
     }
 
+    /// Checks each read against the last write of its key in its own session.
+    fn check_own_sessions(&mut self) {
+        let versions = self.versions;
+        let txns = (0..).zip(&versions.all.txns);
+        let txns = txns.filter(|(number, _)| versions.took_effect[*number as usize]);
+        let txns = txns.map(|(number, txn)| (txn.process, (txn.process, number)));
+        let (_, by_session) = bucket_sort(versions.all.clients.len(), txns);
+
+        // By key, the session that wrote it last, and that write.
+        let mut last_writes = vec![(NOWHERE, 0); versions.all.keys.len()];
+        for (session, txn) in by_session {
+            for at in self.reads_of(txn) {
+                let read = self.read(at);
+                let (writer, write) = last_writes[read.key as usize];
+                if writer == session {
+                    self.must_see(read, write);
+                }
+            }
+            for &(key, write) in &self.writes.items[self.writes.of(txn)] {
+                last_writes[key as usize] = (session, write);
+            }
+        }
+    }
+
     /// Checks each transaction against its predecessors in each session, along edges of these
     /// kinds.
     fn check_sessions(&mut self, outline: &BareGraph, along: EdgeMask) {
         let (sessions, vertices) = (self.versions.all.clients.len() as u32, outline.vertices());
         let at_once = (CLOCK_ENTRIES_MAX as u32 / vertices.max(1)).clamp(1, sessions.max(1));
-        let mut known = vec![0_u32; (vertices * at_once) as usize];
         let mut mine = vec![0; at_once as usize];
 
         for first in (0..sessions).step_by(at_once as usize) {
-            known.fill(0);
+            let mut known = vec![0_u32; (vertices * at_once) as usize];
             for place in 0..vertices as usize {
                 let vertex = self.order.vertices[place];
+                let is_in_scope = self.counts.get(vertex as usize) == Some(&true);
+                if !is_in_scope && outline.edges_from(vertex).is_empty() {
+                    continue;
+                }
+
                 let row =
                     |vertex: u32| (vertex * at_once) as usize..((vertex + 1) * at_once) as usize;
                 mine.copy_from_slice(&known[row(vertex)]);
