@@ -93,3 +93,19 @@ mod long_sweeps {
         }
     }
 }
+
+#[test]
+fn a_verdict_names_any_number_of_duplicates_and_crashes() {
+    let text = valid_text("check raft --elections 1 --operations 0 --duplicates any --crashes any");
+    assert!(text.contains("crashes any, duplicates any"), "{text}");
+    assert!(text.contains("any number of duplicates"), "{text}");
+    assert!(text.contains("any number of crashes"), "{text}");
+}
+
+#[test]
+fn messages_that_pile_up_end_a_search_of_any_number_of_crashes() {
+    let words = "check heartbeat --operations 2 --ticks 0 --halts 0 --crashes any --threads 1";
+    let done = tribunal(&Vec::from_iter(words.split(' ')));
+    assert_eq!(done.code, 254, "{}", done.stdout);
+    assert!(done.stderr.contains("a number in place of `any`"));
+}

@@ -98,6 +98,7 @@
 //! | `state` | the state of a cluster | [`cluster`], [`node`], [`network`], [`clients`], [`shared`] |
 //! | `steps` | the steps from one state to the next | [`model`] |
 //! | `checking` | searches within limits, and the judgement of states | [`mod@check`], [`search`], [`limits`], [`judge`] |
+//! | `reductions` | symmetry, and any number of duplicates and crashes | |
 //! | `results` | reports, and counterexamples | [`report`], [`coverage`], [`script`] |
 //! | `engine` | the model as stateright gets it, and a second search loop of our own | [`engine`] |
 //! | `generator` | searches that follow from a rule | [`generator`] |
@@ -115,6 +116,7 @@ pub mod engine;
 mod erased;
 pub mod explorer;
 pub mod generator;
+mod reductions;
 pub mod registry;
 mod results;
 pub mod simulate;

@@ -24,7 +24,7 @@ use tribunal_machine::bugs::{Bug, MODELS, SEEDS};
 use tribunal_pages::path_page;
 use tribunal_report::shard::select_shard;
 use tribunal_search::bounds::WHOLE;
-use tribunal_search::bounds::{Profile, START};
+use tribunal_search::bounds::{ANY, Profile, START};
 use tribunal_search::engine::Engine;
 use tribunal_search::registry::{AboutProperty, System};
 use tribunal_search::report::PropertyKind;
@@ -163,6 +163,17 @@ pub enum BoundSet {
     Wide,
 }
 
+/// The value of a flag for [`ANY`].
+const ANY_WORD: &str = "any";
+
+/// A bound as it is typed.
+fn amount_text(limit: Limit, amount: u8) -> String {
+    match limit.is_unlimited(amount) {
+        true => ANY_WORD.to_owned(),
+        false => amount.to_string(),
+    }
+}
+
 /// The bounds given as flags, by name.
 #[derive(Clone, Debug)]
 pub struct LimitArgs(BTreeMap<Limit, u8>);
@@ -172,11 +183,16 @@ impl Args for LimitArgs {
         let flag = |limit: Limit| {
             let (flag, any) = match limit {
                 Limit::InFlight => ("in-flight", "; 0 means no limit"),
+                _ if limit.may_be_any() => (limit.name(), ", or `any`"),
                 _ => (limit.name(), ""),
             };
             let flag = Arg::new(limit.name()).long(flag).value_name("N");
             let help = format!("At most N {}{any}", show::limit_nouns(limit).1);
-            flag.value_parser(in_range(0..=u8::MAX)).help(help)
+            let parse = move |text: &str| match text {
+                ANY_WORD if limit.may_be_any() => Ok(ANY),
+                number => in_range(0..=u8::MAX)(number),
+            };
+            flag.value_parser(parse).help(help)
         };
         command.args(Limit::ALL.map(flag))
     }
@@ -717,8 +733,9 @@ impl BoundArgs {
             BoundSet::Wide => words.push(flag("bounds", "wide".to_owned())),
         }
         words.extend(self.nodes.map(|nodes| flag("nodes", nodes.to_string())));
-        let limits = self.limits.0.iter();
-        words.extend(limits.map(|(limit, given)| flag(limit.name(), given.to_string())));
+        for (limit, given) in &self.limits.0 {
+            words.push(flag(limit.name(), amount_text(*limit, *given)));
+        }
         words.extend(self.drift.map(|drift| flag("drift", drift.to_string())));
         words.extend(setting_flags(&self.set));
         words

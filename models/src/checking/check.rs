@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use tribunal_machine::bugs::Bug;
 
+pub(crate) use crate::checking::attempts::check_cluster;
 pub use crate::checking::error::CheckError;
 pub(crate) use crate::checking::error::CheckResult;
 pub use crate::checking::extras::{Omissions, SearchExtras, SearchOutcome};
@@ -30,6 +31,8 @@ use crate::definition::prefix;
 use crate::definition::system::{ModelSystem, Violation, WorkloadOp};
 use crate::engine::Engine;
 use crate::erased::dyn_system::{CheckKind, HistoryCheck, SystemSpec};
+use crate::reductions::HeldMessages;
+use crate::reductions::unlimited::{NeedsNumbers, TRIAL_REPEATS_MAX, count_repeats};
 use crate::results::coverage::{ActionKind, SearchStats};
 use crate::results::growth;
 use crate::results::hints::{find_hint, with_general_hints};
@@ -120,44 +123,6 @@ pub fn check<S: ModelSystem>(
     Ok(outcome.report)
 }
 
-pub(crate) fn check_cluster(
-    spec: &SystemSpec,
-    options: &CheckOptions,
-    extras: &SearchExtras,
-    progress: OnProgress<'_>,
-) -> CheckResult<SearchOutcome> {
-    let audit = options.reductions.dead.then(Arc::<DeadAudit>::default);
-    let first = ClusterCheck::new(spec, options, None)?.with_extras(extras);
-    let outcome = first.check(extras, audit.clone(), progress)?;
-    let report = &outcome.report;
-    // A search that is saved may become complete later, when these drops are forgotten.
-    let is_given_up = report.is_cut_short && options.checkpoint.is_none();
-    let is_settled = is_given_up || report.violated().next().is_some();
-    if is_settled || !audit.is_some_and(|audit| audit.finds_effect(&first.model)) {
-        return Ok(outcome);
-    }
-
-    // A late message is not harmless after all, so search again and keep them all. The saved search
-    // must go, or resuming it would find it complete.
-    if let Some(file) = &options.checkpoint {
-        let removed = std::fs::remove_file(file);
-        removed.map_err(|error| {
-            CheckError::Search(format!("cannot remove {}: {error}", file.display()))
-        })?;
-    }
-    let options = CheckOptions {
-        reductions: Reductions {
-            dead: false,
-            ..options.reductions
-        },
-        timeout: options.timeout.map(|all| all.saturating_sub(report.time)),
-        checkpoint: None,
-        ..options.clone()
-    };
-    let second = ClusterCheck::build(spec, &options, None, false)?;
-    second.with_extras(extras).check(extras, None, progress)
-}
-
 pub(crate) struct ClusterCheck<'a> {
     spec: &'a SystemSpec,
     options: &'a CheckOptions,
@@ -184,14 +149,15 @@ impl<'a> ClusterCheck<'a> {
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
     ) -> CheckResult<Self> {
-        Self::build(spec, options, operations, true)
+        Self::build(spec, options, operations, true, HeldMessages::AsSent)
     }
 
-    fn build(
+    pub(super) fn build(
         spec: &'a SystemSpec,
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
         judges_dead: bool,
+        held: HeldMessages,
     ) -> CheckResult<Self> {
         let bounds = options.bounds;
         check_nodes(bounds.nodes)?;
@@ -204,6 +170,7 @@ impl<'a> ClusterCheck<'a> {
         let (settings, bugs) = ((spec.settings)(), (spec.bugs)());
         let run = CheckRun::begin(options, spec.name, settings, bugs)?;
         let (mut model, prefix) = build_model(spec, options, run.bug, operations, judges_dead)?;
+        model.held = held;
         if options.interned {
             model = model.interning(options.threads.max(1));
         }
@@ -217,7 +184,7 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
-    fn with_extras(mut self, extras: &SearchExtras) -> Self {
+    pub(super) fn with_extras(mut self, extras: &SearchExtras) -> Self {
         if extras.skips_liveness && self.model.only.is_none() {
             self.model.recoveries.clear();
         }
@@ -232,13 +199,17 @@ impl<'a> ClusterCheck<'a> {
     }
 
     /// The model of the main search, with its limit and its observers.
-    fn observed_model(&self, extras: &SearchExtras, audit: Option<Arc<DeadAudit>>) -> AnyModel {
+    pub(super) fn observed_model(
+        &self,
+        extras: &SearchExtras,
+        audit: Option<Arc<DeadAudit>>,
+    ) -> AnyModel {
         let mut model = self.model.fresh_copy();
-        model.stats = Arc::new(SearchStats::with_states_max(
-            extras.states_max,
-            extras.has_surcharge,
-        ));
+        let mut stats = SearchStats::with_states_max(extras.states_max, extras.has_surcharge);
+        stats.is_trial = extras.is_trial;
+        model.stats = Arc::new(stats);
         model.audit = audit;
+        model.is_set = model.allows_set();
         if !extras.watched.is_empty() {
             model.meetings = Some(Arc::new(Meetings::of(&extras.watched)));
         }
@@ -251,10 +222,11 @@ impl<'a> ClusterCheck<'a> {
         model
     }
 
-    fn check(
+    /// Searches a model from [`ClusterCheck::observed_model`].
+    pub(super) fn check(
         &self,
+        model: AnyModel,
         extras: &SearchExtras,
-        audit: Option<Arc<DeadAudit>>,
         progress: OnProgress<'_>,
     ) -> CheckResult<SearchOutcome> {
         let planned = self.model.plan.len();
@@ -265,8 +237,7 @@ impl<'a> ClusterCheck<'a> {
             )));
         }
 
-        let model = self.observed_model(extras, audit.clone());
-        let meetings = model.meetings.clone();
+        let (audit, meetings) = (model.audit.clone(), model.meetings.clone());
         let stats = Arc::clone(&model.stats);
         let (system, config) = (self.spec.name, self.run.search_config()?);
         let depth_max = config.depth_max;
@@ -275,7 +246,19 @@ impl<'a> ClusterCheck<'a> {
             None => progress(now),
         };
         let explore = || search(model, config, &mut until_flaw);
-        let (end, path) = nondeterminism::fail_on_flaw(system, explore)??;
+        let (mut end, mut path) = nondeterminism::fail_on_flaw(system, explore)??;
+        // A violation stands, unless its judgement may have been misled.
+        if let Some(why) = stats.needs_numbers()
+            && (path.is_none() || why == NeedsNumbers::JudgementCounts)
+        {
+            return Err(CheckError::Bounds(why.to_string()));
+        }
+        let repeats_too_often =
+            |path: &mut ReplayPath| extras.is_trial && count_repeats(path) > TRIAL_REPEATS_MAX;
+        if path.take_if(repeats_too_often).is_some() {
+            end.stop = Some(Stop::Depth);
+        }
+
         // A limit on states can end the search before its depth is looked at.
         let is_endless = end.stop.is_some() && end.counts.depth > depth_max;
         if is_endless
@@ -328,6 +311,7 @@ impl<'a> ClusterCheck<'a> {
                 "symmetry",
                 chosen.symmetry && self.model.system.is_symmetric(),
             ),
+            ("copies", self.model.allows_set()),
         ];
         let applied = all.into_iter().filter(|(_, applies)| *applies);
         applied.map(|(name, _)| name).collect()
@@ -345,6 +329,10 @@ impl<'a> ClusterCheck<'a> {
         let short = with_timeout(SHORTENING_TIME_MAX, &shortening.stats, || {
             shortening.shorten(path, broken.property)
         });
+        let short = match self.model.allows_set() {
+            true => (self.model.fresh_copy()).without_needless_copies(short, broken.property),
+            false => short,
+        };
         let known = self.verify_path(&short)?;
         if short.is_empty() {
             return Ok(vec![known]);
@@ -527,7 +515,10 @@ impl<'a> ClusterCheck<'a> {
     ) -> Vec<PropertyReport> {
         let count = |kind: ActionKind| {
             let actions = end.coverage.actions.iter();
-            let searched = actions.filter(|(other, _)| *other == kind);
+            // In a set, every delivery leaves a copy.
+            let is_copy = |other| (kind, other) == (ActionKind::Deliver, ActionKind::Duplicate);
+            let is_meant = |other| other == kind || is_copy(other) && self.model.allows_set();
+            let searched = actions.filter(|(other, _)| is_meant(*other));
             let searched: u64 = searched.map(|(_, count)| *count).sum();
             let before = self.prefix_actions().filter(|action| action.kind() == kind);
             searched + before.count() as u64

@@ -10,12 +10,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_machine::NodeId;
 
 use crate::erased::dyn_system::AnyInput;
-use crate::state::cluster::AnyCluster;
 use crate::state::fact_cache::FactCache;
 use crate::state::labels::{AnyEnvelope, AnyNode};
 use crate::state::memo::AnyReaction;
 use crate::state::shared::Shared;
-use crate::steps::action::Action;
 use crate::steps::model::AnyModel;
 
 type NodeStates = FxHashSet<Shared<AnyNode>>;
@@ -43,17 +41,20 @@ impl DeadAudit {
         !self.dropped.lock().is_empty()
     }
 
-    pub(crate) fn note_step(&self, state: &AnyCluster, action: &Action) {
-        let (Some(reaction), Some(outcome)) = (&action.reaction, action.outcome()) else {
+    pub(crate) fn note_reaction(
+        &self,
+        (id, before): (NodeId, &Shared<AnyNode>),
+        reaction: &Shared<AnyReaction>,
+    ) {
+        let AnyReaction::Effect { node, .. } = &**reaction else {
             return;
         };
         let note = || {
-            let before = (outcome.id, state.node(outcome.id).clone());
             let mut successors = self.successors.lock();
             successors
-                .entry(before)
+                .entry((id, before.clone()))
                 .or_default()
-                .insert(outcome.node.clone())
+                .insert(node.clone())
         };
 
         // Only interned reactions have numbers.

@@ -14,7 +14,12 @@ pub struct SearchExtras {
     /// The search is cut after this many states, including those of costly recoveries. With one
     /// thread, they are always the same ones.
     pub states_max: Option<u64>,
-    /// Whether costly steps count towards that limit too.
+    /// After this many states, the search begins again with symmetry, if some nodes are alike. `None`
+    /// means a number from which that usually pays.
+    pub states_before_symmetry: Option<u64>,
+    /// Whether it only tries any number of some event, and gives up at the first sign of endless states.
+    pub(crate) is_trial: bool,
+    /// Whether costly steps count towards `states_max` too.
     pub(crate) has_surcharge: bool,
     pub(crate) watched: Vec<WatchedFeature>,
     pub(crate) frees_states: bool,
@@ -82,6 +87,8 @@ pub struct Omissions {
     pub on_request: BTreeSet<&'static str>,
     /// The reductions that apply to the system, by their names in `docs/coverage.md`.
     pub reductions: BTreeSet<&'static str>,
+    /// The reason why a large search could not use symmetry.
+    pub asymmetry: Option<String>,
 }
 
 impl Omissions {
@@ -91,5 +98,6 @@ impl Omissions {
         self.unsearched = self.unsearched.or(other.unsearched);
         self.on_request.extend(other.on_request);
         self.reductions.extend(other.reductions);
+        self.asymmetry = self.asymmetry.take().or(other.asymmetry);
     }
 }

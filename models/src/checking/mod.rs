@@ -15,6 +15,7 @@
 //! | [`recovery`] | whether a cluster can recover from a state |
 //! | [`search`] | one search, and how it ended |
 
+mod attempts;
 pub mod check;
 pub(crate) mod check_run;
 pub(crate) mod dead_audit;

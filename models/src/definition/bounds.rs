@@ -47,6 +47,21 @@ named_enum! {
     }
 }
 
+/// The bound on [`Limit::Duplicates`] or [`Limit::Crashes`] that allows any number of them.
+pub const ANY: u8 = u8::MAX;
+
+impl Limit {
+    /// Whether it can be [`ANY`].
+    pub fn may_be_any(self) -> bool {
+        matches!(self, Limit::Duplicates | Limit::Crashes)
+    }
+
+    /// Whether this amount stands for any number.
+    pub fn is_unlimited(self, amount: u8) -> bool {
+        amount == ANY && self.may_be_any()
+    }
+}
+
 /// The most settings that a system may have.
 pub const SETTINGS_MAX: usize = 12;
 
@@ -273,8 +288,11 @@ impl Budget {
         self.0[limit as usize]
     }
 
-    /// Spends one unit.
+    /// Spends one unit, unless there is [any number](ANY).
     pub fn spend(&mut self, limit: Limit) {
+        if limit.is_unlimited(self.left(limit)) {
+            return;
+        }
         let left = &mut self.0[limit as usize];
         assert!(*left > 0, "no {limit} left to spend");
         *left -= 1;
@@ -315,7 +333,8 @@ pub struct Reductions {
     pub dead: bool,
     /// In a symmetric system ([`crate::ModelSystem::is_symmetric`]), n1's timer is the first to
     /// expire while all nodes are in the same initial state and nothing is in flight. Every other
-    /// choice is the same with names swapped.
+    /// choice is the same with names swapped. And in any system, a large search visits only one of the
+    /// states that differ in the names of nodes that are alike. It verifies that they are.
     pub symmetry: bool,
 }
 

@@ -299,6 +299,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
 
     /// Whether nodes differ only in name, so that swapping two names in a behaviour yields another
     /// behaviour. False if the machine compares names or gives one node a special role.
+    ///
+    /// A large search finds that out by itself. With this promise, it need not also judge every renamed
+    /// state, and a small search begins with n1's timeout.
     fn is_symmetric(&self) -> bool {
         false
     }

@@ -77,7 +77,11 @@ impl SearchModel for AnyModel {
     }
 
     fn fingerprint(&self, state: &AnyCluster) -> StateHash {
-        StateHash::of(state)
+        let mut hash = StateHash::of(state);
+        if let Some(symmetry) = &self.symmetry {
+            hash.all = symmetry.hashes(state).fingerprint();
+        }
+        hash
     }
 
     fn judge(&self, cache: &mut ThreadCache, state: &AnyCluster, hash: StateHash) -> StateVerdict {
@@ -99,6 +103,12 @@ impl SearchModel for AnyModel {
         if self.may_expand(state) {
             self.cached_actions(cache, state, hash.core, actions);
         }
+        if self.is_set {
+            self.prefer_additions(state, actions, |action| {
+                let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
+                hashed.effect.only_adds(state, action)
+            });
+        }
     }
 
     fn changes(
@@ -110,6 +120,7 @@ impl SearchModel for AnyModel {
         mut each: impl FnMut(StateHash, NetworkDelta),
     ) {
         self.prefetch_deltas(cache, hash.core, actions);
+        let mut twins = self.symmetry.as_ref().map(|it| it.hashes(state));
         for action in actions {
             cache.counts.actions[action.kind() as usize] += 1;
             if let Some(limit) = action.step.spent_limit() {
@@ -117,8 +128,14 @@ impl SearchModel for AnyModel {
             }
             let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
             let traffic = self.network_delta(state, action, &hashed.effect);
-            let hash = hash.after(state, action, &hashed.difference, &traffic);
-            each(hash, traffic);
+            let next = match &mut twins {
+                None => hash.after(state, action, &hashed.difference, &traffic),
+                Some(twins) => StateHash {
+                    core: hash.core.wrapping_add(hashed.difference.core),
+                    all: twins.after(action, &hashed.effect, &traffic),
+                },
+            };
+            each(next, traffic);
         }
     }
 
@@ -219,14 +236,20 @@ impl AnyModel {
         core: u64,
     ) -> StateVerdict {
         self.stats.spend_state();
+        self.require_few_messages(state);
         if let Some(meetings) = &self.meetings {
             meetings.note(self, state);
         }
+        if let Some(probe) = &self.probe {
+            probe.count_state(self);
+        }
 
+        let symmetry = self.symmetry.as_deref();
+        let core = symmetry.map_or(core, |it| it.core_fingerprint(state));
         let mut can_cache = true;
         let verdict = *cache.verdicts.get(core, || {
-            let (verdict, lasts) = self.evaluate(state);
-            can_cache = lasts;
+            let (mut verdict, lasts) = self.evaluate(state);
+            can_cache = lasts & symmetry.is_none_or(|it| it.compare_verdict(state, &mut verdict));
             verdict
         });
         if !can_cache {
@@ -254,6 +277,10 @@ impl AnyModel {
                 queries: 0,
             }
         });
+        if self.settings.bounds.has_unlimited() {
+            self.require_no_counts(state, read);
+        }
+
         let mut can_cache = !read.overlaps(Parts::BEYOND_CORE);
         for (index, recovery) in self.recoveries.iter().flatten().enumerate() {
             if !verdict.is_valid {
@@ -286,6 +313,9 @@ impl AnyModel {
         });
         effects.get(hash, || {
             let effect = self.core_delta(state, action);
+            if let Some(symmetry) = &self.symmetry {
+                symmetry.compare_effect(state, action, &effect);
+            }
             HashedDelta {
                 difference: HashDelta::of(state, action, &effect),
                 effect,

@@ -77,8 +77,10 @@ impl StateHash {
             }
             NetworkDelta::Replaced(now) => salted.between_networks(&state.network, now),
         };
-        if let Some(limit) = action.step.spent_limit() {
-            let left = state.budget.left(limit);
+        if let Some(limit) = action.step.spent_limit()
+            && let left = state.budget.left(limit)
+            && !limit.is_unlimited(left)
+        {
             let [before, after] = [left, left - 1].map(|left| salted.budget(limit, left));
             rest = rest.wrapping_add(hash_diff(before, after));
         }

@@ -70,6 +70,8 @@ impl<M: SearchModel> ThreadState<M> {
 pub(crate) struct StateWithHash<S> {
     state: S,
     hash: StateHash,
+    /// The number of states on the path to it, with itself.
+    depth: usize,
 }
 
 /// An action, with all that is known about its successor before that is built.
@@ -111,6 +113,7 @@ impl<M: SearchModel> HashedModel<M> {
             return true;
         }
 
+        self.model.stats().note_depth(hashed.depth);
         let own = &mut *self.thread_state();
         let verdict = self.model.judge(&mut own.cache, &hashed.state, hashed.hash);
         self.model.count(&mut own.cache, verdict);
@@ -133,6 +136,7 @@ impl<M: SearchModel> Model for HashedModel<M> {
         let with_hash = |state| StateWithHash {
             hash: self.model.fingerprint(&state),
             state,
+            depth: 1,
         };
         let states = self.model.init_states();
         states.into_iter().map(with_hash).collect()
@@ -146,7 +150,7 @@ impl<M: SearchModel> Model for HashedModel<M> {
             handed_over,
             ..
         } = &mut *self.thread_state();
-        let StateWithHash { state, hash } = from;
+        let StateWithHash { state, hash, .. } = from;
 
         self.model.list_actions(cache, state, *hash, actions);
         let keep = |next: StateHash, change| {
@@ -181,7 +185,8 @@ impl<M: SearchModel> Model for HashedModel<M> {
             .model
             .build(cache, &from.state, from.hash, &action, change);
         debug_assert_eq!(hash, self.model.fingerprint(&state), "{from:?} {action:?}");
-        Some(StateWithHash { state, hash })
+        let depth = from.depth + 1;
+        Some(StateWithHash { state, hash, depth })
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

@@ -49,6 +49,7 @@ impl<M: SearchModel> SearchShared<M> {
                 break;
             };
             depth = depth.max(stack.trail().len());
+            self.model.stats().note_depth(stack.trail().len());
             let verdict = self.model.judge(&mut own.cache, &state, hash);
             if !verdict.is_valid {
                 self.model.count(&mut own.cache, verdict);

@@ -19,6 +19,7 @@ use crate::definition::system::{
 };
 use crate::erased::opaque::AnyValue;
 use crate::erased::typed::TypedSystem;
+use crate::reductions::HeldMessages;
 use crate::results::script::Transition;
 use crate::simulate::SimWorkload;
 use crate::state::cluster::AnyCluster;
@@ -224,6 +225,8 @@ pub(crate) trait DynHandler: Send + Sync {
     fn start(&self, id: NodeId, settings: &Settings) -> RawReaction;
 
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction;
+
+    fn arrange_held(&self, node: &AnyNode, form: HeldMessages) -> AnyNode;
 
     /// Reactions for a cluster that keeps no earlier state.
     fn stepper(self: Arc<Self>) -> Box<dyn DynStepper>;

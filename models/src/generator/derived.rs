@@ -21,7 +21,7 @@ const SMALL_SHARE: u64 = FULL_SHARE / 8;
 /// further. Most mistakes need only one late message, and all others may as well be lost.
 pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
     let usual = idle_cluster(spec);
-    let can_lose = spec.channel == Channel::Unordered && !has_synchrony(spec);
+    let can_lose = can_lose(spec);
     let narrow = |nodes: u8| {
         let room = if can_lose { nodes - 1 } else { 0 };
         usual.with_nodes(nodes).with(Limit::InFlight, room)
@@ -67,6 +67,10 @@ fn idle_cluster(spec: &SystemSpec) -> Bounds {
     let events = Limit::ALL.into_iter();
     let events = events.filter(|limit| !(*limit == Limit::Timers && keeps_timers));
     events.fold(usual, |bounds, limit| bounds.with(limit, 0))
+}
+
+pub(super) fn can_lose(spec: &SystemSpec) -> bool {
+    spec.channel == Channel::Unordered && !has_synchrony(spec)
 }
 
 fn has_synchrony(spec: &SystemSpec) -> bool {

@@ -26,6 +26,8 @@ pub struct Ingredients {
     settings: &'static [Setting],
     server_settings: &'static [(&'static str, u8)],
     is_declared: bool,
+    /// Whether a message may stay in flight for ever.
+    pub(super) may_keep_messages: bool,
 }
 
 /// A search from which others widen.
@@ -75,6 +77,7 @@ impl Ingredients {
             settings,
             server_settings,
             is_declared,
+            may_keep_messages: derived::can_lose(spec),
         }
     }
 

@@ -17,6 +17,7 @@
 //! | `sizes.rs` | the expected size of a wider search |
 //! | `queue.rs` | whose turn it is |
 //! | `pairs.rs` | the features that have met |
+//! | `unlimited.rs` | any number of duplicates or crashes |
 //!
 //! Nothing depends on time or on the number of cores, if each search has one thread.
 
@@ -27,6 +28,7 @@ mod mix;
 mod pairs;
 mod queue;
 mod sizes;
+mod unlimited;
 
 use std::cmp::Reverse;
 
@@ -40,6 +42,7 @@ use self::pairs::MetPairs;
 pub use self::pairs::PairCoverage;
 use self::queue::{MixQueue, Waiting};
 use self::sizes::{Complete, Prediction, Sizes};
+use self::unlimited::{FailedTrials, Trial};
 use crate::checking::extras::{SearchExtras, SearchOutcome};
 use crate::definition::bounds::{Bounds, Limit, Profile};
 
@@ -92,12 +95,18 @@ pub struct GeneratedSearch {
     mix: Mix,
     /// The states that it has taken from the budget in advance.
     reserved: u64,
+    trial: Option<Trial>,
 }
 
 /// All that tells searches apart. Several mixes can lead to the same one.
 type SearchKey = (Bounds, Option<&'static str>, Option<&'static str>, bool);
 
 impl GeneratedSearch {
+    /// Whether it allows any number of some event. If it fails, a search with a number follows.
+    pub fn is_trial(&self) -> bool {
+        self.trial.is_some()
+    }
+
     fn key(&self) -> SearchKey {
         let profile = &self.profile;
         (
@@ -145,6 +154,7 @@ pub struct Generator {
     /// The mixes that were cut at the largest size, with that size.
     closed: Vec<(u64, Mix)>,
     met: MetPairs,
+    failed_trials: FailedTrials,
     budget: u64,
     are_all_atomic: bool,
     /// The states that were spent when the budget ran out. Its last batch can exceed it by far.
@@ -169,6 +179,7 @@ impl Generator {
             sizes: Sizes::default(),
             searched: FxHashMap::default(),
             closed: Vec::new(),
+            failed_trials: FailedTrials::default(),
             are_all_atomic: false,
             exhausted_at: None,
             random: None,
@@ -276,6 +287,11 @@ impl Generator {
                 self.follow_up(mix, size);
                 continue;
             }
+            self.lift_bounds(&mut search, expected);
+            if let Some(size @ Size::Complete(_)) = self.searched.get(&search.key()).cloned() {
+                self.follow_up(mix, size);
+                continue;
+            }
 
             search.reserved = expected.min(allowed);
             let is_twin = batch.iter().any(|other| other.key() == search.key());
@@ -348,6 +364,12 @@ impl Generator {
         self.queue.refund(&search.mix, search.reserved);
         self.queue.charge(&search.mix, SETUP_STATES + spent);
 
+        if let Some(trial) = &search.trial
+            && !matches!(size, Size::Complete(_))
+        {
+            self.failed_trials.add(trial, &search.mix);
+            return self.enqueue(Prediction::of_size(trial.expected), search.mix.clone());
+        }
         self.searched.insert(search.key(), size.clone());
         self.follow_up(&search.mix, size);
     }
@@ -417,6 +439,7 @@ impl Generator {
             extras,
             is_atomic: mix.is_atomic || self.are_all_atomic,
             reserved: 0,
+            trial: None,
             mix,
         }
     }

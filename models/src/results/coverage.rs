@@ -1,11 +1,13 @@
 //! Counters that show what a search has done.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
 use thread_local::ThreadLocal;
 
 use crate::definition::bounds::Limit;
+use crate::reductions::unlimited::{NeedsNumbers, TRIAL_DEPTH_MAX};
 use crate::state::network::set_bits;
 use tribunal_histories::named_enum;
 
@@ -56,6 +58,9 @@ named_enum! {
 pub(crate) struct SearchStats {
     slots: ThreadLocal<ThreadCounters>,
     is_stopped: AtomicBool,
+    needs_numbers: OnceLock<NeedsNumbers>,
+    /// Whether the search gives up at [`TRIAL_DEPTH_MAX`].
+    pub(crate) is_trial: bool,
     limits: AtomicU32,
     spent: AtomicU32,
     /// The states that the search may still judge, if they are limited.
@@ -157,6 +162,24 @@ impl SearchStats {
 
     fn has_hit_own_bound(&self) -> bool {
         self.limits.load(Ordering::Relaxed) & OWN_BOUND != 0
+    }
+
+    /// Also ends the search.
+    pub(crate) fn mark_needs_numbers(&self, why: NeedsNumbers) {
+        if self.needs_numbers.set(why).is_ok() {
+            self.set_stopped(true);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn note_depth(&self, depth: usize) {
+        if self.is_trial && depth > TRIAL_DEPTH_MAX {
+            self.mark_needs_numbers(NeedsNumbers::PathsGrow);
+        }
+    }
+
+    pub(crate) fn needs_numbers(&self) -> Option<NeedsNumbers> {
+        self.needs_numbers.get().copied()
     }
 
     pub(crate) fn mark_owed_step(&self) {

@@ -14,6 +14,8 @@ use crate::steps::model::AnyModel;
 /// actions that start something, and messages only follow from those.
 pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
     let counted = Limit::ALL.into_iter().filter(|it| *it != Limit::InFlight);
+    // Repeats that are not counted must lead back to known states.
+    let counted = counted.filter(|it| !it.is_unlimited(bounds.get(*it)));
     let counted: u64 = counted.map(|limit| u64::from(bounds.get(limit))).sum();
     500 * (counted + 5)
 }

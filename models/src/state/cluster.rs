@@ -62,7 +62,7 @@ impl AnyCluster {
 
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
-        record_read(Parts::BEYOND_CORE);
+        record_read(Parts::BEYOND_CORE | Parts::COUNTS.only_if(limit.may_be_any()));
         self.budget.left(limit)
     }
 
@@ -247,7 +247,7 @@ impl<S: ModelSystem> Cluster<S> {
 
     /// Every message in flight.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
-        record_read(Parts::BEYOND_CORE);
+        record_read(Parts::BEYOND_CORE | Parts::COUNTS);
         self.network.messages().map(AnyEnvelope::typed)
     }
 }

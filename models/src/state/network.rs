@@ -228,6 +228,32 @@ impl Network {
         copy
     }
 
+    /// The network between renamed nodes, with the image of each message.
+    pub(crate) fn renamed(
+        &self,
+        name: impl Fn(NodeId) -> NodeId,
+        image: impl Fn(&Shared<AnyEnvelope>) -> Shared<AnyEnvelope>,
+    ) -> Self {
+        let mut copy = self.clone();
+        for (from, to, lane) in self.lanes_between() {
+            *copy.lane_mut(name(from), name(to)) = Lane {
+                state: lane.state,
+                queue: lane.queue.iter().map(&image).collect(),
+            };
+        }
+        copy.lose_all();
+        self.bag().iter().for_each(|it| copy.send(image(it)));
+        copy
+    }
+
+    /// Every lane, with its sender and its receiver.
+    pub(crate) fn lanes_between(&self) -> impl Iterator<Item = (NodeId, NodeId, &Lane)> {
+        let nodes = self.lanes().len().isqrt();
+        let id = |index: usize| NodeId(index as u8 + 1);
+        let lanes = self.lanes().iter().enumerate();
+        lanes.map(move |(slot, lane)| (id(slot / nodes), id(slot % nodes), lane))
+    }
+
     /// The next possible session reports: the node, its peer, and whether the session is up.
     pub(crate) fn link_events(&self) -> impl Iterator<Item = (NodeId, NodeId, bool)> + '_ {
         let lanes = self.lanes().iter().enumerate();

@@ -51,6 +51,7 @@ use tribunal_machine::{
 };
 
 use crate::definition::bounds::{Granularity, Reductions};
+use crate::reductions::HeldMessages;
 use crate::state::encoding::{Encoded, read_back};
 use crate::state::shared::Shared;
 use tribunal_machine::sorted::Set;
@@ -76,6 +77,15 @@ struct GatedOutput<M: Machine> {
     /// The number of oldest outstanding persists that it waits for.
     behind: usize,
     departure: Departure<M>,
+}
+
+impl<M: Machine> GatedOutput<M> {
+    fn message(&self) -> Option<(NodeId, &M::Message)> {
+        match &self.departure {
+            Departure::Send { to, message } => Some((*to, message)),
+            Departure::Answer { .. } => None,
+        }
+    }
 }
 
 /// An output that leaves the node.
@@ -206,6 +216,33 @@ impl<M: Machine> Node<M> {
     fn forget_held(&mut self, peer: NodeId) {
         let is_to = |held: &GatedOutput<M>| matches!(held.departure, Departure::Send { to, .. } if to == peer);
         self.held.retain(|held| !is_to(held));
+    }
+
+    /// Arranges each run of waiting messages that will leave in the same step.
+    pub(crate) fn arrange_held(&mut self, form: HeldMessages) {
+        // No output overtakes another.
+        let mut behind = 0;
+        for held in &mut self.held {
+            behind = behind.max(held.behind);
+            held.behind = behind;
+        }
+
+        let leave_together = |one: &GatedOutput<M>, other: &GatedOutput<M>| {
+            one.behind == other.behind && one.message().is_some() && other.message().is_some()
+        };
+        for run in self.held.chunk_by_mut(leave_together) {
+            match form {
+                HeldMessages::AsSent => {}
+                HeldMessages::ByReceiver => run.sort_by_key(|it| it.message().map(|(to, _)| to)),
+                HeldMessages::AsSet => {
+                    run.sort_by(|one, other| one.message().cmp(&other.message()))
+                }
+            }
+        }
+        if form == HeldMessages::AsSet {
+            self.held
+                .dedup_by(|one, other| one == other && one.message().is_some());
+        }
     }
 
     /// The number of outstanding persists.

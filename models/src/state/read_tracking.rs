@@ -28,6 +28,8 @@ impl Parts {
     /// Which nodes have stopped, and whether there was a fault. They change seldom, so every
     /// judgement counts as one that reads them.
     pub(crate) const FAULTS: Parts = Parts(1 << 6);
+    /// Those parts beyond the core that a bound of "any number" changes.
+    pub(crate) const COUNTS: Parts = Parts(1 << 7);
     pub(crate) const ALL: Parts = Parts(u8::MAX);
 
     pub(crate) fn overlaps(self, other: Parts) -> bool {

@@ -142,6 +142,15 @@ impl AnyModel {
             if idle && may_stay && self.settings.reductions.no_ops {
                 continue;
             }
+            if self.is_set {
+                let step = ModelStep::Deliver {
+                    slot,
+                    to,
+                    copy: true,
+                };
+                self.offer(state, Action { step, ..action }, offers);
+                continue;
+            }
             self.offer(state, action, offers);
             if bag && !idle && self.may_spend(state, Limit::Duplicates) {
                 self.offer(state, deliver(true), offers);
@@ -191,7 +200,7 @@ impl AnyModel {
 
     /// Whether all nodes are interchangeable, so that n1 represents every one. Equal states are not
     /// enough, because they may contain a name: all nodes may have voted for n1.
-    fn are_nodes_alike(&self, state: &AnyCluster) -> bool {
+    pub(crate) fn are_nodes_alike(&self, state: &AnyCluster) -> bool {
         self.settings.reductions.symmetry
             && state.network.is_empty()
             && state.halted == 0

@@ -40,6 +40,8 @@ use crate::erased::dyn_system::{
     AnyAdminOp, AnyClientOp, AnyGoal, AnyProperty, DynSystem, OnlyProperty, SystemSpec,
 };
 use crate::erased::typed::TypedSystem;
+use crate::reductions::HeldMessages;
+use crate::reductions::symmetry::{Symmetry, SymmetryProbe};
 use crate::results::coverage::{GOALS_MAX, SearchStats};
 use crate::state::cluster::{AnyCluster, Cluster};
 use crate::state::intern_table::InternTable;
@@ -84,7 +86,13 @@ pub(crate) struct AnyModel {
     pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
     /// Whether it is a violation if a dead message that stays in the network has an effect.
     pub(crate) judges_dead: bool,
-    // Only the main search of a check has these two; copies do not.
+    /// It belongs to the cache, which remembers nodes in this form.
+    pub(crate) held: HeldMessages,
+    // Only the main search of a check has the rest; copies do not.
+    /// Whether the network is a set ([`crate::reductions::unlimited`]).
+    pub(crate) is_set: bool,
+    pub(crate) symmetry: Option<Arc<Symmetry>>,
+    pub(crate) probe: Option<Arc<SymmetryProbe>>,
     pub(crate) audit: Option<Arc<DeadAudit>>,
     pub(crate) meetings: Option<Arc<Meetings>>,
 }
@@ -118,6 +126,10 @@ impl AnyModel {
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
             judges_dead: true,
+            held: HeldMessages::AsSent,
+            is_set: false,
+            symmetry: None,
+            probe: None,
             audit: None,
             meetings: None,
         }
@@ -136,6 +148,7 @@ impl AnyModel {
         let uncached = |it: &Option<Arc<RecoveryCheck>>| Some(Arc::new(it.as_ref()?.uncached()));
         let mut model = AnyModel {
             cache: None,
+            held: HeldMessages::AsSent,
             recoveries: self.recoveries.iter().map(uncached).collect(),
             ..self.fresh_copy()
         };
@@ -173,6 +186,9 @@ impl AnyModel {
             labels: false,
             stats: Arc::default(),
             thread_caches: Arc::default(),
+            is_set: false,
+            symmetry: None,
+            probe: None,
             audit: None,
             meetings: None,
             ..self.clone()

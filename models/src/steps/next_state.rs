@@ -31,8 +31,10 @@ impl AnyModel {
 
     fn fill_delta(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
         self.check_dead_message(state, effect, action);
-        if let Some(audit) = &self.audit {
-            audit.note_step(state, action);
+        if let (Some(audit), Some(id), Some(reaction)) =
+            (&self.audit, action.node(), &action.reaction)
+        {
+            audit.note_reaction((id, state.node(id)), reaction);
         }
         match action.step {
             ModelStep::Crash { .. } | ModelStep::Break { .. } => effect.had_faults = true,
@@ -54,6 +56,9 @@ impl AnyModel {
         }
         if let Some(outcome) = action.outcome() {
             effect.sent = self.live_messages(state, effect.halted, &outcome);
+        }
+        if self.is_set {
+            effect.merge_sent(action);
         }
         self.observe(state, effect, action);
     }
@@ -123,6 +128,9 @@ impl AnyModel {
                 envelope.to == outcome.id && self.is_dead(envelope, outcome.node)
             });
         }
+        if self.is_set {
+            traffic.make_room(&state.network, action, effect);
+        }
         if let NetworkDelta::Replaced(network) = &mut traffic {
             network.send_all(effect.sent(action));
         }
@@ -135,9 +143,9 @@ impl AnyModel {
         receiver: &Shared<AnyNode>,
     ) -> bool {
         let ask = || {
-            let is_dead = self.system.is_dead(envelope, receiver);
-            if is_dead && let Some(audit) = &self.audit {
-                audit.note_drop(envelope, receiver);
+            let is_dead = self.ask_if_dead(envelope, receiver);
+            if let Some(symmetry) = &self.symmetry {
+                symmetry.compare_death(envelope, receiver, is_dead);
             }
             is_dead
         };
@@ -145,9 +153,25 @@ impl AnyModel {
             return ask();
         };
 
-        // An answer for a recovery path must not hide the drop from the audit.
-        let subject = (receiver.number(), self.audit.is_some());
+        // An answer for a recovery path or a twin must not hide the drop from the audit or the twins.
+        let subject = (
+            receiver.number(),
+            self.audit.is_some(),
+            self.symmetry.is_some(),
+        );
         cache.dead_messages.get(subject, envelope.number(), ask)
+    }
+
+    pub(crate) fn ask_if_dead(
+        &self,
+        envelope: &Shared<AnyEnvelope>,
+        receiver: &Shared<AnyNode>,
+    ) -> bool {
+        let is_dead = self.system.is_dead(envelope, receiver);
+        if is_dead && let Some(audit) = &self.audit {
+            audit.note_drop(envelope, receiver);
+        }
+        is_dead
     }
 
     /// Only the first violation is reported.

@@ -4,6 +4,7 @@ use tribunal_machine::NodeId;
 
 use crate::checking::panics::catch_panic;
 use crate::erased::dyn_system::{AnyInput, AnyOutput, TimerChange};
+use crate::reductions::HeldMessages;
 use crate::state::cluster::AnyCluster;
 use crate::state::labels::AnyNode;
 use crate::state::memo::{AnyReaction, ReactionKey};
@@ -21,12 +22,21 @@ impl AnyModel {
     /// The action of a step, with the reaction of its node.
     #[inline(always)]
     pub(crate) fn action(&self, state: &AnyCluster, step: ModelStep) -> Action {
-        let input = step.node_input(state);
-        Action::with(step, input.map(|(id, input)| self.react(state, id, input)))
+        let react = |(id, input)| {
+            let at = (id, state.node(id));
+            match &self.symmetry {
+                None => self.react(at, input),
+                Some(symmetry) => symmetry.compared_reaction(at, input, || self.react(at, input)),
+            }
+        };
+        Action::with(step, step.node_input(state).map(react))
     }
 
-    fn react(&self, state: &AnyCluster, id: NodeId, input: AnyInput<'_>) -> Shared<AnyReaction> {
-        let node = state.node(id);
+    pub(crate) fn react(
+        &self,
+        (id, node): (NodeId, &Shared<AnyNode>),
+        input: AnyInput<'_>,
+    ) -> Shared<AnyReaction> {
         let compute = || self.react_uncached(id, node, input).0;
         let Some(cache) = &self.cache else {
             return compute().into();
@@ -52,10 +62,15 @@ impl AnyModel {
         node: &Shared<AnyNode>,
         input: AnyInput<'_>,
     ) -> (AnyReaction, Vec<TimerChange>) {
-        let raw = match catch_panic(|| self.system.react((id, node), input, &self.settings)) {
+        let mut raw = match catch_panic(|| self.system.react((id, node), input, &self.settings)) {
             Ok(raw) => raw,
             Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
         };
+        if self.held != HeldMessages::AsSent
+            && let Some(new) = raw.node.as_ref().filter(|it| it.held > 1)
+        {
+            raw.node = Some(self.system.arrange_held(new, self.held)).filter(|it| *it != **node);
+        }
         if raw.node.is_none() && raw.outputs.is_empty() {
             return (AnyReaction::NoOp, raw.timers);
         }

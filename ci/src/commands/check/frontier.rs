@@ -240,7 +240,7 @@ impl Frontier {
         let from_start = || self.searches.iter().filter(|it| it.from.is_none());
         let first_missing = |limit: Limit| {
             let most = from_start().map(|it| it.bounds.get(limit)).max()?;
-            let is_wanted = limits_hit.contains(&limit);
+            let is_wanted = limits_hit.contains(&limit) && !limit.is_unlimited(most);
             is_wanted.then(|| self.count_text(limit, most.saturating_add(1)))
         };
         let missing = listed(
@@ -254,6 +254,9 @@ impl Frontier {
     }
 
     fn count_text(&self, limit: Limit, count: u8) -> String {
+        if limit.is_unlimited(count) {
+            return format!("any number of {limit}");
+        }
         if limit == Limit::Timers && !self.has_any(Limit::Elections) {
             return counted(count, ("timeout", "timeouts"));
         }

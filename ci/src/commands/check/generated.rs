@@ -263,6 +263,7 @@ impl<'a> Generation<'a> {
         self.run.has_tried_write |= search.profile.bounds.get(Limit::Operations) > 0;
         let outcome = match result {
             Ok(outcome) => outcome,
+            Err(Bounds(_) | Endless { .. }) if search.is_trial() => return Ok(None),
             // Some features exclude each other. The report lists pairs that never meet.
             Err(error @ (Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. })) => {
                 self.refusal.get_or_insert(error);

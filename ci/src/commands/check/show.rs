@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tribunal_catalog::registered;
-use tribunal_search::bounds::Setting;
+use tribunal_search::bounds::{ANY, Setting};
 use tribunal_search::report::{
     ProfileReport, PropertyKind, PropertyReport, PropertyResult, Verdict,
 };
@@ -16,6 +16,7 @@ use tribunal_terminal::output::{self, CliOutput, Detail, joined, object};
 use tribunal_terminal::program;
 use tribunal_terminal::units::{HumanTime, times, with_commas};
 
+use super::ANY_WORD;
 use super::covered::{self, Exemption};
 use super::frontier::Frontier;
 use super::generated::GeneratedRun;
@@ -140,7 +141,13 @@ fn profile_json(profile: &ProfileReport) -> Value {
 
 /// Remarks that are no violations.
 fn notes(results: &CheckResults<'_>) -> Vec<String> {
-    [results.notes.clone(), unheeded_messages(&results.report)].concat()
+    let mut notes = [results.notes.clone(), unheeded_messages(&results.report)].concat();
+    if let Some(why) = &results.omissions.asymmetry
+        && registered::is_own(results.report.system)
+    {
+        notes.push(format!("some large searches ran without symmetry: {why}"));
+    }
+    notes
 }
 
 /// Notes on the messages of a user's own protocol that may lack a handler.
@@ -343,15 +350,20 @@ fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setti
         count => format!("{count} {many}"),
     };
     let nodes = counted(of("nodes").map_or(0, |(_, count)| *count), "node", "nodes");
+    let is_unlimited =
+        |limit: Limit| limit.may_be_any() && bounds.contains(&(limit.name(), ANY.into()));
     let some = Limit::ALL.into_iter().filter_map(|limit| {
         let (_, count) = of(limit.name()).filter(|(_, count)| *count > 0)?;
         let (one, many) = limit_nouns(limit);
-        Some(counted(*count, one, many))
+        (!is_unlimited(limit)).then(|| counted(*count, one, many))
     });
     let some: Vec<String> = some.collect();
     let mut text = format!("every state of {nodes}");
     if !some.is_empty() {
         text += &format!(" with at most {}", some.join(", "));
+    }
+    for limit in Limit::ALL.into_iter().filter(|it| is_unlimited(*it)) {
+        text += &format!(", any number of {limit}");
     }
     let chosen = settings.iter().filter_map(|setting| {
         let (name, value) = of(setting.name)?;
@@ -424,7 +436,13 @@ pub(crate) fn bounds_text(bounds: &[(&str, u64)], settings: &[Setting]) -> Strin
         *value != setting.map_or(0, |setting| setting.default.into())
     };
     let chosen = bounds.iter().filter(is_chosen);
-    let chosen = chosen.map(|(name, value)| format!("{name} {value}"));
+    let chosen = chosen.map(|(name, value)| {
+        let is_any = |limit: &Limit| limit.name() == *name && limit.may_be_any();
+        match *value == u64::from(ANY) && Limit::ALL.iter().any(is_any) {
+            true => format!("{name} {ANY_WORD}"),
+            false => format!("{name} {value}"),
+        }
+    });
     joined(chosen, ", ").replace('_', "-")
 }
 

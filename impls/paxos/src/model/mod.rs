@@ -145,8 +145,8 @@ impl ModelSystem for PaxosSystem {
 
     const NAME: &'static str = Paxos::NAME;
     const ABOUT: &'static str = Paxos::ABOUT;
-    /// They take less time than the written searches.
-    const GENERATED_STATES: Option<u64> = Some(5_000_000);
+    /// They take about as long as the written searches.
+    const GENERATED_STATES: Option<u64> = Some(7_500_000);
     const UNSEARCHED: Option<&'static str> =
         Some("a second key, sessions that run out, batches above 2, grid and weighted quorums");
     const HAS_LONG_SEEDS: bool = true;

@@ -1,7 +1,7 @@
 //! The searches that make a check of Paxos. Each tests for one kind of mistake.
 
 use super::{CAS, LEASE, PHASE_1, PaxosSystem, SHORTER, SKEW, WINDOW};
-use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
+use tribunal_search::bounds::{ANY, Bounds, Limit, Profile, Setting, WHOLE};
 use tribunal_search::system::ModelSystem as _;
 
 pub(super) fn profiles() -> Vec<Profile> {
@@ -23,6 +23,8 @@ pub(super) fn profiles() -> Vec<Profile> {
     let renewed = crash(0).with(Limit::Timers, 1);
     let copies = three(0, 2).with(Limit::Duplicates, 1);
     let again = cas(1).with(Limit::Retries, 1);
+    // It has a ninth of the states of the same search without a duplicate.
+    let whole = PaxosSystem::default_bounds().with(Limit::Duplicates, ANY);
     vec![
         Profile::new("late", cas(1))
             .behind("late-promise")
@@ -85,7 +87,7 @@ pub(super) fn profiles() -> Vec<Profile> {
         Profile::new("restarts", crash(2))
             .behind("elected")
             .finds("a restarted node forgets a promise or an accepted value"),
-        Profile::new(WHOLE, PaxosSystem::default_bounds())
-            .finds("two ballots, two operations and a crash, in any order"),
+        Profile::new(WHOLE, whole)
+            .finds("two ballots, two operations, a crash and duplicates, in any order"),
     ]
 }

@@ -11,8 +11,8 @@ use super::{
 
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(PRE_VOTE.name, 1), (CHECK_QUORUM.name, 1)];
 
-/// They take about as long as the written searches.
-pub(super) const BUDGET: u64 = 7_000_000;
+/// They take a little longer than the written searches.
+pub(super) const BUDGET: u64 = 9_000_000;
 
 /// None has a write, because each leader adds an entry anyway.
 pub(super) fn bases() -> Vec<Profile> {

@@ -17,6 +17,7 @@ use crate::erased::dyn_system::{
     RawReaction, TimerChange,
 };
 use crate::erased::opaque::AnyValue;
+use crate::reductions::HeldMessages;
 use crate::results::nondeterminism;
 use crate::results::script::{Event, Transition};
 use crate::state::cluster::{AnyCluster, Cluster};
@@ -90,6 +91,12 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let (mut node, mut effects) = (before.clone(), NodeEffects::none());
         self.react_in_place(id, &mut node, input, settings, &mut effects);
         self.erase_reaction(id, Some(before), node, effects)
+    }
+
+    fn arrange_held(&self, node: &AnyNode, form: HeldMessages) -> AnyNode {
+        let mut node = node.typed::<S::Machine>().clone();
+        node.arrange_held(form);
+        AnyNode::of(&self.system, node)
     }
 
     fn stepper(self: Arc<Self>) -> Box<dyn DynStepper> {

@@ -7,6 +7,7 @@
 //! | `explore` | what is reachable, found without the driver |
 //! | `long_sweeps` | what takes too long for every day: `.ci/run long-sweeps` |
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
+//! | `random_rules` | protocols with random rules, with and without symmetry and unlimited repeats |
 //! | `readme` | a model in stateright's own hands |
 //! | `elections` | those of Raft and of Zab |
 //! | `dead_messages` | Raft and Paxos with and without the messages that they declare dead |
@@ -32,6 +33,7 @@ mod paxos;
 mod raft;
 #[path = "../../../../raft/tests/reductions.rs"]
 mod raft_reductions;
+mod random_rules;
 mod readme;
 mod recovery;
 mod reductions;

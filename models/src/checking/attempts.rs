@@ -1,0 +1,174 @@
+//! The attempts at one search. A reduction that verifies itself may make it begin again.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tribunal_machine::Channel;
+
+use super::check::{CheckError, CheckOptions, CheckResult, ClusterCheck};
+use super::dead_audit::DeadAudit;
+use super::extras::{SearchExtras, SearchOutcome};
+use super::search::{OnProgress, Order};
+use crate::definition::bounds::{ANY, Limit, Reductions};
+use crate::erased::dyn_system::SystemSpec;
+use crate::reductions::HeldMessages;
+use crate::reductions::symmetry::{Renaming, Symmetry, SymmetryProbe, USUAL_STATES_BEFORE};
+
+/// What an attempt does about symmetry.
+#[derive(Clone)]
+enum SymmetryUse {
+    /// It stops once it is large, if some nodes are alike.
+    Undecided,
+    With(Vec<Renaming>),
+    /// With the reason, if that is the protocol.
+    Without(Option<String>),
+}
+
+enum AttemptEnd {
+    Final(Box<SearchOutcome>),
+    /// The next attempt must differ in this way.
+    Needs(SymmetryUse),
+    NeedsDeadMessages,
+}
+
+struct Attempts<'a> {
+    spec: &'a SystemSpec,
+    extras: &'a SearchExtras,
+    options: CheckOptions,
+    symmetry: SymmetryUse,
+    /// False once a message that the system calls dead has had an effect.
+    judges_dead: bool,
+    /// The states of the attempts that were given up.
+    wasted: u64,
+}
+
+pub(crate) fn check_cluster(
+    spec: &SystemSpec,
+    options: &CheckOptions,
+    extras: &SearchExtras,
+    progress: OnProgress<'_>,
+) -> CheckResult<SearchOutcome> {
+    let mut attempts = Attempts {
+        spec,
+        extras,
+        options: options.clone(),
+        symmetry: first_symmetry(options, extras),
+        judges_dead: true,
+        wasted: 0,
+    };
+    let (began, mut time_before) = (Instant::now(), Duration::ZERO);
+    loop {
+        match attempts.run(progress)? {
+            AttemptEnd::Final(mut outcome) => {
+                outcome.report.time += time_before;
+                return Ok(*outcome);
+            }
+            AttemptEnd::Needs(symmetry) => attempts.symmetry = symmetry,
+            AttemptEnd::NeedsDeadMessages => attempts.keep_dead_messages()?,
+        }
+        time_before = began.elapsed();
+        attempts.options.timeout = options.timeout.map(|all| all.saturating_sub(time_before));
+    }
+}
+
+fn first_symmetry(options: &CheckOptions, extras: &SearchExtras) -> SymmetryUse {
+    let states_before = extras.states_before_symmetry.unwrap_or(USUAL_STATES_BEFORE);
+    let has_room = extras
+        .states_max
+        .is_none_or(|most| most / 4 >= states_before);
+    // A saved search has no images.
+    if has_room && options.order == Order::DepthFirst && options.checkpoint.is_none() {
+        return SymmetryUse::Undecided;
+    }
+    SymmetryUse::Without(None)
+}
+
+impl Attempts<'_> {
+    fn run(&mut self, progress: OnProgress<'_>) -> CheckResult<AttemptEnd> {
+        let (options, extras) = (&self.options, self.extras);
+        let check = ClusterCheck::build(self.spec, options, None, self.judges_dead, self.held())?;
+        let check = check.with_extras(extras);
+
+        let audit = options.reductions.dead.then(Arc::<DeadAudit>::default);
+        let mut model = check.observed_model(extras, audit.clone());
+        match &self.symmetry {
+            SymmetryUse::Undecided => {
+                let states = extras.states_before_symmetry.unwrap_or(USUAL_STATES_BEFORE);
+                model.probe = SymmetryProbe::after(states, &model).map(Arc::new);
+            }
+            SymmetryUse::With(renamings) => {
+                let threads = options.threads.max(1);
+                let symmetry = Symmetry::new(model.clone(), renamings.clone(), threads);
+                model.symmetry = Some(Arc::new(symmetry));
+            }
+            SymmetryUse::Without(_) => {}
+        }
+        let (probe, symmetry, stats) = (
+            model.probe.clone(),
+            model.symmetry.clone(),
+            model.stats.clone(),
+        );
+        let outcome = check.check(model, extras, progress);
+
+        // A violation was replayed without any reduction, so it stands.
+        let is_refuted = (outcome.as_ref()).is_ok_and(|it| it.report.violated().next().is_some());
+        let finding = probe.and_then(|it| it.finding());
+        let difference = symmetry.as_deref().and_then(Symmetry::difference);
+        let next = match (&finding, difference) {
+            _ if is_refuted => None,
+            (Some(Ok(renamings)), _) if outcome.is_ok() => {
+                Some(SymmetryUse::With(renamings.clone()))
+            }
+            (_, Some(difference)) => Some(SymmetryUse::Without(Some(difference.to_owned()))),
+            _ => None,
+        };
+        if let Some(next) = next {
+            self.wasted += stats.judged_count();
+            return Ok(AttemptEnd::Needs(next));
+        }
+
+        let mut outcome = outcome?;
+        // A search that is saved may become complete later, when these drops are forgotten.
+        let is_given_up = outcome.report.is_cut_short && options.checkpoint.is_none();
+        if !is_refuted && !is_given_up && audit.is_some_and(|it| it.finds_effect(&check.model)) {
+            return Ok(AttemptEnd::NeedsDeadMessages);
+        }
+
+        if extras.has_surcharge {
+            outcome.surcharge += self.wasted;
+        }
+        match &self.symmetry {
+            SymmetryUse::Undecided => outcome.omissions.asymmetry = finding.and_then(Result::err),
+            SymmetryUse::With(_) => _ = outcome.omissions.reductions.insert("symmetry"),
+            SymmetryUse::Without(why) => outcome.omissions.asymmetry = why.clone(),
+        }
+        Ok(AttemptEnd::Final(Box::new(outcome)))
+    }
+
+    fn held(&self) -> HeldMessages {
+        let bounds = self.options.bounds;
+        // With a limit on the messages in flight, each copy takes room.
+        let is_unlimited = bounds.get(Limit::Duplicates) == ANY && bounds.get(Limit::InFlight) == 0;
+        match self.symmetry {
+            _ if is_unlimited && self.spec.channel == Channel::Unordered => HeldMessages::AsSet,
+            SymmetryUse::With(_) => HeldMessages::ByReceiver,
+            _ => HeldMessages::AsSent,
+        }
+    }
+
+    /// A late message is not harmless after all, so the next attempt keeps them all.
+    fn keep_dead_messages(&mut self) -> CheckResult<()> {
+        // The saved search must go, or resuming it would find it complete.
+        if let Some(file) = self.options.checkpoint.take() {
+            std::fs::remove_file(&file).map_err(|error| {
+                CheckError::Search(format!("cannot remove {}: {error}", file.display()))
+            })?;
+        }
+        self.options.reductions = Reductions {
+            dead: false,
+            ..self.options.reductions
+        };
+        self.judges_dead = false;
+        Ok(())
+    }
+}

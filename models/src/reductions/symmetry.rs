@@ -1,0 +1,144 @@
+//! Full symmetry of nodes that are alike, without any code in the protocol.
+//!
+//! # The argument
+//!
+//! Nothing here can rename a value of the protocol. Instead, the search moves several clusters in step. For
+//! each renaming of the nodes, a state has a *twin*. The twin of the start is the start, and where a state
+//! takes a step, its twin takes the renamed step. So every twin is a state that the cluster can reach.
+//!
+//! The search visits only one of the states that have the same set of twins. That loses nothing, if:
+//!
+//! 1. a twin follows from its state alone, whatever the path to it was;
+//! 2. a twin has exactly the renamed actions of its state;
+//! 3. a twin is judged like its state.
+//!
+//! For then the twins of the visited states include the start, and every successor of one of them.
+//!
+//! # It verifies itself
+//!
+//! The twin of a node, a message, a ghost or a history is its *image*. It is learnt when the value first
+//! appears. Every different reaction is then compared once with those of the twins, even one without an
+//! effect. A second image of a value would break 1, and another kind of reaction 2. For 3, all twins are
+//! judged. At the first difference the search ends, and is repeated without symmetry.
+//!
+//! [`crate::ModelSystem::is_symmetric`] promises that the ghost, the properties and the dead messages do not
+//! depend on names. Then only the reactions are compared, which saves most of the time of the judgements.
+//!
+//! The states of a search are never renamed, so its paths are ordinary ones.
+//!
+//! | file | content |
+//! |---|---|
+//! | `renaming.rs` | permutations of the nodes |
+//! | `images.rs` | the images that were learnt |
+//! | `compare.rs` | the comparisons with the twins |
+//! | `twin_hashes.rs` | the fingerprint of a set of twins |
+//! | `probe.rs` | when to try it, and which nodes are alike |
+
+mod compare;
+mod images;
+mod probe;
+mod renaming;
+mod twin_hashes;
+
+use std::cell::RefCell;
+use std::sync::OnceLock;
+
+use thread_local::ThreadLocal;
+use tribunal_machine::NodeId;
+
+use self::compare::Observation;
+use self::images::Images;
+pub(crate) use self::probe::{SymmetryProbe, USUAL_STATES_BEFORE};
+pub(crate) use self::renaming::Renaming;
+use self::twin_hashes::ImageHashes;
+use crate::erased::opaque::AnyValue;
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::state::intern_table::MemoTable;
+use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
+use crate::state::memo::{AnyReaction, ReactionKey};
+use crate::state::shared::Shared;
+use crate::steps::model::AnyModel;
+
+pub(crate) struct Symmetry {
+    /// The first changes nothing.
+    renamings: Vec<Renaming>,
+    /// The same model without symmetry, in which the twins take their steps.
+    plain: AnyModel,
+    /// Whether only the reactions are compared.
+    is_promised: bool,
+    /// The images of a node, for each position that it may have.
+    nodes: Vec<Images<AnyNode>>,
+    envelopes: Images<AnyEnvelope>,
+    ghosts: Images<AnyValue>,
+    histories: Images<AnyHistory>,
+    compared_reactions: MemoTable<ReactionKey, Shared<AnyReaction>>,
+    compared_observations: MemoTable<Observation, ()>,
+    hashes: ThreadLocal<RefCell<ImageHashes>>,
+    difference: OnceLock<String>,
+}
+
+impl Symmetry {
+    /// The model must intern its states, and keep held messages in a fixed order.
+    pub(crate) fn new(plain: AnyModel, renamings: Vec<Renaming>, threads: usize) -> Self {
+        let start = &plain.start;
+        let symmetry = Symmetry {
+            renamings,
+            // After a prefix, the images of the start are guesses.
+            is_promised: plain.system.is_symmetric() && plain.are_nodes_alike(start),
+            nodes: start.nodes().map(|_| Images::default()).collect(),
+            envelopes: Images::default(),
+            ghosts: Images::default(),
+            histories: Images::default(),
+            compared_reactions: MemoTable::new(threads),
+            compared_observations: MemoTable::new(threads),
+            hashes: ThreadLocal::new(),
+            difference: OnceLock::new(),
+            plain,
+        };
+        symmetry.learn_start();
+        symmetry
+    }
+
+    /// The first difference between a state and a twin. If there is one, the search has proved nothing.
+    pub(crate) fn difference(&self) -> Option<&str> {
+        self.difference.get().map(String::as_str)
+    }
+
+    fn refute(&self, describe: impl FnOnce() -> String) {
+        self.difference.get_or_init(describe);
+        self.plain.stats.set_stopped(true);
+    }
+
+    fn images_of_node(&self, id: NodeId) -> &Images<AnyNode> {
+        &self.nodes[usize::from(id.0) - 1]
+    }
+
+    /// The twins of a state with their renamings, without the state itself. There are none after a
+    /// difference, because images may then be made up.
+    fn twins(&self, state: &AnyCluster) -> Vec<(&Renaming, AnyCluster)> {
+        let others = self.renamings.iter().enumerate().skip(1);
+        let twins = others.map(|(index, renaming)| (renaming, self.twin(state, index)));
+        let twins = twins.collect();
+        match self.difference() {
+            Some(_) => Vec::new(),
+            None => twins,
+        }
+    }
+
+    fn twin(&self, state: &AnyCluster, index: usize) -> AnyCluster {
+        let renaming = &self.renamings[index];
+        let mut twin = state.clone();
+        for id in state.nodes() {
+            let image = self.images_of_node(id).get(state.node(id), index);
+            twin.nodes[usize::from(renaming.of(id).0) - 1] = image;
+        }
+
+        let image = |envelope: &Shared<AnyEnvelope>| self.envelopes.get(envelope, index);
+        twin.network = state.network.renamed(|id| renaming.of(id), image);
+        twin.ghost = self.ghosts.get(&state.ghost, index);
+        twin.history = self.histories.get(&state.history, index);
+        twin.halted = renaming.of_set(state.halted);
+        twin.touched = ALL_TOUCHED;
+        twin
+    }
+}

@@ -1,0 +1,329 @@
+//! Learns images, and compares every step and judgement with those of the twins.
+//!
+//! After a difference, a value without images becomes its own. The threads can then finish their states.
+
+use tribunal_machine::NodeId;
+
+use super::{Renaming, Symmetry};
+use crate::checking::search::StateVerdict;
+use crate::erased::dyn_system::{AnyInput, AnyOutput};
+use crate::state::clients::OpProgress;
+use crate::state::cluster::AnyCluster;
+use crate::state::delta::CoreDelta;
+use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
+use crate::state::memo::{AnyReaction, ReactionKey};
+use crate::state::read_tracking::{Parts, track_reads};
+use crate::state::shared::Shared;
+use crate::steps::action::{Action, ModelStep};
+
+/// All that an effect on the ghost or the history depends on, by the numbers of the values.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Observation {
+    /// A ghost, and a reaction.
+    OfGhost(u32, u32),
+    /// A history and a reaction. Then the node, the operation that it is asked for, and whether it goes
+    /// down and its answers are lost.
+    OfClients(u32, u32, NodeId, Option<u8>, [bool; 2]),
+    /// Where symmetry is promised, only a new value needs its images.
+    NewGhost(u32),
+    NewHistory(u32),
+}
+
+type Envelopes<'a> = Vec<&'a Shared<AnyEnvelope>>;
+
+impl Symmetry {
+    /// Takes the start for its own twin.
+    pub(super) fn learn_start(&self) {
+        let (start, count) = (&self.plain.start, self.renamings.len());
+        let system = &self.plain.system;
+        let mut agrees = true;
+
+        for id in start.nodes() {
+            let names = || self.renamings.iter().map(|it| it.of(id));
+            agrees &= names().all(|it| system.clock_at_start(it) == system.clock_at_start(id));
+            let images = names().map(|it| start.node(it).clone());
+            agrees &= self.learn_node(id, start.node(id), images.collect());
+        }
+        self.ghosts
+            .learn(&start.ghost, vec![start.ghost.clone(); count]);
+        self.histories
+            .learn(&start.history, vec![start.history.clone(); count]);
+        let messages = Vec::from_iter(start.network.handles());
+        agrees &= self.learn_messages(&vec![messages; count]);
+
+        if !agrees || self.twins(start).iter().any(|(_, twin)| twin != start) {
+            self.refute(|| "the nodes differ at the start".to_owned());
+        }
+    }
+
+    /// The reaction that `react` returns, which is compared with those of the twins at the first time. Use it
+    /// for every reaction that decides about an action.
+    pub(crate) fn compared_reaction(
+        &self,
+        (id, node): (NodeId, &Shared<AnyNode>),
+        input: AnyInput<'_>,
+        react: impl FnOnce() -> Shared<AnyReaction>,
+    ) -> Shared<AnyReaction> {
+        let key = ReactionKey::of(id, node, input);
+        self.compared_reactions.get(key, || {
+            let own = react();
+            self.compare_reaction((id, node), input, &own);
+            own
+        })
+    }
+
+    fn compare_reaction(
+        &self,
+        (id, node): (NodeId, &Shared<AnyNode>),
+        input: AnyInput<'_>,
+        own: &Shared<AnyReaction>,
+    ) {
+        let indices = 0..self.renamings.len();
+        let twins = indices.map(|index| self.twin_reaction((id, node), input, index));
+        let twins: Option<Vec<_>> = twins.collect();
+        if twins.is_some_and(|twins| self.learn_reactions(id, &twins)) {
+            return;
+        }
+
+        let subject = || match input {
+            AnyInput::Message(message) => {
+                format!("the reaction to {}", self.plain.describe_envelope(message))
+            }
+            AnyInput::Expire(_) => format!("the reaction of {id} to a timeout"),
+            AnyInput::Request(..) => format!("the reaction of {id} to a request"),
+            _ => format!("a step of {id}"),
+        };
+        self.refute(|| format!("{} depends on names", subject()));
+        self.learn_reactions(id, &vec![own.clone(); self.renamings.len()]);
+    }
+
+    fn twin_reaction(
+        &self,
+        (id, node): (NodeId, &Shared<AnyNode>),
+        input: AnyInput<'_>,
+        index: usize,
+    ) -> Option<Shared<AnyReaction>> {
+        let renaming = &self.renamings[index];
+        let twin = (renaming.of(id), &self.images_of_node(id).get(node, index));
+        let message;
+        let input = match input {
+            AnyInput::Message(own) => {
+                message = self.envelopes.get(own, index);
+                AnyInput::Message(&message)
+            }
+            other => renaming.of_input(other),
+        };
+        if self.difference().is_some() {
+            return None;
+        }
+
+        let reaction = self.plain.react(twin, input);
+        // A message that a state has dropped may have its effect in a twin of a later one.
+        if let Some(audit) = &self.plain.audit {
+            audit.note_reaction(twin, &reaction);
+        }
+        Some(reaction)
+    }
+
+    /// Takes the reaction under each renaming. Returns whether they agree.
+    fn learn_reactions(&self, id: NodeId, reactions: &[Shared<AnyReaction>]) -> bool {
+        if reactions.iter().any(|it| shape(it) != shape(&reactions[0])) {
+            return false;
+        }
+
+        let (mut nodes, mut sent) = (Vec::new(), Vec::new());
+        for reaction in reactions {
+            let AnyReaction::Effect { node, left, .. } = &**reaction else {
+                return true;
+            };
+            nodes.push(node.clone());
+            sent.push(left.iter().filter_map(AnyOutput::envelope).collect());
+        }
+        self.learn_node(id, &nodes[0].clone(), nodes) & self.learn_messages(&sent)
+    }
+
+    /// Returns whether the images are the known ones, and enable the same actions.
+    fn learn_node(&self, id: NodeId, node: &Shared<AnyNode>, images: Vec<Shared<AnyNode>>) -> bool {
+        let label = |id: NodeId, node: &AnyNode| {
+            let timers = Vec::from_iter(node.timers.iter().map(|it| (it.name, it.limit)));
+            let repairs = self.plain.system.repairs(id, node);
+            (timers, node.clock, node.outstanding, repairs)
+        };
+        let mut twins = self.renamings.iter().zip(&images);
+        let are_alike = self.difference().is_none()
+            && twins.all(|(renaming, image)| label(renaming.of(id), image) == label(id, node));
+        if !are_alike {
+            // No thread may use these images as those of a node.
+            self.refute(|| format!("the timers or the persists of {id} depend on names"));
+        }
+        self.images_of_node(id).learn(node, images) && are_alike
+    }
+
+    /// Takes a list of messages under each renaming. The image of the second one between two nodes is the
+    /// second one between the renamed nodes.
+    fn learn_messages(&self, lists: &[Envelopes<'_>]) -> bool {
+        let own = &lists[0];
+        let mut agrees = lists.iter().all(|list| list.len() == own.len());
+        for (place, envelope) in own.iter().enumerate() {
+            let way = (envelope.from, envelope.to);
+            let earlier = own[..place]
+                .iter()
+                .filter(|it| (it.from, it.to) == way)
+                .count();
+            let image = |(renaming, list): (&Renaming, &Envelopes<'_>)| {
+                let way = (renaming.of(way.0), renaming.of(way.1));
+                let mut between = list.iter().filter(|it| (it.from, it.to) == way);
+                between.nth(earlier).map(|it| Shared::clone(it))
+            };
+
+            let images: Option<Vec<_>> = self.renamings.iter().zip(lists).map(image).collect();
+            let images = images.unwrap_or_else(|| {
+                self.refute(|| format!("whether {} sends to {} depends on names", way.0, way.1));
+                vec![Shared::clone(envelope); lists.len()]
+            });
+            agrees &= self.envelopes.learn(envelope, images);
+        }
+        agrees
+    }
+
+    /// Call it for every effect on the core of a state.
+    pub(crate) fn compare_effect(&self, state: &AnyCluster, action: &Action, effect: &CoreDelta) {
+        let observations = match self.is_promised {
+            true => [
+                (effect.ghost.as_ref()).map(|it| Observation::NewGhost(it.number())),
+                (effect.history.as_ref()).map(|it| Observation::NewHistory(it.number())),
+            ],
+            false => observations(state, action),
+        };
+        for observation in observations.into_iter().flatten() {
+            let compare = || self.learn_effect(state, action, effect);
+            self.compared_observations.get(observation, compare);
+        }
+    }
+
+    fn learn_effect(&self, state: &AnyCluster, action: &Action, effect: &CoreDelta) {
+        let ghost = effect.ghost.as_ref().unwrap_or(&state.ghost);
+        let history = effect.history.as_ref().unwrap_or(&state.history);
+        let (mut ghosts, mut histories) = (vec![ghost.clone()], vec![history.clone()]);
+        let mut agrees = true;
+
+        for ((renaming, twin), index) in self.twins(state).into_iter().zip(1..) {
+            let mut step = renaming.of_step(action.step);
+            if let ModelStep::Deliver { slot, .. } = &mut step {
+                let message = self.envelopes.get(state.network.at(*slot), index);
+                *slot = twin
+                    .network
+                    .slot_of(&message)
+                    .expect("a twin has the image");
+            }
+            let twin_action = Action {
+                answer_lost: action.answer_lost,
+                ..self.plain.action(&twin, step)
+            };
+            let of_twin = self.plain.core_delta(&twin, &twin_action);
+
+            agrees &= of_twin.broken.is_some() == effect.broken.is_some();
+            ghosts.push(of_twin.ghost.unwrap_or(twin.ghost));
+            histories.push(of_twin.history.unwrap_or(twin.history));
+        }
+
+        agrees &= histories.iter().all(|it| have_same_clients(it, history));
+        ghosts.resize(self.renamings.len(), ghost.clone());
+        histories.resize(self.renamings.len(), history.clone());
+        if !(self.ghosts.learn(ghost, ghosts) & self.histories.learn(history, histories) && agrees)
+        {
+            self.refute(|| "what the ghost or the clients observe depends on names".to_owned());
+        }
+    }
+
+    /// Call it for every answer to the question whether a message is dead.
+    pub(crate) fn compare_death(
+        &self,
+        envelope: &Shared<AnyEnvelope>,
+        receiver: &Shared<AnyNode>,
+        is_dead: bool,
+    ) {
+        if self.is_promised {
+            return;
+        }
+        for index in 1..self.renamings.len() {
+            let node = self.images_of_node(envelope.to).get(receiver, index);
+            if self
+                .plain
+                .ask_if_dead(&self.envelopes.get(envelope, index), &node)
+                != is_dead
+            {
+                self.refute(|| "whether a message is dead depends on names".to_owned());
+            }
+        }
+    }
+
+    /// Judges the twins of a valid state, and adds their goals. Returns whether the result holds for all
+    /// states with its core.
+    pub(crate) fn compare_verdict(&self, state: &AnyCluster, verdict: &mut StateVerdict) -> bool {
+        if self.is_promised || !verdict.is_valid {
+            return true;
+        }
+
+        let (system, start) = (&self.plain.system, &self.plain.start);
+        let ends = |state| track_reads(|| (system.may_end(state), system.is_beyond(start, state)));
+        let (own_ends, mut read) = ends(state);
+        let mut lasts = true;
+        for (_, twin) in &self.twins(state) {
+            let (of_twin, does_last) = self.plain.evaluate(twin);
+            let (twin_ends, also_read) = ends(twin);
+            if !of_twin.is_valid || twin_ends != own_ends {
+                self.refute(|| "a property depends on names".to_owned());
+            }
+
+            verdict.goals |= of_twin.goals;
+            verdict.queries |= of_twin.queries;
+            lasts &= does_last;
+            read |= also_read;
+        }
+        lasts && !read.overlaps(Parts::BEYOND_CORE)
+    }
+}
+
+fn observations(state: &AnyCluster, action: &Action) -> [Option<Observation>; 2] {
+    let Some(node) = action.node() else {
+        return [None, None];
+    };
+    let reaction = action.reaction.as_ref().map_or(0, Shared::number);
+    let request = match action.step {
+        ModelStep::Request { operation, .. } => Some(operation),
+        _ => None,
+    };
+    let is_down = matches!(
+        action.step,
+        ModelStep::Crash { .. } | ModelStep::Halt { .. }
+    );
+
+    let of_ghost = Observation::OfGhost(state.ghost.number(), reaction);
+    let flags = [is_down, action.answer_lost];
+    let of_clients = Observation::OfClients(state.history.number(), reaction, node, request, flags);
+    let concerns_clients = request.is_some() || is_down || action.has_answers();
+    [Some(of_ghost), concerns_clients.then_some(of_clients)]
+}
+
+/// The facts about a reaction that decide which actions it gives: whether it has panicked or changed the
+/// node, and what it tells which client.
+fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
+    match reaction {
+        AnyReaction::NoOp => None,
+        AnyReaction::Panic(_) => Some((true, false, Vec::new())),
+        AnyReaction::Effect { changed, left, .. } => {
+            let answers = left.iter().filter_map(AnyOutput::answer);
+            let mut answers = Vec::from_iter(answers.map(|it| (it.operation, it.refuses)));
+            answers.sort_unstable();
+            Some((false, *changed, answers))
+        }
+    }
+}
+
+/// Whether the clients can do the same, and wait alike.
+fn have_same_clients(one: &AnyHistory, other: &AnyHistory) -> bool {
+    let progress = |it: &OpProgress<()>| (it.stage.clone(), it.attempts, it.owing != 0);
+    let [one, other] = [one, other].map(|it| it.operations.iter().map(progress));
+    one.eq(other)
+}

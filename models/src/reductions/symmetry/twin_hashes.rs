@@ -1,0 +1,277 @@
+//! The fingerprint of a set of twins.
+//!
+//! The hash of each twin is a sum over its components, as in [`crate::engine`], so those of a successor
+//! follow from the components that change. The fingerprint does not depend on the order of the twins.
+
+use std::cell::RefMut;
+
+use smallvec::{SmallVec, smallvec};
+use tribunal_machine::NodeId;
+
+use super::Symmetry;
+use super::images::Images;
+use super::renaming::RENAMINGS_MAX;
+use crate::definition::bounds::Budget;
+use crate::definition::system::Violation;
+use crate::erased::opaque::AnyValue;
+use crate::state::cluster::AnyCluster;
+use crate::state::delta::{CoreDelta, NetworkDelta};
+use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
+use crate::state::network::{Network, set_bits};
+use crate::state::shared::{Shared, content_hash, mix_position};
+use crate::steps::action::Action;
+
+/// One hash for each renaming.
+type Sums = SmallVec<[u64; RENAMINGS_MAX]>;
+
+/// Positions. Nodes use their numbers, from 1.
+const HISTORY: u64 = 1 << 8;
+const GHOST: u64 = 2 << 8;
+const HALTED: u64 = 3 << 8;
+const MESSAGE: u64 = 4 << 8;
+const LANE: u64 = 5 << 8;
+const TWIN: u64 = 6 << 8;
+
+/// A thread's copy of the hashes of the images, which it reads without a lock.
+#[derive(Default)]
+pub(super) struct ImageHashes {
+    nodes: Vec<HashRows>,
+    envelopes: HashRows,
+    ghosts: HashRows,
+    histories: HashRows,
+}
+
+#[derive(Default)]
+struct HashRows {
+    /// For the number of each value, the end of its row; 0 if it has none.
+    ends: Vec<u32>,
+    hashes: Vec<u64>,
+}
+
+impl HashRows {
+    /// The hash of each image of the value, at the position that `place` gives for its renaming.
+    #[inline]
+    fn get<T>(
+        &mut self,
+        (images, count): (&Images<T>, usize),
+        value: &Shared<T>,
+        place: impl Fn(usize) -> u64,
+    ) -> &[u64] {
+        let number = value.number() as usize;
+        if self.ends.get(number).is_none_or(|end| *end == 0) {
+            let hash = |index| mix_position(place(index), images.get(value, index).entry().hash);
+            self.hashes.extend((0..count).map(hash));
+            self.ends.resize(self.ends.len().max(number + 1), 0);
+            self.ends[number] = u32::try_from(self.hashes.len()).expect("fewer images");
+        }
+        let end = self.ends[number] as usize;
+        &self.hashes[end - count..end]
+    }
+}
+
+/// The hashes of the twins of one state.
+pub(crate) struct TwinHashes<'a> {
+    rows: Rows<'a>,
+    state: &'a AnyCluster,
+    whole: Sums,
+    /// The part of `whole` that is the network's.
+    network: Sums,
+    /// The hash of what is the same in all twins.
+    common: u64,
+}
+
+struct Rows<'a> {
+    symmetry: &'a Symmetry,
+    known: RefMut<'a, ImageHashes>,
+}
+
+impl Symmetry {
+    /// A thread can have only one at a time.
+    pub(crate) fn hashes<'a>(&'a self, state: &'a AnyCluster) -> TwinHashes<'a> {
+        let mut rows = self.rows();
+        let network = rows.network(&state.network);
+        let mut whole = rows.core(state);
+        add(&mut whole, &network);
+        TwinHashes {
+            whole,
+            network,
+            common: common_hash(state.had_faults, &state.broken, state.budget),
+            rows,
+            state,
+        }
+    }
+
+    /// The same for all states whose cores are twins.
+    pub(crate) fn core_fingerprint(&self, state: &AnyCluster) -> u64 {
+        let core = self.rows().core(state);
+        let rest = (state.had_faults, &state.broken);
+        content_hash(fold(core.into_iter()), &rest)
+    }
+
+    fn rows(&self) -> Rows<'_> {
+        let mut known = self.hashes.get_or_default().borrow_mut();
+        known.nodes.resize_with(self.nodes.len(), HashRows::default);
+        Rows {
+            symmetry: self,
+            known,
+        }
+    }
+}
+
+impl TwinHashes<'_> {
+    pub(crate) fn fingerprint(&self) -> u64 {
+        mix_position(self.common, fold(self.whole.iter().copied()))
+    }
+
+    /// The fingerprint of a successor.
+    pub(crate) fn after(
+        &mut self,
+        action: &Action,
+        effect: &CoreDelta,
+        traffic: &NetworkDelta,
+    ) -> u64 {
+        let (rows, state) = (&mut self.rows, self.state);
+        let mut differences = [0; RENAMINGS_MAX];
+        let sums = &mut differences[..self.whole.len()];
+        if let Some(outcome) = action.outcome() {
+            subtract(sums, rows.node(outcome.id, state.node(outcome.id)));
+            add(sums, rows.node(outcome.id, outcome.node));
+        }
+        if let Some(ghost) = &effect.ghost {
+            subtract(sums, rows.ghost(&state.ghost));
+            add(sums, rows.ghost(ghost));
+        }
+        if let Some(history) = &effect.history {
+            subtract(sums, rows.history(&state.history));
+            add(sums, rows.history(history));
+        }
+        if effect.halted != state.halted {
+            subtract(sums, &rows.halted(state.halted));
+            add(sums, &rows.halted(effect.halted));
+        }
+
+        match traffic {
+            NetworkDelta::Removed(gone) => {
+                for slot in set_bits(*gone) {
+                    subtract(sums, rows.message(state.network.at(slot)));
+                }
+                for envelope in effect.sent(action) {
+                    add(sums, rows.message(envelope));
+                }
+            }
+            NetworkDelta::Replaced(network) => {
+                subtract(sums, &self.network);
+                add(sums, &rows.network(network));
+            }
+        }
+
+        let twins = self.whole.iter().zip(sums);
+        let twins = fold(twins.map(|(before, difference)| before.wrapping_add(*difference)));
+        mix_position(self.common_after(action, effect), twins)
+    }
+
+    fn common_after(&self, action: &Action, effect: &CoreDelta) -> u64 {
+        let state = self.state;
+        let mut budget = state.budget;
+        match action.step.spent_limit() {
+            Some(limit) => budget.spend(limit),
+            None if effect.had_faults == state.had_faults && effect.broken == state.broken => {
+                return self.common;
+            }
+            None => {}
+        }
+        common_hash(effect.had_faults, &effect.broken, budget)
+    }
+}
+
+impl Rows<'_> {
+    fn count(&self) -> usize {
+        self.symmetry.renamings.len()
+    }
+
+    fn core(&mut self, state: &AnyCluster) -> Sums {
+        let mut sums = self.halted(state.halted);
+        for id in state.nodes() {
+            add(&mut sums, self.node(id, state.node(id)));
+        }
+        add(&mut sums, self.ghost(&state.ghost));
+        add(&mut sums, self.history(&state.history));
+        sums
+    }
+
+    fn network(&mut self, network: &Network) -> Sums {
+        let mut sums: Sums = smallvec![0; self.count()];
+        for envelope in network.bag() {
+            add(&mut sums, self.message(envelope));
+        }
+
+        for (from, to, lane) in network.lanes_between() {
+            let place = |to: NodeId, from: NodeId| LANE | u64::from(from.0 << 4 | to.0);
+            let renamings = self.symmetry.renamings.iter();
+            let first =
+                renamings.map(|it| mix_position(place(it.of(to), it.of(from)), lane.state as u64));
+            let mut hashes = Sums::from_iter(first);
+            for envelope in &lane.queue {
+                for (hash, image) in hashes.iter_mut().zip(self.message(envelope)) {
+                    *hash = mix_position(*image, *hash);
+                }
+            }
+            add(&mut sums, &hashes);
+        }
+        sums
+    }
+
+    fn halted(&self, halted: u32) -> Sums {
+        if halted == 0 {
+            return smallvec![0; self.count()];
+        }
+        let renamings = self.symmetry.renamings.iter();
+        renamings
+            .map(|it| mix_position(HALTED, it.of_set(halted).into()))
+            .collect()
+    }
+
+    fn node(&mut self, id: NodeId, node: &Shared<AnyNode>) -> &[u64] {
+        let (symmetry, count) = (self.symmetry, self.count());
+        let place = |index: usize| symmetry.renamings[index].of(id).0.into();
+        let rows = &mut self.known.nodes[usize::from(id.0) - 1];
+        rows.get((symmetry.images_of_node(id), count), node, place)
+    }
+
+    fn message(&mut self, envelope: &Shared<AnyEnvelope>) -> &[u64] {
+        let images = (&self.symmetry.envelopes, self.count());
+        self.known.envelopes.get(images, envelope, |_| MESSAGE)
+    }
+
+    fn ghost(&mut self, ghost: &Shared<AnyValue>) -> &[u64] {
+        let images = (&self.symmetry.ghosts, self.count());
+        self.known.ghosts.get(images, ghost, |_| GHOST)
+    }
+
+    fn history(&mut self, history: &Shared<AnyHistory>) -> &[u64] {
+        let images = (&self.symmetry.histories, self.count());
+        self.known.histories.get(images, history, |_| HISTORY)
+    }
+}
+
+fn common_hash(had_faults: bool, broken: &Option<Shared<Violation>>, budget: Budget) -> u64 {
+    content_hash(TWIN, &(had_faults, broken, budget))
+}
+
+/// Mixes each hash first, since plain sums would forget which components are in the same twin.
+fn fold(twins: impl Iterator<Item = u64>) -> u64 {
+    let mixed = twins.map(|hash| mix_position(TWIN, mix_position(TWIN, hash)));
+    mixed.fold(0, u64::wrapping_add)
+}
+
+fn add(sums: &mut [u64], hashes: &[u64]) {
+    for (sum, hash) in sums.iter_mut().zip(hashes) {
+        *sum = sum.wrapping_add(*hash);
+    }
+}
+
+fn subtract(sums: &mut [u64], hashes: &[u64]) {
+    for (sum, hash) in sums.iter_mut().zip(hashes) {
+        *sum = sum.wrapping_sub(*hash);
+    }
+}

@@ -1,0 +1,209 @@
+//! Any number of duplicates and crashes: the bound [`ANY`].
+//!
+//! Such a budget is never spent, so states that differ only in it are one. That is all for crashes.
+//!
+//! # The network as a set
+//!
+//! If a message can be duplicated for free, one copy of it allows whatever two do. And a message that stays
+//! in a bag allows whatever one that is gone does, because it need never be delivered. So every delivery
+//! leaves its message in flight, and a message that is in flight is not added again. Each path with counted
+//! duplicates has one here through the same nodes, ghosts and histories. Each path here is one with
+//! duplicates, and is replayed as that.
+//!
+//! Some deliveries change nothing but add messages, as when a node repeats its answer. The state after
+//! such a step can do all that the state before can. So the step is taken at once, and alone. Each adds a
+//! message, so there is no cycle of them that could put off another step for ever.
+//!
+//! # What it needs
+//!
+//! A message in flight must hinder nothing. So it needs a bag without a limit on its size, and without an
+//! assumption on the time of arrival. Elsewhere, the copies are kept, and only the budget is unlimited.
+//!
+//! A judgement that looks at the messages, or at these two budgets, would see something else here. If one
+//! does, the search ends with an error. *No Stuck State* sees every client that waits in vain. A cluster
+//! in which nobody waits is not stuck while a message can still have an effect, which here may be for ever.
+
+use std::fmt;
+
+use crate::definition::bounds::{ANY, Bounds, Limit};
+use crate::results::path::ReplayPath;
+use crate::state::cluster::AnyCluster;
+use crate::state::delta::{CoreDelta, NetworkDelta, SentMessages};
+use crate::state::network::Network;
+use crate::state::read_tracking::{Parts, track_reads};
+use crate::steps::action::{Action, ModelStep, ReplayStep};
+use crate::steps::model::AnyModel;
+
+/// To try this many messages takes about as long as to visit a state with counted duplicates.
+const MESSAGES_PER_STATE: usize = 8;
+
+/// The finite searches of the built-in systems stay far below this. Beyond it, each state costs as much as
+/// hundreds, so a search would fill the memory long before any limit on states ends it.
+const IN_FLIGHT_MAX: usize = 250;
+
+/// A search that only tries [`ANY`] gives up at this depth. Those that end are rarely deeper than 50, and
+/// stateright's memory grows with the square of the depth.
+pub(crate) const TRIAL_DEPTH_MAX: usize = 300;
+
+/// A counter that grows with each repeat overflows in the end, which says nothing about a protocol. So such a
+/// search also gives up at a violation whose path has more repeats than this.
+pub(crate) const TRIAL_REPEATS_MAX: usize = 40;
+
+/// Why a search needs numbers in place of [`ANY`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NeedsNumbers {
+    JudgementCounts,
+    MessagesPileUp,
+    PathsGrow,
+}
+
+impl fmt::Display for NeedsNumbers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NeedsNumbers::JudgementCounts => f.write_str(
+                "a property or a goal looks at the messages in flight, or at the crashes or duplicates \
+                 that are left",
+            )?,
+            NeedsNumbers::MessagesPileUp => write!(
+                f,
+                "more than {IN_FLIGHT_MAX} messages are in flight, as when each restart or each copy \
+                 causes a new one"
+            )?,
+            NeedsNumbers::PathsGrow => write!(f, "a path has more than {TRIAL_DEPTH_MAX} steps")?,
+        }
+        f.write_str("; give --duplicates and --crashes a number in place of `any`")
+    }
+}
+
+impl Bounds {
+    pub(crate) fn has_unlimited(&self) -> bool {
+        Limit::ALL.iter().any(|it| it.is_unlimited(self.get(*it)))
+    }
+}
+
+impl AnyModel {
+    /// Whether a set can stand for its network.
+    pub(crate) fn allows_set(&self) -> bool {
+        let bounds = &self.settings.bounds;
+        bounds.get(Limit::Duplicates) == ANY
+            && bounds.get(Limit::InFlight) == 0
+            && self.start.network.is_bag()
+            && self.synchrony.is_none()
+            && self.settings.reductions.loss
+    }
+
+    /// Ends the search if the state was judged by something that is not counted. `read` is what its
+    /// invariants and goals have read.
+    pub(crate) fn require_no_counts(&self, state: &AnyCluster, read: Parts) {
+        let ask = || {
+            (
+                self.system.may_end(state),
+                self.system.is_beyond(&self.start, state),
+            )
+        };
+        if (read | track_reads(ask).1).overlaps(Parts::COUNTS) {
+            self.stats.mark_needs_numbers(NeedsNumbers::JudgementCounts);
+        }
+    }
+
+    /// Ends the search if repeats make the network grow without end.
+    pub(crate) fn require_few_messages(&self, state: &AnyCluster) {
+        if state.network.len() > IN_FLIGHT_MAX && self.settings.bounds.has_unlimited() {
+            self.stats.mark_needs_numbers(NeedsNumbers::MessagesPileUp);
+        }
+    }
+
+    /// Keeps only the first delivery that does nothing but add messages, if there is one.
+    pub(crate) fn prefer_additions(
+        &self,
+        state: &AnyCluster,
+        actions: &mut Vec<Action>,
+        mut only_adds: impl FnMut(&Action) -> bool,
+    ) {
+        self.stats
+            .add_surcharge((state.network.len() / MESSAGES_PER_STATE) as u64);
+
+        let keeps_node = |action: &Action| {
+            matches!(action.step, ModelStep::Deliver { .. })
+                && (action.outcome()).is_some_and(|it| it.node == state.node(it.id))
+        };
+        if let Some(place) = actions
+            .iter()
+            .position(|it| keeps_node(it) && only_adds(it))
+        {
+            actions.swap(0, place);
+            actions.truncate(1);
+        }
+    }
+
+    /// Turns as many duplicates as possible into the only delivery of their message.
+    pub(crate) fn without_needless_copies(
+        &self,
+        mut path: ReplayPath,
+        property: &str,
+    ) -> ReplayPath {
+        for place in (0..path.len()).rev() {
+            let (ReplayStep::Deliver(message, true), is_lost) = &path[place] else {
+                continue;
+            };
+            let mut plainer = path.clone();
+            plainer[place] = (ReplayStep::Deliver(message.clone(), false), *is_lost);
+
+            let walk = self.replay(&plainer, true);
+            if walk
+                .broken
+                .as_ref()
+                .is_some_and(|it| it.property == property)
+            {
+                path = walk.replay_path();
+                if path.len() < plainer.len() {
+                    return self.without_needless_copies(path, property);
+                }
+            }
+        }
+        path
+    }
+}
+
+/// The crashes of a path, and its deliveries of a message that has arrived before.
+pub(crate) fn count_repeats(path: &ReplayPath) -> usize {
+    let is_repeat = |place: &usize| match &path[*place].0 {
+        ReplayStep::Step(step) => matches!(step, ModelStep::Crash { .. }),
+        ReplayStep::Deliver(..) => path[..*place].contains(&path[*place]),
+        ReplayStep::Lose(_) => false,
+    };
+    (0..path.len()).filter(is_repeat).count()
+}
+
+impl CoreDelta {
+    /// Whether nothing happens but that a message enters the set.
+    pub(crate) fn only_adds(&self, state: &AnyCluster, action: &Action) -> bool {
+        let is_unseen = self.ghost.is_none() && self.history.is_none() && self.broken.is_none();
+        is_unseen
+            && self
+                .sent(action)
+                .any(|it| !state.network.bag().contains(it))
+    }
+
+    /// Sends equal messages once.
+    pub(crate) fn merge_sent(&mut self, action: &Action) {
+        let mut distinct = SentMessages::new();
+        for envelope in self.sent(action) {
+            if !distinct.contains(envelope) {
+                distinct.push(envelope.clone());
+            }
+        }
+        if distinct.len() < self.sent(action).count() {
+            self.sent = Some(distinct);
+        }
+    }
+}
+
+impl NetworkDelta {
+    /// Removes the messages that the step sends again, so that each is there once afterwards.
+    pub(crate) fn make_room(&mut self, before: &Network, action: &Action, effect: &CoreDelta) {
+        for sent in effect.sent(action) {
+            self.remove_if(before, |known| known == sent);
+        }
+    }
+}
