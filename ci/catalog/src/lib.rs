@@ -81,14 +81,25 @@ pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
             program::name(),
             shell_word(name)
         ),
-        false => lookup::unknown_name(NameKind::System, name, &names()),
+        false => unknown_system(name),
     }))
+}
+
+fn unknown_system(name: &str) -> String {
+    let unknown = lookup::unknown_name(NameKind::System, name, &names());
+    match registered::HAS_BUILT_IN {
+        true => unknown,
+        false => format!(
+            "{unknown}\nfor raft and the other built-in systems, remove `default-features = false` \
+             from Cargo.toml"
+        ),
+    }
 }
 
 /// The server of a system, or a usage error that lists what else the system supports.
 fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
     let Some(entry) = find_entry(name) else {
-        let unknown = lookup::unknown_name(NameKind::System, name, &names());
+        let unknown = unknown_system(name);
         let program = program::name();
         refuse!(
             "{unknown}\nfor a system of your own, name the folder with its system.toml; \

@@ -24,6 +24,7 @@ mod child;
 mod convert;
 mod doctor;
 mod explore;
+#[cfg(feature = "built-in-systems")]
 mod files;
 mod findings;
 #[cfg(test)]
@@ -133,6 +134,7 @@ enum CliCommand {
     /// Reproduce published findings about third-party systems
     Findings(findings::FindingsArgs),
     /// Copy files to and from a cluster of the file system `files`
+    #[cfg(feature = "built-in-systems")]
     Files(files::FilesArgs),
     /// Show or empty the cache of images for Compose files
     Images(images::ImagesArgs),
@@ -291,6 +293,7 @@ impl Cli {
             CliCommand::Shrink(args) => campaigns::shrink(&args, self.format, detail),
             CliCommand::Adapter(args) => adapter::run(args, self.format),
             CliCommand::Protocol(args) => protocol::run(args, self.format),
+            #[cfg(feature = "built-in-systems")]
             CliCommand::Files(args) => files::run(args, self.format),
             CliCommand::Findings(args) => findings::run(&args, self.format),
             CliCommand::Report(args) => report::run(&args, self.format),

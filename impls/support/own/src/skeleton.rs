@@ -58,7 +58,7 @@ fn write_crate(
         format!("{name} = \"{value}\"")
     };
     let library: Vec<String> = library.iter().map(field).collect();
-    let library = format!("{{ {} }}", library.join(", "));
+    let library = library.join(", ");
     let mut written = Vec::new();
     for (file, text) in files {
         let file = file.replace("mine", &module);
@@ -70,7 +70,7 @@ fn write_crate(
             .replace("mine.rs", &format!("{module}.rs"))
             .replace("mine", name)
             .replace("Mine", &type_name(name))
-            .replace("\"TRIBUNAL\"", &library);
+            .replace("path = \"TRIBUNAL\"", &library);
         fs::write(path, text)?;
         written.push(file);
     }

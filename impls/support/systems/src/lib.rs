@@ -18,16 +18,19 @@
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
 
+#[cfg(feature = "built-in-systems")]
+mod built_in;
 mod list;
 #[doc(hidden)] // for the crates of the program
 pub mod registered;
 
 pub use list::{System, all};
-pub use tribunal_balancer as balancer;
-pub use tribunal_erasure as erasure;
-pub use tribunal_files as files;
-pub use tribunal_mvcc as mvcc;
 pub use tribunal_own::failure_detector;
+#[cfg(feature = "built-in-systems")]
+pub use {
+    tribunal_balancer as balancer, tribunal_erasure as erasure, tribunal_files as files,
+    tribunal_mvcc as mvcc,
+};
 
 #[doc(hidden)] // former names
 pub use self::failure_detector as watch;

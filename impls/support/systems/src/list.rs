@@ -1,6 +1,5 @@
 use std::sync::OnceLock;
 
-use tribunal_detectors::model as detectors;
 use tribunal_own::Registration;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_runtime::systems::examples::EXAMPLES;
@@ -25,33 +24,9 @@ pub struct System {
 pub fn all() -> &'static [System] {
     static ALL: OnceLock<Vec<System>> = OnceLock::new();
     ALL.get_or_init(|| {
-        let mut all = vec![
-            entry(tribunal_raft::model::system, Some(&tribunal_raft::SERVER)),
-            entry(tribunal_paxos::model::system, Some(&tribunal_paxos::SERVER)),
-            entry(tribunal_zab::model::system, Some(&tribunal_zab::SERVER)),
-            entry(
-                tribunal_two_phase::model::system,
-                Some(&tribunal_two_phase::SERVER),
-            ),
-            System {
-                is_toy: true,
-                ..entry(
-                    tribunal_single_decree::model::system,
-                    Some(&tribunal_single_decree::SERVER),
-                )
-            },
-            entry(detectors::heartbeat, Some(&tribunal_detectors::HEARTBEAT)),
-            entry(detectors::observer, Some(&tribunal_detectors::OBSERVER)),
-            entry(detectors::accrual, Some(&tribunal_detectors::ACCRUAL)),
-            entry(tribunal_raft::model::elections, None),
-            entry(tribunal_zab::model::elections, None),
-            entry(tribunal_tla::tcommit, None),
-            entry(tribunal_tla::two_phase, None),
-            tribunal_mvcc::system().into(),
-            tribunal_erasure::system().into(),
-            tribunal_balancer::system().into(),
-            tribunal_files::system().into(),
-        ];
+        let mut all = Vec::new();
+        #[cfg(feature = "built-in-systems")]
+        all.extend(crate::built_in::systems());
         all.extend(EXAMPLES.iter().map(|server| System {
             name: server.name,
             model: None,
@@ -61,16 +36,6 @@ pub fn all() -> &'static [System] {
         }));
         all
     })
-}
-
-fn entry(model: fn() -> Box<dyn registry::System>, server: Option<&'static BuiltIn>) -> System {
-    System {
-        name: model().name(),
-        model: Some(model),
-        server,
-        is_toy: false,
-        own: None,
-    }
 }
 
 impl From<Registration> for System {

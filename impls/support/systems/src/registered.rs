@@ -8,6 +8,9 @@ use tribunal_runtime::systems::BuiltIn;
 
 use crate::System;
 
+/// Whether the program was built with the feature `built-in-systems`.
+pub const HAS_BUILT_IN: bool = cfg!(feature = "built-in-systems");
+
 static PROGRAM: RwLock<ProgramSystems> = RwLock::new(ProgramSystems {
     added: Vec::new(),
     is_alone: false,
