@@ -9,12 +9,15 @@
 //! benchmark fails if a ratio is above its limit. It needs 400 MB in the folder for temporary files.
 
 #[cfg(target_os = "linux")]
+#[path = "support/costs.rs"]
+mod costs;
+#[cfg(target_os = "linux")]
 #[path = "support/histories.rs"]
 mod histories;
 
 #[cfg(target_os = "linux")]
 fn main() -> anyhow::Result<std::process::ExitCode> {
-    comparison::run()
+    costs::main(comparison::run)
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -25,21 +28,16 @@ fn main() {
 #[cfg(target_os = "linux")]
 mod comparison {
     use std::path::Path;
-    use std::process::{Command, ExitCode, Stdio};
+    use std::process::ExitCode;
 
-    use anyhow::ensure;
-    use nix::sys::resource::{UsageWho, getrusage};
-    use nix::sys::time::TimeValLike;
     use tribunal_checker::{Checker, Limits, Spec};
     use tribunal_judge::history::judge_file;
     use tribunal_terminal::exit;
 
+    use crate::costs::{self, Cost, ITSELF, Table};
     use crate::histories::{self, Notation, Object, Shape};
 
     const NEW: &str = env!("CARGO_BIN_EXE_tribunal");
-
-    /// This program, which takes `verify FILE` for the final check of a run.
-    const ITSELF: &str = "/proc/self/exe";
 
     const ROUNDS: usize = 5;
 
@@ -59,29 +57,17 @@ mod comparison {
     };
 
     #[derive(Clone, Copy)]
-    struct Cost {
-        seconds: f64,
-        megabytes: f64,
-    }
-
-    #[derive(Clone, Copy)]
     enum Limit {
         Both(f64),
         Time(f64),
         TimeOrOneSecond(f64),
     }
 
-    #[derive(Default)]
-    struct Table {
-        is_any_above: bool,
-    }
-
-    pub fn run() -> anyhow::Result<ExitCode> {
-        let words = Vec::from_iter(std::env::args().skip(1).filter(|it| it != "--bench"));
-        let old = match Vec::from_iter(words.iter().map(String::as_str))[..] {
+    pub fn run(words: &[&str]) -> anyhow::Result<ExitCode> {
+        // This program takes `verify FILE` for the final check of a run.
+        let old = match words {
             ["verify", file] => return check_as_a_run(file),
-            ["measure", program, file] => return print_cost(program, file),
-            _ => words.first(),
+            _ => words.first().copied(),
         };
 
         let mut table = Table::default();
@@ -97,7 +83,7 @@ mod comparison {
         table.add_coarse_clock()?;
         table.add_busy_clients()?;
         table.add_other_objects()?;
-        Ok(ExitCode::from(u8::from(table.is_any_above)))
+        Ok(table.exit_code())
     }
 
     fn invalid(shape: Shape) -> Shape {
@@ -115,7 +101,7 @@ mod comparison {
             &mut self,
             name: &str,
             jsonl: Shape,
-            old: Option<&String>,
+            old: Option<&str>,
         ) -> anyhow::Result<()> {
             self.compare(
                 &format!("{name}: run / verify"),
@@ -192,7 +178,7 @@ mod comparison {
                 "list-append: invalid / valid",
                 (NEW, invalid(lists)),
                 (NEW, lists),
-                Limit::Both(5.0),
+                Limit::Both(2.0),
             )?;
 
             for (object, name) in [
@@ -210,8 +196,6 @@ mod comparison {
             Ok(())
         }
 
-        /// The two checks take turns, because the speed of shared cores changes within a minute. The pair
-        /// with the median ratio of times counts.
         fn compare(
             &mut self,
             name: &str,
@@ -220,63 +204,27 @@ mod comparison {
             limit: Limit,
         ) -> anyhow::Result<()> {
             let (file, base_file) = (histories::write(check.1)?, histories::write(base.1)?);
-            let mut pairs = Vec::new();
-            for _ in 0..ROUNDS {
-                pairs.push((
-                    measure(check, file.path())?,
-                    measure(base, base_file.path())?,
-                ));
-            }
+            let (cost, base) = costs::median_pair(
+                ROUNDS,
+                || measure(check, file.path()),
+                || measure(base, base_file.path()),
+            )?;
 
-            let ratio = |(cost, base): &(Cost, Cost)| cost.seconds / base.seconds;
-            pairs.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
-            let (cost, base) = pairs[ROUNDS / 2];
-            self.add(name, cost, base, limit);
-            Ok(())
-        }
-
-        fn add(&mut self, name: &str, cost: Cost, base: Cost, limit: Limit) {
-            let Cost { seconds, megabytes } = cost;
-            let (time, memory) = (seconds / base.seconds, megabytes / base.megabytes);
+            let time = cost.seconds / base.seconds;
             let is_within = match limit {
-                Limit::Both(most) => time.max(memory) <= most,
+                Limit::Both(most) => time.max(cost.megabytes / base.megabytes) <= most,
                 Limit::Time(most) => time <= most,
-                Limit::TimeOrOneSecond(most) => time <= most || seconds <= 1.0,
+                Limit::TimeOrOneSecond(most) => time <= most || cost.seconds <= 1.0,
             };
-
-            let remark = if is_within { "" } else { "  above its limit" };
-            println!(
-                "{name:40} {time:5.2} × {memory:5.2} ×  {seconds:6.2} s {megabytes:5.0} MB{remark}"
-            );
-            self.is_any_above |= !is_within;
+            self.add(name, cost, base, is_within);
+            Ok(())
         }
     }
 
     /// The cost of one check, which must have the right verdict.
     fn measure((program, shape): Check, file: &Path) -> anyhow::Result<Cost> {
-        let output = Command::new(ITSELF)
-            .args(["measure", program])
-            .arg(file)
-            .output()?;
-        let (code, seconds, megabytes): (i32, f64, f64) = serde_json::from_slice(&output.stdout)?;
-        ensure!(
-            code == i32::from(shape.violation_after.is_some()),
-            "{program} ended with {code}"
-        );
-        Ok(Cost { seconds, megabytes })
-    }
-
-    /// The system reports only the largest of a process's children, so each check has its own parent.
-    fn print_cost(program: &str, file: &str) -> anyhow::Result<ExitCode> {
-        let status = Command::new(program)
-            .args(["verify", file])
-            .stdout(Stdio::null())
-            .status()?;
-        let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
-        let seconds = (usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6;
-        let megabytes = usage.max_rss() as f64 * 1024.0 / 1e6;
-        println!("{}", serde_json::json!([status.code(), seconds, megabytes]));
-        Ok(ExitCode::SUCCESS)
+        let expected = i32::from(shape.violation_after.is_some());
+        costs::measure(&[program, "verify", &file.to_string_lossy()], expected)
     }
 
     fn check_as_a_run(file: &str) -> anyhow::Result<ExitCode> {
