@@ -153,9 +153,23 @@ fn judge_all(
         if reports.iter().any(|it| it.verdict == Conclusion::Invalid) {
             oom::keep_violation();
         }
-        all.extend(reports);
+        let has_several = group.files().len() > 1;
+        all.extend(reports.into_iter().map(|report| (report, has_several)));
     });
-    (all, set_aside)
+
+    // The writes that seem to be missing may be in the file of one more client.
+    if let Some(unread) = set_aside.first_unreadable() {
+        for (report, has_several) in &mut all {
+            if *has_several && report.verdict == Conclusion::Invalid {
+                let unread = unread.display();
+                report.make_unknown(format!(
+                    "it is invalid without {unread}, which may be a part of it; mend that file, or leave it out"
+                ));
+            }
+        }
+    }
+    let reports = all.into_iter().map(|(report, _)| report);
+    (reports.collect(), set_aside)
 }
 
 /// The runs of a store, or else the path itself.

@@ -13,6 +13,9 @@ use super::show;
 /// Enough records to meet the clients of a file and its busy keys, and read in a few milliseconds.
 const FIRST_RECORDS: usize = 2_000;
 
+const MAY_BE_A_PART: &str = "the files are also invalid as one history; if they are one, only \
+    `--files together` shows the real violation";
+
 /// Files that may belong together.
 pub struct FileGroup {
     /// The files of each history that is checked.
@@ -126,6 +129,10 @@ impl FileGroup {
     ) {
         let apart = worst_of(reports);
         let is_better = together.verdict < apart;
+        if together.verdict == Conclusion::Invalid && self.kinship == Kinship::Unclear {
+            let invalid = reports.iter_mut().filter(|it| it.verdict == apart);
+            invalid.for_each(|it| it.warn(MAY_BE_A_PART));
+        }
         if together.verdict == apart || self.kinship == Kinship::InTurn && !is_better {
             return;
         }

@@ -77,9 +77,11 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     if first.written.is_empty() && first.added.is_empty() {
         first.held.clear();
     }
-    let may_begin_at_zero = first.found_zero && !first.found_nil || may_delete_to_zero(case);
+    let may_begin_at_zero = first.found_zero && !first.found_nil;
+    let zero = may_begin_at_zero.then_some(Value::Int(0));
+    let zero = zero.or_else(|| zero_of_deleted_keys(case));
     let was_in_use = !first.held.is_empty() || !first.deleted.is_empty();
-    if !was_in_use && !may_begin_at_zero {
+    if !was_in_use && zero.is_none() {
         return None;
     }
 
@@ -88,8 +90,8 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     if values.len() == 1 {
         ways.extend(values.iter().map(|it| Some((*it).clone())));
     }
-    if may_begin_at_zero && !ways.contains(&Some(Value::Int(0))) {
-        ways.push(Some(Value::Int(0)));
+    if zero.is_some() && !ways.contains(&zero) {
+        ways.push(zero);
     }
     if write_op(checker).is_some() && was_in_use {
         let each = first.held.iter();
@@ -105,11 +107,14 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     ))
 }
 
-/// Whether reads may show a deleted key as 0, which Go prints for what is not set.
-fn may_delete_to_zero(case: &InputFile) -> bool {
+/// How reads may show a deleted key: as 0 or `""`, which Go prints for what is not set.
+fn zero_of_deleted_keys(case: &InputFile) -> Option<Value> {
     let has_read =
-        |found: Value| case.has_answer(|f, value| matches!(f, "read" | "get") && *value == found);
-    case.has_answer(|f, _| f == "delete") && has_read(Value::Int(0)) && !has_read(Value::Null)
+        |found: &Value| case.has_answer(|f, value| matches!(f, "read" | "get") && value == found);
+    if !case.has_answer(|f, _| f == "delete") || has_read(&Value::Null) {
+        return None;
+    }
+    [Value::Int(0), "".into()].into_iter().find(has_read)
 }
 
 /// What lets a key of such an object hold a value.

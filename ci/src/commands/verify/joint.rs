@@ -35,6 +35,12 @@ struct FileError {
 }
 
 impl FileErrors {
+    /// A file that could not be read, if there is one.
+    pub fn first_unreadable(&self) -> Option<&Path> {
+        let error = self.0.iter().find(|it| !it.is_ours)?;
+        Some(&error.file)
+    }
+
     /// Sets the file aside after an error. A crash of the checker also affects only this file.
     pub fn catch_panic<T>(
         &mut self,

@@ -41,7 +41,8 @@ impl Slack {
     /// The times that show the order of a session. A computed one does not.
     fn recorded_times(self, call: &CallSpan) -> (u64, u64) {
         match self {
-            Slack::None => (call.begin, call.end.unwrap_or(u64::MAX)),
+            // A client may have given up at once, and begun its next call in the same tick.
+            Slack::None => (call.begin, call.end.unwrap_or(call.begin)),
             Slack::OfBegins(_) => (call.end.unwrap_or(call.begin), 0),
             Slack::OfEnds(_) => (call.begin, 0),
         }

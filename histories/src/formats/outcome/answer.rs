@@ -30,6 +30,8 @@ pub struct AnswerRules {
     /// Whether the numbers that writes were answered with are HTTP's: then whether one of them is
     /// good, which a revision that looks like them need not be.
     speaks_http: Option<bool>,
+    /// Some read was answered with a number that is no status, so the others are values too.
+    reads_answer_values: bool,
     pub(super) numbers: NumberMeanings,
     /// Messages are polled with their offsets.
     has_offsets: bool,
@@ -176,6 +178,9 @@ impl AnswerStyle {
                 }
                 None => self.rules.has_cas_numbers |= matches!(answer, Value::Int(_)),
             }
+        }
+        if let Value::Int(number @ 1..) = *answer {
+            self.rules.reads_answer_values |= !is_http(number) && is_query(f);
         }
         if let Value::Int(number) = *answer
             && is_write(&in_small_letters(f))
@@ -407,6 +412,7 @@ impl AnswerStyle {
             (Value::Bool(is_ok), Value::Int(_) | Value::Text(_)) => {
                 Some(if *is_ok { Kind::Ok } else { Kind::Fail })
             }
+            (Value::Int(_), _) if self.rules.reads_answer_values => None,
             (Value::Int(number), _) if has_value && is_http(*number) && answer != beside => {
                 match words.classify_field(StatusKind::Http, answer) {
                     Meaning::Outcome(kind) => Some(kind),

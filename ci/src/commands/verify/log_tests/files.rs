@@ -127,3 +127,31 @@ fn files_without_times_have_no_order() {
     let flags = ["--files", "together", "--initial", "0"];
     assert_eq!(verdicts(&texts, &flags), [Unknown]);
 }
+
+#[test]
+fn an_unreadable_file_may_have_the_missing_write() {
+    let [one, other] = logs("a,put,x,1,10,20 a,get,x,3,50,60", "b,put,x,2,30,40");
+    let mut texts = vec![one, other];
+    assert_eq!(verdicts(&texts, &[]), [Invalid]);
+
+    texts.push("client,op,key,value,start,end\nc,put,x\nc,put,x,3,42,44\n".to_owned());
+    assert_eq!(verdicts(&texts, &[]), [Unknown]);
+}
+
+#[test]
+fn files_without_clients_that_are_invalid_either_way_name_the_other_way() {
+    let log = |lines: &str| format!("op,key,value,start,end\n{}\n", lines.replace(' ', "\n"));
+    let texts = [
+        log("put,x,1,10,20 get,x,2,50,60 get,x,1,70,80"),
+        log("put,x,2,30,40"),
+    ];
+    let reports = verify_files(&texts, &[]);
+    assert_eq!(reports[0].verdict, Invalid);
+    assert!(
+        reports[0]
+            .warning
+            .as_ref()
+            .unwrap()
+            .contains("--files together")
+    );
+}

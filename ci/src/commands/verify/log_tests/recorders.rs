@@ -134,3 +134,33 @@ fn calls_with_different_durations_are_no_repeats() {
     };
     assert_eq!((counted("0.31"), counted("0.25")), (Valid, Unknown));
 }
+
+#[test]
+fn a_call_without_an_end_hides_no_later_order() {
+    let text = "client,op,key,value,start,end,error\na,put,y,7,100,0,timeout\na,put,y,8,100,101,\n\
+                a,put,x,1,110,111,\na,put,x,2,113,114,\na,get,x,1,114,115,\n";
+    assert_eq!(verdict(text, &[]), Invalid);
+}
+
+#[test]
+fn a_value_that_looks_like_a_status_is_a_value_among_others() {
+    let put = |value: u32| format!(r#""op":"put","key":"x","value":{value},"result":0"#);
+    let get = |value: u32| format!(r#""op":"get","key":"x","value":0,"result":{value}"#);
+    let fresh = calls(&[&put(7), &get(7), &put(201), &get(201)]);
+    assert_eq!(verdict(&fresh, &[]), Valid);
+
+    let stale = calls(&[&put(304), &put(7), &get(7), &get(304)]);
+    assert_eq!(verdict(&stale, &[]), Invalid);
+}
+
+#[test]
+fn an_empty_text_after_a_delete_is_a_question() {
+    let text = calls(&[
+        r#""op":"put","key":"x","value":"a""#,
+        r#""op":"delete","key":"x","value":"""#,
+        r#""op":"get","key":"x","value":"""#,
+    ]);
+    let report = verify(&text, &[]).unwrap();
+    assert_eq!(report.verdict, Unknown);
+    assert!(report.reason.unwrap().contains(r#"--initial '""'"#));
+}
