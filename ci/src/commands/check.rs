@@ -190,6 +190,8 @@ impl Args for LimitArgs {
             let help = format!("At most N {}{any}", show::limit_nouns(limit).1);
             let parse = move |text: &str| match text {
                 ANY_WORD if limit.may_be_any() => Ok(ANY),
+                number if limit.may_be_any() => in_range(0..=u8::MAX)(number)
+                    .map_err(|error| format!("{error}; `any` means no limit")),
                 number => in_range(0..=u8::MAX)(number),
             };
             flag.value_parser(parse).help(help)

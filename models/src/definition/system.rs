@@ -128,6 +128,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
 
     /// Creates the system within bounds that it does not refuse. `bug` is a name from
     /// [`ModelSystem::bugs`].
+    ///
+    /// The bounds of crashes and duplicates may be [`crate::bounds::ANY`]. If the system computes with them,
+    /// let [`ModelSystem::refuses`] refuse that; a plain check then searches with numbers.
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self;
 
     /// The configuration of a node.
@@ -300,9 +303,14 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// Whether nodes differ only in name, so that swapping two names in a behaviour yields another
     /// behaviour. False if the machine compares names or gives one node a special role.
     ///
-    /// A large search finds that out by itself. With this promise, it need not also judge every renamed
-    /// state, and a small search begins with n1's timeout.
+    /// A large search finds that out by itself. With this promise, every search begins with n1's timeout.
     fn is_symmetric(&self) -> bool {
+        false
+    }
+
+    /// Whether the ghost, the properties, the goals and the dead messages treat all names alike too. A large
+    /// search of a [symmetric](ModelSystem::is_symmetric) system then need not judge every renamed state.
+    fn judges_without_names(&self) -> bool {
         false
     }
 

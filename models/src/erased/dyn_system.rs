@@ -218,6 +218,8 @@ pub(crate) trait DynHandler: Send + Sync {
 
     fn is_symmetric(&self) -> bool;
 
+    fn judges_without_names(&self) -> bool;
+
     fn configs(&self) -> String;
 
     fn clock_at_start(&self, id: NodeId) -> Clock;

@@ -21,8 +21,8 @@
 //! effect. A second image of a value would break 1, and another kind of reaction 2. For 3, all twins are
 //! judged. At the first difference the search ends, and is repeated without symmetry.
 //!
-//! [`crate::ModelSystem::is_symmetric`] promises that the ghost, the properties and the dead messages do not
-//! depend on names. Then only the reactions are compared, which saves most of the time of the judgements.
+//! [`crate::ModelSystem::judges_without_names`] promises that the ghost, the properties and the dead messages
+//! do not depend on names. Then only the reactions are compared, which saves most of the judgements.
 //!
 //! The states of a search are never renamed, so its paths are ordinary ones.
 //!
@@ -84,7 +84,7 @@ impl Symmetry {
         let symmetry = Symmetry {
             renamings,
             // After a prefix, the images of the start are guesses.
-            is_promised: plain.system.is_symmetric() && plain.are_nodes_alike(start),
+            is_promised: plain.system.judges_without_names() && plain.are_nodes_alike(start),
             nodes: start.nodes().map(|_| Images::default()).collect(),
             envelopes: Images::default(),
             ghosts: Images::default(),

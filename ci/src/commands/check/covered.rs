@@ -21,6 +21,8 @@ const PAIRS_SHOWN_MAX: usize = 8;
 /// What no search of a cluster judges; `docs/coverage.md` says why.
 const ALWAYS_EXEMPT: &str = "nodes while they wait for a disk; livelocks, except in seeds";
 
+const EXEMPT_IN_SETS: &str = "No Stuck State, with any number of duplicates: not while nobody waits and an old message has an effect";
+
 /// A heading and its text.
 pub type Row = (&'static str, String);
 
@@ -76,6 +78,9 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     if !omissions.reductions.is_empty() {
         rows.push(("reductions", joined(omissions.reductions.iter(), ", ")));
         exempt.push(ALWAYS_EXEMPT.to_owned());
+    }
+    if omissions.reductions.contains("copies") {
+        exempt.push(EXEMPT_IN_SETS.to_owned());
     }
     rows.extend(
         omissions

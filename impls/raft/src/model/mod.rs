@@ -364,6 +364,10 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         self.setting(&SPARES) == 0
     }
 
+    fn judges_without_names(&self) -> bool {
+        true
+    }
+
     fn is_dead_at(&self, message: &Message, receiver: &Raft, durable: &Durable) -> bool {
         dead_messages::is_dead(message, receiver, durable)
     }

@@ -64,6 +64,10 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         self.system.is_symmetric()
     }
 
+    fn judges_without_names(&self) -> bool {
+        self.system.judges_without_names()
+    }
+
     fn configs(&self) -> String {
         format!("{:?}", self.configs)
     }
