@@ -5,6 +5,7 @@ use std::path::Path;
 
 use expect_test::expect_file;
 use serde_json::Value;
+use tribunal_search::bounds::ANY;
 
 use super::rules::{excuses_block, rules_block};
 use super::scenarios::script_block;
@@ -371,7 +372,10 @@ fn bounds(systems: &[&str], settings: &[Value]) -> String {
     let mut head = vec!["command"];
     head.extend(flags.iter().map(String::as_str));
     let rows = rows.iter().map(|(command, of)| {
-        let values = names.iter().map(|name| of[name].to_string());
+        let values = names.iter().map(|name| match *name {
+            "crashes" | "duplicates" if of[name] == ANY => "any".to_owned(),
+            _ => of[name].to_string(),
+        });
         std::iter::once(command.clone()).chain(values).collect()
     });
     table(&head, rows)

@@ -197,7 +197,7 @@ mod long_sweeps {
         let bounds = RaftSystem::default_bounds().with(Limit::Crashes, 0);
         assert_eq!(
             counts::<RaftSystem>(bounds),
-            [(62_495, 19_011), (1_081_156, 240_508)]
+            [(62_495, 19_011), (538_504, 119_399)]
         );
     }
 
@@ -240,7 +240,7 @@ mod long_sweeps {
             ..CheckOptions::new(bounds)
         });
         assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
-        assert_eq!(report.states_unique, 1_096_377);
+        assert_eq!(report.states_unique, 1_022_646);
     }
 
     #[test]

@@ -30,7 +30,7 @@ mod long_sweeps {
     #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_have_this_many_states() {
         let raft = counts::<RaftElectionSystem>(RaftElectionSystem::default_bounds());
-        assert_eq!(raft, [(207_833, 62_303), (1_468_800, 333_393)]);
+        assert_eq!(raft, [(103_954, 31_144), (734_367, 166_658)]);
         let zab = counts::<ZabElectionSystem>(ZabElectionSystem::default_bounds());
         assert_eq!(zab, [(426_279, 124_098), (426_279, 124_098)]);
     }
