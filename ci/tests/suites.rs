@@ -43,8 +43,11 @@ fn every_wrong_version_is_in_the_suite_of_bugs() {
         let (hosts, run_args) = (words(&bug["hosts"]), words(&bug["run_args"]));
         let is_simulated = hosts.contains(&"simulate");
         if hosts.contains(&"staged") || is_simulated {
-            let verb = if is_simulated { "simulate" } else { "check" };
-            let command = [verb, system, "--bug", name];
+            let command = match is_simulated {
+                // As many seeds as a plain check has at most.
+                true => vec!["simulate", system, "--bug", name, "--seeds", "1..12000"],
+                false => vec!["check", system, "--bug", name],
+            };
             let command = [&command[..], &words(&bug["check_args"])].concat();
             let tags = format!("tags = [\"models\", \"{system}\"]\n");
             text += &entry(&format!("{system}, {name}"), &command, "invalid", &tags);
