@@ -135,7 +135,8 @@ mod sweeps {
         let (missed, first) = (&report["faults"][2], &report["faults"][3]);
         assert_eq!(
             missed["reason"],
-            "waited in vain until a node logs `never printed`"
+            "waited in vain for `never printed` in the log of n1; a fault watches only its targets, \
+             and the step `await log` any node"
         );
         assert!(
             report["notes"].to_string().contains("never printed"),

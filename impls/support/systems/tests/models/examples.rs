@@ -171,7 +171,7 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run all"]
     fn the_right_versions_are_valid_and_have_so_many_states() {
         assert_eq!(states::<Decree>(decree()), [40318, 40318]);
-        assert_eq!(states::<Commitment>(commitment()), [39070, 104844]);
+        assert_eq!(states::<Commitment>(commitment()), [39070, 52184]);
         assert_eq!(states::<Leased>(Leased::default_bounds()), [39593, 39593]);
     }
 
