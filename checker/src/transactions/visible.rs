@@ -108,7 +108,7 @@ struct VisibilityCheck<'a, 'b> {
     versions: &'b VersionIndex<'a>,
     level: Level,
     /// By transaction, whether it lies in the scope.
-    counts: Vec<bool>,
+    in_scope: Vec<bool>,
     reads: ByTxn<KeyRead>,
     writes: ByTxn<FinalWrite>,
     /// By key, the transaction that was looked at last, and its read.
@@ -132,13 +132,13 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             Scope::Whole(_) => true,
             Scope::Cycles(outline) => !outline.edges_from(txn).is_empty(),
         };
-        let counts = Vec::from_iter((0..versions.all.txns.len() as u32).map(is_in_scope));
+        let in_scope = Vec::from_iter((0..versions.all.txns.len() as u32).map(is_in_scope));
         VisibilityCheck {
             versions,
             level,
-            reads: by_txn::reads(versions, &counts),
-            writes: by_txn::final_writes(versions, &counts),
-            counts,
+            reads: by_txn::reads(versions, &in_scope),
+            writes: by_txn::final_writes(versions, &in_scope),
+            in_scope,
             read_of: vec![(NOWHERE, 0); versions.all.keys.len()],
             reads_again: false,
             follows: FxHashMap::default(),
@@ -345,7 +345,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             let mut known = vec![0_u32; (vertices * at_once) as usize];
             for place in 0..vertices as usize {
                 let vertex = self.order.vertices[place];
-                let is_in_scope = self.counts.get(vertex as usize) == Some(&true);
+                let is_in_scope = self.in_scope.get(vertex as usize) == Some(&true);
                 if !is_in_scope && outline.edges_from(vertex).is_empty() {
                     continue;
                 }

@@ -26,18 +26,18 @@ impl<T> ByTxn<T> {
     }
 }
 
-/// The sound reads of the transactions that count.
-pub(super) fn reads(versions: &VersionIndex<'_>, counts: &[bool]) -> ByTxn<KeyRead> {
+/// The sound reads of the transactions in the scope.
+pub(super) fn reads(versions: &VersionIndex<'_>, in_scope: &[bool]) -> ByTxn<KeyRead> {
     let reads = versions.reads.iter();
-    let reads = reads.filter(|read| read.is_sound && counts[read.txn as usize]);
+    let reads = reads.filter(|read| read.is_sound && in_scope[read.txn as usize]);
     ByTxn::new(versions, reads.map(|read| (read.txn, *read)))
 }
 
-pub(super) fn final_writes(versions: &VersionIndex<'_>, counts: &[bool]) -> ByTxn<FinalWrite> {
+pub(super) fn final_writes(versions: &VersionIndex<'_>, in_scope: &[bool]) -> ByTxn<FinalWrite> {
     let of_key = |key: u32| {
         versions.writes_of(key).filter_map(move |number| {
             let write = &versions.writes[number];
-            let is_wanted = write.is_final && counts[write.txn as usize];
+            let is_wanted = write.is_final && in_scope[write.txn as usize];
             is_wanted.then_some((write.txn, (key, number as u32)))
         })
     };
