@@ -350,8 +350,7 @@ fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setti
         count => format!("{count} {many}"),
     };
     let nodes = counted(of("nodes").map_or(0, |(_, count)| *count), "node", "nodes");
-    let is_unlimited =
-        |limit: Limit| limit.may_be_any() && bounds.contains(&(limit.name(), ANY.into()));
+    let is_unlimited = |limit: Limit| of(limit.name()).is_some_and(is_any);
     let some = Limit::ALL.into_iter().filter_map(|limit| {
         let (_, count) = of(limit.name()).filter(|(_, count)| *count > 0)?;
         let (one, many) = limit_nouns(limit);
@@ -436,14 +435,17 @@ pub(crate) fn bounds_text(bounds: &[(&str, u64)], settings: &[Setting]) -> Strin
         *value != setting.map_or(0, |setting| setting.default.into())
     };
     let chosen = bounds.iter().filter(is_chosen);
-    let chosen = chosen.map(|(name, value)| {
-        let is_any = |limit: &Limit| limit.name() == *name && limit.may_be_any();
-        match *value == u64::from(ANY) && Limit::ALL.iter().any(is_any) {
-            true => format!("{name} {ANY_WORD}"),
-            false => format!("{name} {value}"),
-        }
+    let chosen = chosen.map(|bound @ (name, value)| match is_any(bound) {
+        true => format!("{name} {ANY_WORD}"),
+        false => format!("{name} {value}"),
     });
     joined(chosen, ", ").replace('_', "-")
+}
+
+/// Whether a bound of a report allows any number of its event.
+fn is_any(&(name, value): &(&str, u64)) -> bool {
+    let is_it = |limit: &Limit| limit.name() == name && limit.may_be_any();
+    value == u64::from(ANY) && Limit::ALL.iter().any(is_it)
 }
 
 fn profile_rows(report: &Report) -> Builder {
