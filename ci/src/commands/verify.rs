@@ -153,23 +153,15 @@ fn judge_all(
         if reports.iter().any(|it| it.verdict == Conclusion::Invalid) {
             oom::keep_violation();
         }
-        let has_several = group.files().len() > 1;
-        all.extend(reports.into_iter().map(|report| (report, has_several)));
+        all.push(reports);
     });
 
-    // The writes that seem to be missing may be in the file of one more client.
     if let Some(unread) = set_aside.first_unreadable() {
-        for (report, has_several) in &mut all {
-            if *has_several && report.verdict == Conclusion::Invalid {
-                let unread = unread.display();
-                report.make_unknown(format!(
-                    "it is invalid without {unread}, which may be a part of it; mend that file, or leave it out"
-                ));
-            }
+        for (group, reports) in groups.iter().zip(&mut all) {
+            group.doubt_violations(reports, unread);
         }
     }
-    let reports = all.into_iter().map(|(report, _)| report);
-    (reports.collect(), set_aside)
+    (all.into_iter().flatten().collect(), set_aside)
 }
 
 /// The runs of a store, or else the path itself.

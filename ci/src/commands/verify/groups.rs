@@ -120,6 +120,22 @@ impl FileGroup {
         }
     }
 
+    /// Takes back the violations of several files, because the writes that seem to be missing may be in the
+    /// `unread` file of one more client.
+    pub fn doubt_violations(&self, reports: &mut [FileReport], unread: &Path) {
+        if self.files().len() < 2 {
+            return;
+        }
+
+        let unread = unread.display();
+        let is_invalid = |it: &&mut FileReport| it.verdict == Conclusion::Invalid;
+        for report in reports.iter_mut().filter(is_invalid) {
+            report.make_unknown(format!(
+                "it is invalid without {unread}, which may be a part of it; mend that file, or leave it out"
+            ));
+        }
+    }
+
     /// Asks if the verdict of all files `together` is another than that of their `reports`.
     pub fn compare(
         &self,
