@@ -462,7 +462,7 @@ mod core_sweeps {
         let done = tribunal(&[&bug[..], &calm, &stop].concat());
         assert_eq!(done.code, 1, "{}", done.stderr);
         let page = format!("{path}/raft-0001-seed7/linearizability.html");
-        let said = format!("\npage:    {page}\nagain:");
+        let said = format!("\nreport:  {page}\nagain:");
         assert!(done.stdout.contains(&said), "{}", done.stdout);
         let text = fs::read_to_string(&page).expect("a page");
         for fact in ["tribunal replay", "local-read-at-follower", "linearizable"] {

@@ -159,7 +159,7 @@ fn an_entry_of_a_leader_becomes_durable_and_then_committed() {
             let next = wanted.iter().find_map(with);
             let next = next.unwrap_or_else(|| panic!("{system} after {stages:?}: {view:#}"));
             view = explorer.view(&format!("{}.{}", text(&view["path"]), next[0]).into());
-            wanted = &["persist completes", " -> "];
+            wanted = &["disk write completes", " -> "];
             stages.extend(log_of(&view, leader).last());
         }
 

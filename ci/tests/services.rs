@@ -83,7 +83,10 @@ fn flags_that_name_no_service_are_refused_with_what_there_is() {
     for (flags, expected) in [
         ("--targets stor", "did you mean `store`?"),
         ("--targets kill:greeting", "greeting runs only once"),
-        ("--targets app-", "an edge needs quotes in a shell"),
+        (
+            "--targets app-",
+            "a target with `->` needs quotes in a shell",
+        ),
         ("--targets app->ap", "there is no service or node `ap`"),
         ("--targets app->app-1", "different nodes at its ends"),
         ("--targets store.leader", "[service.store] has no `leader`"),
@@ -234,7 +237,7 @@ mod needs_switch {
         assert_eq!(long.count(), 2, "{schedule}");
         assert_eq!(schedule.matches("client-cut").count(), faults.len());
         let notes = report["notes"].to_string();
-        let expected = "app never connected to worker; the edges were app->store";
+        let expected = "app never connected to worker; the connections were app->store";
         assert!(notes.contains(expected), "{notes}");
     }
 

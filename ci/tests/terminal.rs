@@ -106,7 +106,7 @@ fn assert_valid_on_one_screen(run: &Done) {
         "ok/s ",
         "\nlinearizability  valid  ",
         "\ntested:  ",
-        "\nverdict: valid\npage:    tribunal-runs/",
+        "\nverdict: valid\nreport:  tribunal-runs/",
     ];
     assert_contains(&run.stdout, &parts);
 }

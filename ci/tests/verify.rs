@@ -476,7 +476,7 @@ fn what_is_refuted_is_drawn_on_a_page() {
     let html = page.to_string_lossy().into_owned();
     let done = tribunal(&["verify", &path, "--html", &html]);
     assert_eq!(done.code, 1, "{}", done.stderr);
-    let place = format!("\npage:    {html}\nagain:");
+    let place = format!("\nreport:  {html}\nagain:");
     assert!(done.stdout.contains(&place), "{}", done.stdout);
     let data = drawn(&page);
     assert_eq!(data["operations"][0]["label"], "write 1");
@@ -541,7 +541,7 @@ fn no_page_is_written_of_what_is_valid() {
     let page = folder.path().join("h.html");
     let done = tribunal(&["verify", &path, "--html", &page.to_string_lossy()]);
     assert_eq!(done.code, 0, "{}", done.stderr);
-    assert!(done.stdout.contains("page:    none"), "{}", done.stdout);
+    assert!(done.stdout.contains("report:  none"), "{}", done.stdout);
     assert!(!page.exists());
 }
 

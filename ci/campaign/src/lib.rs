@@ -95,7 +95,7 @@ pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
         let (program, file) = (program::name(), shell_path(&file));
         refuse!(
             "the clients of this run were your own, so `{command}` cannot bring them back; run your \
-             test again, or repeat only the faults: {program} run --campaign {file} -- COMMAND"
+             test again, or repeat only the faults: {program} run {file} -- COMMAND"
         );
     }
     Plan::read_recorded(&file).inspect(|plan| plan.system.declare_names())

@@ -245,7 +245,7 @@ def explain_verdict(report: Json) -> str:
     """The checks of a run that are not valid, and its page."""
     lines = [explain_check(check) for check in report["checks"] if check["verdict"] != "valid"]
     if page := report.get("page"):
-        lines.append(f"page: {Path(page).resolve().as_uri()}")
+        lines.append(f"report: {Path(page).resolve().as_uri()}")
     return "\n".join(lines)
 
 

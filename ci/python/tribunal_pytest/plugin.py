@@ -65,7 +65,7 @@ def end_run(use: ClusterUse) -> None:
 
     report = use.cluster.down(use.failures)
     if lines := use.unreported_checks(report, has_new_crashes):
-        pytest.fail("\n".join([*lines, f"page: {use.cluster.page.as_uri()}"]), pytrace=False)
+        pytest.fail("\n".join([*lines, f"report: {use.cluster.page.as_uri()}"]), pytrace=False)
 
 
 def remove_run(run: Path) -> None:

@@ -52,7 +52,7 @@ class ClusterUse:
         """The faults and crashes that the current test has met, and the page."""
         faults = self.cluster.faults
         met = [fault for fault in faults[: self.setup_start] if fault.is_in_place] + faults[self.setup_start :]
-        return "\n".join([*map(str, met), *self.reported_crashes, f"page: {self.cluster.page.as_uri()}"])
+        return "\n".join([*map(str, met), *self.reported_crashes, f"report: {self.cluster.page.as_uri()}"])
 
     def unreported_checks(self, report: Json, has_new_crashes: bool) -> list[str]:
         """What Tribunal has seen and no test has failed for, such as a forbidden line in a log."""

@@ -90,7 +90,7 @@ impl MomentSummary {
         let (seen, aimable) = (plural(self.seen as u64, "kind"), self.rows.len());
         let (tried, pairs) = (self.tried_pairs, plural(self.pairs as u64, "pair"));
         let mut lines = vec![format!(
-            "moments: {seen} seen, {aimable} to target; {tried} of {pairs} with a fault tried; kept in {}",
+            "trigger points: {seen} seen, {aimable} to target; tried {tried} of {pairs} of a trigger point and a fault; kept in {}",
             self.file.display()
         )];
 
@@ -118,7 +118,7 @@ impl MomentSummary {
 
         let recent_seconds = self.seconds * RECENT_PERIODS as f64 / PERIODS as f64;
         let needed = HumanTime::secs(recent_seconds / recent as f64 * untried as f64);
-        format!("at the latest pace, the other {untried} need {needed}")
+        format!("at the latest rate, the other {untried} need {needed}")
     }
 
     /// The first row has the headings. An untried pair is a dash.
@@ -188,8 +188,8 @@ mod tests {
 
         let summary = MomentSummary::new(&memory, "m.json".into());
         let expected = [
-            "moments: 3 kinds seen, 2 to target; 1 of 4 pairs with a fault tried; kept in m.json",
-            "pairs:   new ones in 2 m 40 s: |               █| at the latest pace, the other 3 need 2 m 00 s",
+            "trigger points: 3 kinds seen, 2 to target; tried 1 of 4 pairs of a trigger point and a fault; kept in m.json",
+            "pairs:   new ones in 2 m 40 s: |               █| at the latest rate, the other 3 need 2 m 00 s",
         ];
         assert_eq!(summary.lines(), expected);
         let rows = Vec::from_iter(summary.cells(9).iter().map(|row| row.join(" ")));

@@ -228,7 +228,7 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
 pub fn next_steps(report: &RunReport, detail: Detail) -> Vec<String> {
     let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
     let pages = report.page.iter().chain(drawn);
-    let mut lines = Vec::from_iter(pages.map(|page| format!("page:    {}", page.display())));
+    let mut lines = Vec::from_iter(pages.map(|page| format!("report:  {}", page.display())));
     if !report.replay.is_empty() && (detail == Detail::Full || report.verdict != Conclusion::Valid)
     {
         lines.push(format!("again:   {}", report.replay));

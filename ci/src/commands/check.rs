@@ -50,7 +50,7 @@ pub struct CheckArgs {
     /// Check the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// When persists complete
+    /// When a write to disk becomes durable
     #[arg(long, default_value = "staged", value_name = "HOST", value_parser = host_parser())]
     pub host: Granularity,
     /// Write the counterexample as an HTML report
@@ -61,19 +61,19 @@ pub struct CheckArgs {
     /// Run only this search of the check (see `tribunal list profiles`)
     #[arg(long, alias = "search", value_name = "NAME")]
     pub profile: Option<String>,
-    /// Start after a scripted prefix, or at the `start` [default: start, for most systems]
+    /// Start after the fixed steps of this prefix, or at the `start` [default: start, for most systems]
     #[arg(long = "prefix", alias = "from", value_name = "PREFIX")]
     pub from: Option<String>,
     /// Check only this property (see `tribunal list properties`)
     #[arg(long, value_name = "NAME")]
     pub property: Option<String>,
-    /// End with this many simulated seeds, and begin with a fifth as many [default: 2500 or 10000]
+    /// End with this many simulations, and begin with a fifth as many [default: 2500 or 10000]
     #[arg(long = "seed-count", alias = "seeds", value_name = "N", value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
     pub seeds: Option<u64>,
     /// Spend up to this time on shortening a seed's counterexample [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
     pub shorten: Option<Time>,
-    /// After the usual searches, go on until this time is up: with seeds for up to half of it, then
+    /// After the usual searches, go on until this time is up: with simulations for up to half of it, then
     /// with wider searches
     #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["timeout", "explore", "profile", "from", "property"])]
     pub goes_on: Option<Time>,
@@ -114,17 +114,17 @@ pub struct CheckArgs {
         ("compact", Engine::Compact, "Tribunal's own search: a second opinion, which can use the disk"),
     ]))]
     pub engine: Option<Engine>,
-    /// Use other fingerprints: states that collide with one salt differ with another. With --for, also other seeds and searches
+    /// Use other fingerprints: states that collide with one salt differ with another. With --for, also other simulations and searches
     #[arg(long, value_name = "S", default_value_t)]
     pub salt: u64,
     /// Instead of checking, serve the page of `explore` on this address
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", hide = true)]
     pub explore: Option<String>,
 }
 
 pub(crate) fn host_parser() -> impl clap::builder::TypedValueParser<Value = Granularity> {
-    let atomic = "In the step that requests them";
-    let staged = "In separate steps, so that a crash can come first";
+    let atomic = "Instantly, in the step that requests it";
+    let staged = "In a separate step, so that a crash can come first";
     one_of([
         ("atomic", Granularity::Atomic, atomic),
         ("staged", Granularity::Staged, staged),
@@ -360,7 +360,7 @@ fn known_mistakes(system: &dyn System, host: Granularity) -> Option<String> {
     );
     (all > 0 && !registered::is_own(name)).then(|| {
         format!(
-            "\nknown mistakes: these searches find {found} of {all} ({program} list bugs {name})"
+            "\nseeded bugs: these searches are known to find {found} of {all} ({program} list bugs {name})"
         )
     })
 }

@@ -35,13 +35,13 @@ pub struct ExploreArgs {
     /// Explore the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
-    /// When persists complete
+    /// When a write to disk becomes durable
     #[arg(long, default_value = "staged", value_name = "HOST", value_parser = host_parser())]
     host: Granularity,
     /// Use the bounds and the prefix of this search (see `tribunal list profiles`)
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
-    /// Begin after a scripted prefix, or at the `start` [default: start, for most systems]
+    /// Begin after the fixed steps of this prefix, or at the `start` [default: start, for most systems]
     #[arg(long = "prefix", alias = "from", value_name = "PREFIX")]
     from: Option<String>,
     /// Check only this property (see `tribunal list properties`)
@@ -79,7 +79,7 @@ pub fn run(args: &ExploreArgs, format: OutputFormat) -> anyhow::Result<Conclusio
     path_page::check_target(Some(page))?;
     let document = walk.document();
     path_page::write(page, &document)?;
-    let text = || format!("page:    {}", page.display());
+    let text = || format!("report:  {}", page.display());
     output::print_done("explore", began, document, format, text)
 }
 

@@ -1,16 +1,10 @@
-//! A flag means the same in every command. `docs/flags.md` lists the shared flags, and these tests
-//! compare that page with the command line.
+//! A flag means the same in every command, and its former spellings keep working.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::Path;
 
 use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
-
-/// Commands that take their shared flags from one type, so that these cannot differ.
-const TWINS: [[&str; 2]; 3] = [["run", "soak"], ["check", "explore"], ["convert", "verify"]];
 
 /// The flags in the help, each with the commands that have it.
 fn shown_flags() -> BTreeMap<String, BTreeMap<String, Arg>> {
@@ -39,46 +33,6 @@ fn shown_subcommands<'a>(prefix: &str, command: &'a Command) -> Vec<(String, &'a
     named.collect()
 }
 
-/// The cells of the page's table rows that begin with code, without their backticks.
-fn rows_of_the_page() -> Vec<Vec<String>> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/flags.md");
-    let page = fs::read_to_string(page).unwrap();
-    let rows = page.lines().filter(|line| line.starts_with("| `"));
-    rows.map(cells_of).collect()
-}
-
-fn cells_of(row: &str) -> Vec<String> {
-    let cells = row.trim_matches('|').split('|');
-    cells.map(|cell| cell.trim().replace('`', "")).collect()
-}
-
-/// The flags that the page lists, each with its commands.
-fn listed_flags() -> BTreeMap<String, BTreeSet<String>> {
-    let mut flags = BTreeMap::new();
-    for row in rows_of_the_page() {
-        if row[0].starts_with("--") {
-            let flag = row[0].split(' ').next().unwrap().to_owned();
-            flags.insert(flag, row[2].split(", ").map(str::to_owned).collect());
-        }
-    }
-    flags
-}
-
-#[test]
-fn the_page_lists_every_shared_flag_with_its_commands() {
-    let listed = listed_flags();
-
-    let mut shared = BTreeMap::new();
-    for (flag, commands) in shown_flags() {
-        let names: BTreeSet<String> = commands.into_keys().collect();
-        let are_twins = TWINS.iter().any(|twins| names.iter().eq(twins));
-        if listed.contains_key(&flag) || (names.len() > 1 && !are_twins) {
-            shared.insert(flag, names);
-        }
-    }
-    assert_eq!(listed, shared);
-}
-
 #[test]
 fn a_shared_flag_has_the_same_syntax_everywhere() {
     let syntax_of = |arg: &Arg| {
@@ -100,7 +54,7 @@ fn a_shared_flag_has_the_same_syntax_everywhere() {
         }
     }
 
-    // The page explains each of these. `run` can turn off the `trace` of a campaign file.
+    // Each of the first four has one idea in two forms, such as a count and a share. `run` can turn off the `trace` of a campaign file.
     assert_eq!(
         differing,
         ["--model", "--reads", "--strength", "--to", "--trace"]
@@ -136,29 +90,15 @@ fn a_former_spelling_means_the_same_as_the_current_one() {
         format!("{:?}", Cli::read(line.split_whitespace()).unwrap())
     };
 
+    let shown = shown_flags();
     for (command, former, current) in cases {
         assert_eq!(read(command, former), read(command, current));
         assert_ne!(read(command, former), read(command, ""));
-    }
-}
 
-#[test]
-fn the_help_shows_no_former_spelling() {
-    let shown = shown_flags();
-    let rows = rows_of_the_page();
-    let former: Vec<_> = rows.iter().filter(|row| row[1].starts_with("--")).collect();
-    assert!(!former.is_empty());
-
-    for row in former {
-        for command in row[0].split(", ") {
-            let is_shown = |flag: &str| shown.get(flag).is_some_and(|it| it.contains_key(command));
-            assert!(!is_shown(&row[1]), "{command} {}", row[1]);
-            assert!(
-                is_shown(row[2].split(' ').next().unwrap()),
-                "{command} {}",
-                row[2]
-            );
-        }
+        let flag = former.split(' ').next().unwrap();
+        let mut commands = shown.get(flag).into_iter().flat_map(BTreeMap::keys);
+        let is_in_help = commands.any(|name| command.starts_with(name));
+        assert!(!is_in_help, "{command} {flag}");
     }
 }
 

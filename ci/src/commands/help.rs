@@ -1,5 +1,5 @@
-//! The help that clap cannot lay out by itself: the commands in groups, and `run -h` and `soak -h` on
-//! one screen.
+//! The help that clap cannot lay out by itself: the commands in groups, and the `-h` of large
+//! commands on one screen.
 
 use std::ffi::OsString;
 
@@ -32,23 +32,27 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Run it in CI", &["suite", "soak", "merge"]),
     (
         "Other commands",
-        &[
-            "list",
-            "doctor",
-            "images",
-            "findings",
-            "files",
-            "completions",
-            "man",
-        ],
+        &["list", "doctor", "images", "completions"],
     ),
 ];
+
+/// The commands that serve the project itself, and that the list leaves out. They still have their help, their
+/// completions and their place in the reference.
+#[cfg(test)]
+const UPKEEP: [&str; 3] = ["findings", "files", "man"];
+
+/// All commands, in the order of the help.
+#[cfg(test)]
+pub fn command_names() -> Vec<&'static str> {
+    let listed = GROUPS.iter().flat_map(|(_, names)| *names);
+    listed.copied().chain(UPKEEP).collect()
+}
 
 const SHORT_RUN_HELP: &str = "\
 {about-with-newline}
 {usage-heading} {usage}
 
-  SYSTEM   A name from `tribunal list systems`, a system.toml, or a compose.yaml
+  SYSTEM   A name from `list systems`; a manifest, Compose or campaign file
   COMMAND  Your own test, which runs again and again under faults
 
   -n, --nodes <N>         Number of nodes in the cluster
@@ -61,6 +65,7 @@ const SHORT_RUN_HELP: &str = "\
       --bug <NAME>        Run with a seeded bug (`tribunal list bugs`)
   -s, --seed <S>          Seed of the operations and faults
       --seed-count <N>    Run N times, each time with the next seed
+      --campaign <FILE>   Read options and scenarios from a file; flags override
   -o, --out <DIR>         Folder for the results of runs
   -v, --verbose           Print all tables
       --format json       Print one JSON object
@@ -71,7 +76,7 @@ const SHORT_SOAK_HELP: &str = "\
 {about-with-newline}
 {usage-heading} {usage}
 
-  SYSTEM   A name from `tribunal list systems`, or a folder with a system.toml
+  SYSTEM   A name from `list systems`; a manifest, Compose or campaign file
   COMMAND  Your own test, which runs again and again under faults
 
       --for <TIME>        Time after which the soak ends, such as 30m
@@ -110,8 +115,69 @@ One search within your own bounds:
 
 `tribunal check --help` lists all options, with their defaults.";
 
+const SHORT_VERIFY_HELP: &str = "\
+{about-with-newline}
+{usage-heading} {usage}
+
+  FILE|RUN  Files in any known format, run folders, Jepsen's `store`, or -
+
+      --spec <SPEC>             Data type or consistency model (`list specs`)
+      --level <LEVEL>           Isolation level of transactions (`list levels`)
+      --model <MODEL>           Check against a model of your own
+      --html <PATH>             Write the counterexample as an HTML report
+      --check-timeout <TIME>    Give up on a file after this time
+      --format json             Print one JSON object
+
+If your log is not understood:
+      --field <NAME=WHAT>       Meaning of a field, such as who=client
+      --op <WORD=OPERATION>     Meaning of an operation, such as upsert=write
+      --outcome <WORD=MEANING>  Meaning of a status: ok, fail or info
+      --initial <VALUE>         Value of the keys at the start, or unknown
+
+`tribunal verify --help` lists all options, with their defaults.";
+
+const SHORT_EXPLORE_HELP: &str = "\
+{about-with-newline}
+{usage-heading} {usage}
+
+  SYSTEM|PAGE  A name from `tribunal list systems`, or the HTML report of a
+               counterexample that `check` or `simulate` found
+
+      --bug <NAME>         Explore with a seeded bug (`tribunal list bugs`)
+  -n, --nodes <N>          Members of the cluster
+      --operations <N>     At most N writes; also --reads, --crashes and others
+      --set <NAME=VALUE>   Change a setting (`tribunal list settings`)
+      --prefix <PREFIX>    Begin after fixed steps, such as `elected`
+      --property <NAME>    Check only this property (`tribunal list properties`)
+      --processes          Also carry out every step on real processes
+      --address <ADDRESS>  Listen here instead of 127.0.0.1:8080
+
+`tribunal explore --help` lists all options, with their defaults.";
+
+const SHORT_CRASHES_HELP: &str = "\
+{about-with-newline}
+{usage-heading} {usage}
+
+  SYSTEM  A name from `tribunal list systems`, a manifest, or a Compose file
+
+      --kill              Test kills instead of power failures
+      --disk <MODEL>      Lose what ext4 and XFS may lose, or what posix may
+      --writes <N>        Number of writes that clients perform
+  -w, --workload <NAME>   Operations of the clients (`tribunal list workloads`)
+  -n, --nodes <N>         Number of nodes, which lose power one at a time
+      --set <NAME=VALUE>  Change a setting (`tribunal list settings`)
+      --for <TIME>        Time after which the command ends
+      --keep-disks        Keep the disk of each violation
+  -s, --seed <S>          Seed of the operations and of the disks
+      --format json       Print one JSON object
+
+`tribunal crashes --help` lists all options, with their defaults.";
+
 /// The commands with more options than fit on a screen, and what `-h` prints for them.
-const SHORT_HELPS: [(&str, &str); 3] = [
+const SHORT_HELPS: [(&str, &str); 6] = [
+    ("verify", SHORT_VERIFY_HELP),
+    ("explore", SHORT_EXPLORE_HELP),
+    ("crashes", SHORT_CRASHES_HELP),
     ("run", SHORT_RUN_HELP),
     ("check", SHORT_CHECK_HELP),
     ("soak", SHORT_SOAK_HELP),
@@ -164,11 +230,21 @@ mod tests {
         let cli = Cli::command();
         let shown = cli.get_subcommands().filter(|it| !it.is_hide_set());
         let mut commands: Vec<&str> = shown.map(Command::get_name).collect();
-        let mut grouped = GROUPS.map(|(_, names)| names).concat();
+        let mut grouped = command_names();
 
         commands.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, commands);
+    }
+
+    #[test]
+    fn a_short_help_fits_a_screen() {
+        for (name, _) in SHORT_HELPS {
+            let help = Cli::read(["tribunal", name, "-h"]).unwrap_err().to_string();
+
+            assert!(help.lines().count() <= 24, "{help}");
+            assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+        }
     }
 
     #[test]

@@ -23,11 +23,11 @@ use super::check::show;
 
 const LEGEND: &str = "\
 Each item of `list bugs` has these parts:
-  [...]      `atomic` and `staged` if `check` refutes it with this --host,
-             `simulate` if it takes seeds, and `run` if `run` refutes it.
-             A mistake without these is only described.
+  [...]      `atomic` and `staged` if `check` finds it with this --host,
+             `simulate` if only simulations do, and `run` if `run` finds it.
+             A bug without these is only described, and cannot be turned on.
   breaks     The property that it violates.
-  processes  `run` if random faults refute it on real processes, `replay` if
+  processes  `run` if random faults reveal it on real processes, `replay` if
              they only repeat the counterexample of `check`, or else `none`.
   source     The publication; `own` if no published case is known.
              --verbose adds links to the issues.
@@ -61,7 +61,7 @@ pub enum ListKind {
     Specs,
     /// Properties that `check` and `simulate` test
     Properties,
-    /// Searches that make up a check, each with the mistake that it finds
+    /// Searches that make up a check, each with the bug that it looks for
     Profiles,
     /// Settings of systems, for --set
     Settings,

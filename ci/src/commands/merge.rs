@@ -330,7 +330,7 @@ impl MergeReport {
         );
         let (page, junit) = (self.page.display(), self.junit.display());
         let (text, next) = (text.trim_end(), self.summary.shrink_hint());
-        format!("{text}\n\npage:    {page}\njunit:   {junit}{next}")
+        format!("{text}\n\nreport:  {page}\njunit:   {junit}{next}")
     }
 
     fn write(&self, verdict: Conclusion, folder: &Path) -> anyhow::Result<()> {

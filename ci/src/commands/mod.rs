@@ -14,6 +14,7 @@
 //! | [`help`] | the layout of `--help` and `run -h` |
 //! | [`input`] | history files in all formats |
 //! | [`maelstrom`] | the flags of Maelstrom, in terms of `run` |
+//! | `reference` | the manual's page of commands, which a test writes |
 //! | [`shell`] | completions and manual pages |
 //! | [`watchdog`] | the end of a check or a simulation that cannot end by itself |
 
@@ -37,6 +38,8 @@ mod maelstrom;
 mod merge;
 mod node;
 mod protocol;
+#[cfg(test)]
+mod reference;
 mod report;
 mod serve;
 mod shell;
@@ -91,7 +94,7 @@ enum CliCommand {
     Run(Box<campaigns::RunArgs>),
     /// Check every reachable state of a small cluster
     Check(Box<check::CheckArgs>),
-    /// Run seeds of a larger cluster in virtual time, under faults
+    /// Simulate larger clusters in virtual time, under random faults
     Simulate(simulate::SimulateArgs),
     /// Step through a protocol in the browser
     Explore(Box<explore::ExploreArgs>),
@@ -103,9 +106,9 @@ enum CliCommand {
     Verify(Box<verify::VerifyArgs>),
     /// Repeat a run from its folder, to see if its failure is fixed
     Replay(campaigns::ReplayArgs),
-    /// Reduce a failure to a short script that fails soon
+    /// Reduce a failure to a short scenario that fails soon
     Shrink(campaigns::ShrinkArgs),
-    /// Run seed after seed until the time is up, and group the failures
+    /// Make varied runs until the time is up, and group the failures
     Soak(Box<campaigns::SoakArgs>),
     /// Keep a system running, for faults that you or your tests inject
     Up(Box<campaigns::UpArgs>),
@@ -481,7 +484,7 @@ mod tests {
     #[test]
     fn every_command_in_the_manual_can_be_typed() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let folders = ["docs", "docs/systems"].map(|folder| root.join(folder));
+        let folders = ["docs", "docs/reference"].map(|folder| root.join(folder));
         let files = folders
             .iter()
             .flat_map(|folder| std::fs::read_dir(folder).unwrap());
@@ -492,6 +495,7 @@ mod tests {
         for page in pages {
             let text = std::fs::read_to_string(&page).unwrap();
             let text = text.replace("cargo run --release -- ", "tribunal ");
+            let text = text.replace("\n$ ", "\n");
             // A shell joins these lines too.
             let text = text.replace("\\\n", "");
             // In blocks of lines, and in lines between backticks.

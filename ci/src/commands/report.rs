@@ -60,7 +60,7 @@ pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion
         false => args.run.join(REPORT),
     };
     picture.write(&args.run, &page)?;
-    let shown = format!("page: {}", page.display());
+    let shown = format!("report: {}", page.display());
     let run = args.run.clone();
     let written = ReportJson { run, page };
     // `report` shows the run's own verdict, and does not judge.

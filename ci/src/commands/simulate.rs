@@ -51,7 +51,7 @@ pub struct SimulateArgs {
     /// Run N seeds, from `--seed` or from 1
     #[arg(long, value_name = "N", value_parser = in_range(1..=u64::MAX), conflicts_with = "seeds")]
     pub seed_count: Option<u64>,
-    /// Faults that may strike, as in kill,partition, none, or all that the system has [default: all]
+    /// Faults to inject, as in kill,partition, none, or all that the system has [default: all]
     #[arg(long, short, value_name = "LIST|all|none", value_parser = parse_faults)]
     pub faults: Option<SimulatedFaults>,
     /// Operations that clients perform: a workload that `run` accepts for this system [default: each

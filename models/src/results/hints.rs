@@ -69,7 +69,7 @@ fn undone_output(
         });
         let output = undone.filter(|_| state.node(node).outstanding > kept)?;
         Some(format!(
-            "in step {}, {node} says `{}` before its persists are complete, and the crash in step \
+            "in step {}, {node} says `{}` before its disk writes are complete, and the crash in step \
              {} undoes them",
             number + output.index,
             output.text,

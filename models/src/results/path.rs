@@ -100,10 +100,10 @@ impl AnyModel {
                 format!("{node}: timer {timer} expires")
             }
             Persist { node, count: 1 } => {
-                format!("{node}: its oldest persist completes")
+                format!("{node}: its oldest disk write completes")
             }
             Persist { node, count } => {
-                format!("{node}: its {count} oldest persists complete")
+                format!("{node}: its {count} oldest disk writes complete")
             }
             Crash {
                 node,
@@ -141,13 +141,13 @@ impl AnyModel {
             }
             Stuck => "nothing more can happen".to_owned(),
         };
-        text + text_if(action.answer_lost, "; the answer is lost")
+        text + text_if(action.answer_lost, "; the response is lost")
     }
 
     fn describe_crash(&self, state: &AnyCluster, node: NodeId, kept: usize) -> String {
         match state.node(node).outstanding {
             0 => format!("{node} crashes and recovers"),
-            all => format!("{node} crashes and recovers with {kept} of {all} pending persists"),
+            all => format!("{node} crashes and recovers with {kept} of {all} pending disk writes"),
         }
     }
 
@@ -182,8 +182,8 @@ impl AnyModel {
         let mut text = self.system.describe(id, node);
         match node.outstanding {
             0 => {}
-            1 => text.push_str("; 1 persist pending"),
-            count => text.push_str(&format!("; {count} persists pending")),
+            1 => text.push_str("; 1 disk write pending"),
+            count => text.push_str(&format!("; {count} disk writes pending")),
         }
         if node.held > 0 {
             text.push_str(&format!("; {} outputs wait for them", node.held));
@@ -210,7 +210,7 @@ impl AnyModel {
                 let is_heard = self.is_heard(before, action, answer.operation, node);
                 let answer = try_format(|| format!("{answer:?}"));
                 if is_heard {
-                    format!("client {client} gets the answer to {operation}: {answer}")
+                    format!("client {client} gets the response to {operation}: {answer}")
                 } else {
                     format!(
                         "{node} answers {operation} with {answer}, but client {client} does not \
@@ -242,7 +242,7 @@ fn changed_fields(was: &str, now: &str) -> Option<String> {
     let text = text.collect::<Vec<_>>().join(", ") + behind;
     let text = text.trim_start_matches("; ");
     Some(match text.is_empty() {
-        true => "all its persists are complete".to_owned(),
+        true => "all its disk writes are complete".to_owned(),
         false => text.to_owned(),
     })
 }

@@ -317,7 +317,7 @@ impl fmt::Debug for Action {
         }
         self.step.fmt(f)?;
         if self.answer_lost {
-            f.write_str(", answer lost")?;
+            f.write_str(", response lost")?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ macro_rules! on_clients {
     ($what:literal) => {
         summary!(
             $what,
-            "among services also an edge, such as app->db; needs --net switch"
+            "among services also their connections, such as app->db; needs --net switch"
         )
     };
 }

@@ -114,7 +114,7 @@ pub enum DrawError {
         found: Duration,
     },
     /// No service or edge may have this fault.
-    #[error("expected a service or an edge that a {fault} may hit")]
+    #[error("expected a service, or connections such as app->db, that a {fault} may hit")]
     NoPlace {
         /// The kind of fault.
         fault: FaultKind,

@@ -42,7 +42,7 @@ impl ServiceEdge {
         let (callers, callees) = (nodes_named(&self.caller)?, nodes_named(&self.callee)?);
         if callers.iter().any(|node| callees.contains(node)) {
             return Err(format!(
-                "expected an edge with different nodes at its ends, found {self}; a partition cuts \
+                "expected different nodes at the two ends, found {self}; a partition cuts \
                  the nodes of one service apart"
             ));
         }

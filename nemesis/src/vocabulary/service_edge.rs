@@ -42,7 +42,9 @@ impl FromStr for ServiceEdge {
             Some((caller, callee)) if !caller.is_empty() && !callee.is_empty() => {
                 Ok(ServiceEdge::new(caller.trim(), callee.trim()))
             }
-            _ => Err(format!("expected an edge such as app->db, found {text:?}")),
+            _ => Err(format!(
+                "expected two services, such as app->db, found {text:?}"
+            )),
         }
     }
 }

@@ -107,7 +107,7 @@ impl Conductor<'_> {
         if edges.is_empty() {
             return "no service connects to another".to_owned();
         }
-        format!("edges: {}", joined(edges, ", "))
+        format!("connections: {}", joined(edges, ", "))
     }
 }
 

@@ -94,7 +94,7 @@ impl NodeEdges {
         if edges.is_empty() {
             return String::new();
         }
-        format!(" It depends on the edges {}.", joined(edges, ", "))
+        format!(" It depends on the connections {}.", joined(edges, ", "))
     }
 
     /// The silent edges of these nodes, or else all their edges.
@@ -170,12 +170,12 @@ pub fn describe_unused(stack: &Stack, faults: &[FaultReport], edges: &[EdgeRepor
     let known = edges.iter().map(|it| ServiceEdge::new(&it.from, &it.to));
     let known = match joined(known, ", ") {
         none if none.is_empty() => "no service connected to another".to_owned(),
-        all => format!("the edges were {all}"),
+        all => format!("the connections were {all}"),
     };
 
     let describe = |edge: &ServiceEdge| {
         let ServiceEdge { caller, callee } = edge;
-        format!("{edge} is no edge, since {caller} never connected to {callee}; {known}")
+        format!("no fault can hit {edge}, since {caller} never connected to {callee}; {known}")
     };
     let unused = aimed_at.iter().filter(|edge| !is_used(edge));
     unused.map(describe).collect()

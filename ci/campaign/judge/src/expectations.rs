@@ -36,7 +36,7 @@ pub fn check(course: &Course) -> Option<Check> {
     ));
     if !unmet.is_node_running {
         lines.push(format!(
-            "{} was down or paused; does the script lack a `heal`?",
+            "{} was down or paused; does the scenario lack a `heal`?",
             node_name(unmet.node)
         ));
     }

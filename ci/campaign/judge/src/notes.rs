@@ -162,7 +162,8 @@ fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
             course.interruption()
         ));
     } else if course.digests == Digests::NothingToCompare && has_replicas {
-        notes.push("replicas were not compared: the nodes report no digests".to_owned());
+        notes
+            .push("replicas were not compared: the nodes report no hash of their state".to_owned());
     }
 
     if course.stopped {

@@ -35,7 +35,7 @@ pub fn check(course: &Course) -> Option<Check> {
         ),
         Digests::Different(one, other) => {
             let shown = format!(
-                "replicas differ at position {}: {} has digest {:016x}, and {} has {:016x}",
+                "replicas differ at position {}: {} has a state with the hash {:016x}, and {} has {:016x}",
                 one.applied, one.node, one.digest, other.node, other.digest
             );
             Check::invalid(

@@ -356,7 +356,7 @@ fn check_in_stack(target: &TargetChoice, stack: &Stack, info: &SystemInfo) -> Re
         .filter(|it| stack.lasting_nodes(it).is_ok())
     {
         return Err(format!(
-            "an edge needs quotes in a shell, as in '{caller}->SERVICE'"
+            "a target with `->` needs quotes in a shell, as in '{caller}->SERVICE'"
         ));
     }
     stack.lasting_nodes(name)?;

@@ -47,6 +47,6 @@ function cardBody(card, before) {
   }
 
   const pending = card.pending_persists;
-  parts.push(element('p', pending ? `${pending} persist${pending === 1 ? '' : 's'} pending` : '', 'pending'));
+  parts.push(element('p', pending ? `${pending} disk write${pending === 1 ? '' : 's'} pending` : '', 'pending'));
   return parts;
 }

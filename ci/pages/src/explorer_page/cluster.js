@@ -20,7 +20,7 @@ function stepButton([index, step], label, violated) {
   const button = element('button', isolated(label));
   button.classList.toggle('breaks', newlyBroken(step, violated).length > 0);
   button.classList.toggle('ignored', step.is_ignored);
-  button.classList.toggle('fault', /^(lose|copy|crashes|stops|the session)|the answer is lost$/.test(label));
+  button.classList.toggle('fault', /^(lose|copy|crashes|stops|the session)|the response is lost$/.test(label));
   button.title = [label + note, ...step.changes].join('\n');
   button.setAttribute('aria-label', step.action + note);
 

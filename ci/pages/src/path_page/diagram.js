@@ -12,7 +12,7 @@ function element(name, content = [], className = '') {
 
 // What a step is about: a message that arrives, or something at one place.
 function meaning(action) {
-  const plain = action.replace(/; the answer is lost$/, '');
+  const plain = action.replace(/; the response is lost$/, '');
   const message = /^(\S+) -> (\S+?): (.*?)(?:( is lost)|(, and a copy stays in flight))?$/s.exec(plain);
   if (message) return { from: message[1], at: message[2], words: message[3], isLost: Boolean(message[4]), isCopy: Boolean(message[5]) };
   const asked = /^client \S+ asks (\S+?)(?: again)?: (.*)$/s.exec(plain);

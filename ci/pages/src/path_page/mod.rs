@@ -63,12 +63,12 @@ pub fn write_if_asked(path: Option<&Path>, answer: &impl Serialize) -> anyhow::R
     let answer = serde_json::to_value(answer)?;
     let saved = SavedPaths::deserialize(&answer)?;
     if !saved.properties.iter().any(SavedProperty::is_violated) {
-        eprintln!("page:    not written, because there is no violation");
+        eprintln!("report:  not written, because there is no violation");
         return Ok(());
     }
 
     write(path, &answer)?;
-    eprintln!("page:    {}", path.display());
+    eprintln!("report:  {}", path.display());
     let (program, path) = (program::name(), shell_path(path));
     eprintln!("explore: {program} explore {path}   # go on by hand");
     if saved.properties.iter().any(SavedProperty::has_script) {

@@ -85,7 +85,7 @@ pub fn services(folder: &Path) -> Vec<ServiceReport> {
 /// Returns a report for a history without a campaign.
 pub fn of_history(history: &History, path: &Path) -> anyhow::Result<Json> {
     let (program, file) = (program::name(), shell_path(path));
-    let reason = format!("drawn without a check; `{program} verify {file}` checks this history");
+    let reason = format!("shown without a check; `{program} verify {file}` checks this history");
     Ok(json!(PartialReport::new(history, path, reason)?))
 }
 

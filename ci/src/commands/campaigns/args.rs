@@ -1,6 +1,7 @@
 //! The flags of the commands that start nodes. Every platform shows them in its help.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, Args, ValueEnum};
 use tribunal_nemesis::netns::is_inside;
@@ -16,11 +17,11 @@ use tribunal_workload::Sizes;
 /// A campaign as it is asked for, and where its runs are kept.
 #[derive(Args, Debug)]
 pub struct CampaignArgs {
-    /// The system to run: a name from `tribunal list systems`, a system.toml, or a Compose file
+    /// A name from `tribunal list systems`, a system.toml or its folder, a Compose file, or a campaign file
     pub system: Option<String>,
     #[command(flatten)]
     pub options: UserOptions,
-    /// Read the campaign from a file; flags override it
+    /// Read options and scenarios from this campaign file; flags and SYSTEM override it
     #[arg(long, value_name = "FILE")]
     pub campaign: Option<PathBuf>,
     /// Folder for the results of runs
@@ -31,7 +32,7 @@ pub struct CampaignArgs {
 /// `tribunal run`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "`run maelstrom` also takes --program, --topology, --latency and Maelstrom's own flags; see docs/maelstrom.md"
+    after_help = "`run maelstrom` also takes --program, --topology, --latency and Maelstrom's own flags; see docs/reference/third-party.md"
 )]
 pub struct RunArgs {
     #[command(flatten)]
@@ -172,13 +173,13 @@ pub struct ReplayArgs {
 pub struct ShrinkArgs {
     /// The folder of a run that failed
     pub run: PathBuf,
-    /// Folder for the run of the smallest campaign [default: the folder that holds RUN]
+    /// Folder for the smallest failing run [default: the folder that holds RUN]
     #[arg(long, short, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Run each campaign at most N times; a failure that occurs only sometimes needs more
+    /// Try each smaller test at most N times; a failure that occurs only sometimes needs more
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = in_range(1..=1000_u32))]
     pub tries: u32,
-    /// Time after which the search stops with the smallest campaign so far
+    /// Time after which the search stops with the smallest test so far
     #[arg(long, value_name = "TIME", default_value = "15m")]
     pub time_limit: Time,
 }
@@ -194,10 +195,23 @@ impl CampaignArgs {
         if self.system.is_none() && self.campaign.is_none() && flags.test.len() == 1 {
             flags.system = flags.test.pop();
         }
-        match &self.campaign {
-            Some(file) => Ok(flags.override_file(UserOptions::read(file)?)),
-            None => Ok(flags),
+
+        let Some(file) = self.campaign_file() else {
+            return Ok(flags);
+        };
+        if self.campaign.is_none() {
+            // The file stands in the place of the system.
+            flags.system = None;
         }
+        Ok(flags.override_file(UserOptions::read(file)?))
+    }
+
+    /// The file after `--campaign`, or the one that stands in the place of the system.
+    pub fn campaign_file(&self) -> Option<&Path> {
+        let named = self.system.as_deref().map(Path::new);
+        self.campaign
+            .as_deref()
+            .or_else(|| named.filter(|path| is_campaign_file(path)))
     }
 
     pub fn campaign(&self) -> anyhow::Result<Plan> {
@@ -213,4 +227,15 @@ impl CampaignArgs {
         }
         Plan::resolve(&options)
     }
+}
+
+/// Manifests are TOML files too, but have neither of these keys. Any other file is read as a manifest,
+/// which reports its mistakes.
+fn is_campaign_file(path: &Path) -> bool {
+    if path.extension().is_none_or(|ending| ending != "toml") {
+        return false;
+    }
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let keys: toml::Table = text.parse().unwrap_or_default();
+    keys.contains_key("system") || keys.contains_key("scenario")
 }

@@ -74,7 +74,7 @@ pub fn down(args: DownArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
 fn show_verdict(verdict: Conclusion, saved: &SavedReport, run: &Path) -> String {
     let mut lines = Vec::from_iter(saved.explain());
     lines.push(format!("verdict: {}", verdict.word()));
-    lines.push(format!("page:    {}", run.join(REPORT).display()));
+    lines.push(format!("report:  {}", run.join(REPORT).display()));
     lines.join("\n")
 }
 

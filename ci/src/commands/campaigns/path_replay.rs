@@ -118,6 +118,6 @@ fn show(answer: &CliOutput<PathReplay>, page: &Path) -> String {
     let (kinds, page) = (output::joined(kinds, ", "), page.display());
     format!(
         "{system}: {summary}\nOf {sent} messages, {arrived} arrived: {kinds}\n\n\
-         verdict: {verdict}\npage:    {page}\nagain:   {again}"
+         verdict: {verdict}\nreport:  {page}\nagain:   {again}"
     )
 }

@@ -26,7 +26,7 @@ use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
-    if let Some(file) = &args.common.campaign {
+    if let Some(file) = args.common.campaign_file() {
         single::print_system_folder(&plan);
         if plan.faults.scenario_file.is_some() && plan.faults.playlist.is_none() {
             eprintln!(

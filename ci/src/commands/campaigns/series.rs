@@ -364,7 +364,7 @@ impl RunSeries {
     pub fn show(&self) -> String {
         let (summary, page) = (self.summary.display(), self.page.display());
         let (shown, next) = (self.what.show(), self.what.shrink_hint());
-        format!("{shown}\n\nsummary: {summary}\npage:    {page}{next}")
+        format!("{shown}\n\nsummary: {summary}\nreport:  {page}{next}")
     }
 }
 

@@ -63,12 +63,12 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     let from = resolve_link(&args.run);
     let latest = out.join(LATEST);
     let latest = latest.exists().then(|| resolve_link(&latest));
-    let says = "ending with the smallest campaign so far";
+    let says = "ending with the smallest test so far";
     let (interrupt, _runtime) = Interrupt::listen_blocking(says)?;
     let limit = args.time_limit;
     eprintln!("{}: the check {target} failed; {before}", from.display());
     eprintln!(
-        "looking for a short script that fails soon, for at most {limit}; Ctrl-C keeps the smallest so far"
+        "looking for a short scenario that fails soon, for at most {limit}; Ctrl-C keeps the smallest so far"
     );
     let mut runs = ShrinkRunner {
         out,
@@ -354,7 +354,7 @@ impl ShrinkRunner {
                 test: found
                     .is_test
                     .then(|| SuiteAdvice::new(&test, &file, tally, time_to_pass)),
-                again: format!("{} run --campaign {}", program::name(), shell_path(&file)),
+                again: format!("{} run {}", program::name(), shell_path(&file)),
                 before,
                 after: PlanSize::of(&test, tally.time_to_fail()),
                 tried: self.count,

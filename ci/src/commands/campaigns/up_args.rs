@@ -16,7 +16,7 @@ use tribunal_terminal::units::{Time, in_range};
 /// `tribunal up`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "With --format json, it prints one line when the system is up, and one with the verdict; see docs/up.md"
+    after_help = "With --format json, it prints one line when the system is up, and one with the verdict; see docs/reference/faults.md"
 )]
 pub struct UpArgs {
     /// The system to start: a Compose file, a system.toml, or a name from `tribunal list systems`

@@ -18,8 +18,9 @@ use crate::commands::simulate::show::judged_line;
 /// The pairs that a summary names, about three lines of them.
 const PAIRS_SHOWN_MAX: usize = 8;
 
-/// What no search of a cluster judges; `docs/coverage.md` says why.
-const ALWAYS_EXEMPT: &str = "nodes while they wait for a disk; livelocks, except in seeds";
+/// What no search of a cluster checks; `docs/reference/model-checking.md` says why.
+const ALWAYS_EXEMPT: &str =
+    "any node while it waits for its disk; livelocks, which only simulations find";
 
 const EXEMPT_IN_SETS: &str = "No Stuck State, with any number of duplicates: not while nobody waits and an old message has an effect";
 
@@ -54,7 +55,7 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
                 results
                     .omissions
                     .unsearched
-                    .map(|it| ("unsearched", it.to_owned())),
+                    .map(|it| ("not checked", it.to_owned())),
             );
             return rows;
         }
@@ -67,7 +68,7 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
             .map(|run| ("pairs", pairs_text(&run.pairs, detail))),
     );
     if report.profiles.len() > 1 {
-        rows.push(("scripted", scripted_text(results)));
+        rows.push(("prefixes", scripted_text(results)));
         rows.extend(widest_text(results).map(|text| ("widest", text)));
     }
     rows.extend(bounds_reached(results).map(|names| ("bounds", format!("reached: {names}"))));
@@ -76,7 +77,10 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     let mut exempt = [exempt_texts(results), exempt_seeds(results, detail)].concat();
     // Only the models of clusters have reductions.
     if !omissions.reductions.is_empty() {
-        rows.push(("reductions", joined(omissions.reductions.iter(), ", ")));
+        // They lose no behaviour, so a summary can do without them.
+        if detail == Detail::Full {
+            rows.push(("reductions", joined(omissions.reductions.iter(), ", ")));
+        }
         exempt.push(ALWAYS_EXEMPT.to_owned());
     }
     if omissions.reductions.contains("copies") {
@@ -85,9 +89,9 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     rows.extend(
         omissions
             .unsearched
-            .map(|parts| ("unsearched", parts.to_owned())),
+            .map(|parts| ("not checked", parts.to_owned())),
     );
-    rows.extend(under_heading("exempt", exempt));
+    rows.extend(under_heading("skipped", exempt));
     rows
 }
 
@@ -101,10 +105,13 @@ fn under_heading(heading: &'static str, texts: Vec<String>) -> impl Iterator<Ite
 pub fn generated_counts(run: &GeneratedRun) -> String {
     let mut text = format!("{} complete", with_commas(run.whole));
     if run.atomic > 0 {
-        text += &format!(" ({} atomic)", with_commas(run.atomic));
+        text += &format!(" ({} with instant disk writes)", with_commas(run.atomic));
     }
     if run.searches > run.whole {
-        text += &format!(", {} cut", with_commas(run.searches - run.whole));
+        text += &format!(
+            ", {} too large to finish",
+            with_commas(run.searches - run.whole)
+        );
     }
     text
 }
@@ -112,13 +119,17 @@ pub fn generated_counts(run: &GeneratedRun) -> String {
 fn generated_text(run: &GeneratedRun) -> String {
     let time = HumanTime(Duration::from_secs_f64(run.seconds));
     let states = with_commas(run.whole_states);
-    format!("{}; {states} states in {time}", generated_counts(run))
+    format!(
+        "{states} more states in {time}; searches: {}",
+        generated_counts(run)
+    )
 }
 
 fn pairs_text(pairs: &PairCoverage, detail: Detail) -> String {
     let (met, features) = (pairs.met, pairs.features.len());
     let all = met + pairs.never_met.len();
-    let mut text = format!("{met} of {all} pairs of {features} features met");
+    let mut text =
+        format!("{met} of {all} pairs of {features} events and settings occurred together");
     if detail == Detail::Full {
         text += &format!(" ({})", pairs.features.join(", "));
     }
@@ -137,7 +148,7 @@ fn pairs_text(pairs: &PairCoverage, detail: Detail) -> String {
         apart.push(format!("and {more} more"));
     }
     if !apart.is_empty() {
-        text += &format!("; never met: {}", apart.join(", "));
+        text += &format!("; never together: {}", apart.join(", "));
     }
     text
 }
@@ -147,10 +158,10 @@ fn scripted_text(results: &CheckResults<'_>) -> String {
     let written = searches.filter(|search| search.from.is_some()).count();
     match &results.generated {
         Some(run) => format!(
-            "{written} written and {} generated searches began after a script",
+            "{written} predefined and {} generated searches began after a prefix",
             with_commas(run.scripted)
         ),
-        None => format!("{written} of the searches began after a script"),
+        None => format!("{written} of the searches began after a prefix"),
     }
 }
 
@@ -227,7 +238,7 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
         let names = joined(alike.iter().map(|exemption| exemption.property), ", ");
         let exemption = &alike[0];
         let [judged, states] = [exemption.judged, exemption.states].map(with_commas);
-        let mut text = format!("{names}: judged in {judged} of {states} states");
+        let mut text = format!("{names}: checked in {judged} of {states} states");
         match &exemption.reason {
             Some(reason) if judged == states => text = format!("{names}: {reason}"),
             Some(reason) => text += &format!("; {reason}"),
@@ -258,11 +269,11 @@ fn exempt_seeds(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
     if let Some(least) = least.filter(|count| count.judged < count.seeds) {
         let [judged, seeds] = [least.judged, least.seeds].map(with_commas);
         texts.push(format!(
-            "properties of progress: judged in {judged} or more of {seeds} seeds"
+            "properties of progress: checked in {judged} or more of {seeds} simulations"
         ));
     }
     if !never.is_empty() {
-        texts.push(format!("in no seed: {never}"));
+        texts.push(format!("in no simulation: {never}"));
     }
     texts
 }

@@ -219,7 +219,7 @@ impl Frontier {
     fn conditions(&self, search: &CompleteSearch) -> Vec<String> {
         let mut texts = Vec::new();
         if search.host == Granularity::Atomic {
-            texts.push("atomic persists".to_owned());
+            texts.push("instant disk writes".to_owned());
         }
         if search.has_few_messages() {
             texts.push(self.count_text(Limit::InFlight, search.bounds.get(Limit::InFlight)));
@@ -356,8 +356,8 @@ mod tests {
         let hit = [Limit::Operations, Limit::Crashes, Limit::Duplicates];
         expect![[r#"
             3 nodes: every state with 1 write and 1 crash
-            3 nodes, atomic persists: every state with 2 writes and 2 timeouts, or 1 write and 2 crashes
-            3 nodes, atomic persists, 2 messages in flight: every state with 3 writes and 2 timeouts
+            3 nodes, instant disk writes: every state with 2 writes and 2 timeouts, or 1 write and 2 crashes
+            3 nodes, instant disk writes, 2 messages in flight: every state with 3 writes and 2 timeouts
             no complete search had 4 writes, 3 crashes or 1 duplicated message"#]]
         .assert_eq(&frontier.lines(&hit, Detail::Summary).join("\n"));
     }

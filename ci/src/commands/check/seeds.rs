@@ -88,7 +88,7 @@ impl<'a> CheckSeeds<'a> {
         }
 
         self.next += self.args.salt % SALTS * SEEDS_OF_A_SALT;
-        self.run(ENDLESS_SEEDS, Some(limit), "further seeds")
+        self.run(ENDLESS_SEEDS, Some(limit), "further simulations")
     }
 
     /// Runs this part's share of the next seeds.
@@ -106,7 +106,8 @@ impl<'a> CheckSeeds<'a> {
             let mut run = simulate::for_check(self.args, seeds, limit, stage, &self.findings)?;
             // Its own words count only its own seeds, and may compare them with the endless ones.
             if let Some(Verdict::Unknown(_)) = run.objection() {
-                run.report.verdict = Verdict::Unknown("the seeds were interrupted".to_owned());
+                run.report.verdict =
+                    Verdict::Unknown("the simulations were interrupted".to_owned());
             }
             self.runs.push(run);
         }
@@ -147,7 +148,7 @@ impl<'a> CheckSeeds<'a> {
         let mut counts = self.judged().into_iter();
         let count = counts.find(|it| it.name == JudgedSeeds::WHOLE_HISTORY)?;
         Some(format!(
-            "{} of the seeds had too many open operations to judge their whole history",
+            "{} of the simulations had too many open operations to check their whole history",
             count.seeds - count.judged
         ))
     }

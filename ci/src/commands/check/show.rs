@@ -250,7 +250,7 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
     let mut covered = coverage_text(results);
     if seeds.count() > 0 {
         let count = with_commas(seeds.count());
-        covered += &format!(", and {count} seeds of larger clusters");
+        covered += &format!(", and {count} simulations of larger clusters");
     }
     text += &footer(
         results.verdict(),
@@ -290,7 +290,8 @@ fn failed_seed_text(
     let of_searches: Vec<&PropertyReport> = results.report.violated().collect();
     let mut text: String = of_searches.iter().map(|it| path_text(it)).collect();
     if of_searches.is_empty() {
-        text += "No search that ran refuted it, but a simulation of larger clusters did.\n\n";
+        text +=
+            "No search that ran found this violation, but a simulation of larger clusters did.\n\n";
     } else {
         let repeat = &results.repeat;
         text += &format!("again:   {repeat}\n\nA simulation has found another violation.\n\n");
@@ -414,7 +415,7 @@ fn title(results: &CheckResults<'_>) -> String {
         title += &format!(", seeded bug {bug}");
     }
     if report.host == Granularity::Atomic {
-        title += ", atomic persists";
+        title += ", instant disk writes";
     }
     if results.is_all_generated {
         let count = results.generated.as_ref().map_or(0, |run| run.searches);
@@ -574,7 +575,7 @@ pub(crate) fn path_text(property: &PropertyReport) -> String {
             format!("the shortest counterexample within the bounds of its search, {steps} steps:\n")
         }
         (true, scripted) if scripted < steps => format!(
-            "a counterexample, {steps} steps ({scripted} scripted, then as few as possible):\n"
+            "a counterexample, {steps} steps ({scripted} of the prefix, then as few as possible):\n"
         ),
         _ => format!("a counterexample, {steps} steps:\n"),
     };

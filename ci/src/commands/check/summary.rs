@@ -34,13 +34,13 @@ pub fn to_text(results: &CheckResults<'_>) -> String {
     }
     if seeds.count() > 0 {
         let (count, time) = (with_commas(seeds.count()), HumanTime(seeds.time()));
-        rows.push(("seeds", format!("{count} in {time}")));
+        rows.push(("simulations", format!("{count} in {time}")));
     }
     rows.extend(properties_text(report, PropertyKind::Always).map(|text| ("properties", text)));
     rows.extend(properties_text(report, PropertyKind::Sometimes).map(|text| ("goals", text)));
     rows.extend(covered::rows(results, Detail::Summary));
     let details = match &results.frontier {
-        Some(_) => "--verbose lists each of these, and what was exempt from a property",
+        Some(_) => "--verbose lists each of these, and where a property was skipped",
         None => "--verbose lists each of these",
     };
     rows.push(("details", details.to_owned()));
@@ -53,7 +53,7 @@ pub fn rows_text(rows: &[Row]) -> String {
     }
     let lines = rows
         .iter()
-        .map(|(name, text)| format!(" {name:<10}  {text}"));
+        .map(|(name, text)| format!(" {name:<11}  {text}"));
     joined(lines, "\n") + "\n\n"
 }
 

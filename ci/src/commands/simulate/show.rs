@@ -99,14 +99,14 @@ fn judged_json(count: &JudgedSeeds) -> Value {
     })
 }
 
-/// For each property of progress, a line such as "NAME: judged in 7 of 9 seeds; not …".
+/// For each property of progress, a line such as "NAME: checked in 7 of 9 seeds; not …".
 fn judged_lines(report: &Report) -> Vec<String> {
     report.judged().iter().map(judged_line).collect()
 }
 
 pub fn judged_line(count: &JudgedSeeds) -> String {
     let [judged, seeds] = [count.judged, count.seeds].map(with_commas);
-    let line = format!("{}: judged in {judged} of {seeds} seeds", count.name);
+    let line = format!("{}: checked in {judged} of {seeds} seeds", count.name);
     match &count.exemption {
         Some(exemption) => format!("{line}; not {exemption}"),
         None => line,
@@ -190,7 +190,7 @@ fn figure_rows(report: &Report) -> Builder {
         let slowest = HumanTime(Duration::from_micros(counts.healed_slowest));
         row("recovery", format!("served again within {slowest}"));
     }
-    row("digest", format!("{:016x}", report.digest));
+    row("hash of steps", format!("{:016x}", report.digest));
     rows
 }
 

@@ -120,7 +120,7 @@ pub fn summary(items: &[EntryResult], page: Option<&Path>, time: Duration) -> St
         }
     }
     let (table, smallest) = (bug_table::table(items), bug_table::smallest_runs(items));
-    let page = page.map(|page| format!("page: {}", page.display()));
+    let page = page.map(|page| format!("report: {}", page.display()));
     let parts = [Some(text), table, smallest, page];
     joined(parts.into_iter().flatten(), "\n\n")
 }

@@ -165,7 +165,7 @@ mod tests {
             failure: failure.map(str::to_owned),
         };
         let after = json!({ "faults": 1, "nodes": 3, "seconds": 1.5 });
-        let again = "tribunal run --campaign runs/raft-0009-seed1/campaign.toml";
+        let again = "tribunal run runs/raft-0009-seed1/campaign.toml";
         let shrunk = json!({ "after": after, "fails": 4, "runs": 5, "again": again });
         let run = Path::new("runs/raft-0002-seed1");
         for (output, said, cell) in [

@@ -76,7 +76,7 @@ pub struct VerifyArgs {
     pub engine: Option<String>,
     #[command(flatten)]
     pub meanings: input::MeaningArgs,
-    /// Give up on a file after this time, for each reading of it and for each check [default: 5m]
+    /// Give up on a file after this time, for each interpretation of it and for each check [default: 5m]
     #[arg(long = "check-timeout", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
     /// Give up on a file if reading or checking it takes more memory than this [default: 4GiB]

@@ -89,7 +89,7 @@ pub fn write(
 ) -> anyhow::Result<()> {
     let proof = judged
         .proof()
-        .context("only a refuted history has a page")?;
+        .context("only an invalid history has an HTML report")?;
     let info = page_info(case, reading);
     let page = HistoryPage::of_headline(excerpt, proof, diagnosis, reading.nil, info);
     let mut page = page.map_err(read_error)?;

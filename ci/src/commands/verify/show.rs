@@ -42,7 +42,7 @@ fn pages(files: &[FileReport]) -> String {
     // A violation beyond the contract refutes nothing, but it still has a page.
     let is_drawn = |file: &&FileReport| file.verdict == Conclusion::Invalid || file.page.is_some();
     let line = |file: &FileReport| match &file.page {
-        Some(page) => format!("page:    {}\n", page.display()),
+        Some(page) => format!("report:  {}\n", page.display()),
         None if file.checker == detection::NAME => {
             let why = "its report.html shows whom the nodes suspected";
             format!("no HTML report of {}: {why}\n", file.file.display())
@@ -62,7 +62,7 @@ fn pages(files: &[FileReport]) -> String {
     };
     let lines = files.iter().filter(is_drawn).map(line);
     let text = lines.reduce(|text, line| text + &line);
-    text.unwrap_or("page:    none, because nothing was refuted\n".to_owned())
+    text.unwrap_or("report:  none, because there is no violation\n".to_owned())
 }
 
 fn rows(files: &[FileReport], detail: Detail) -> String {

@@ -203,7 +203,7 @@ fn hanging_indent(line: &str, width: usize) -> usize {
 /// Whether a line is a command to copy, which must stay whole.
 fn is_command(line: &str) -> bool {
     const LABELS: [&str; 8] = [
-        "again:", "explore:", "go on:", "next:", "page:", "picture:", "run:", "try it:",
+        "again:", "explore:", "go on:", "next:", "picture:", "report:", "run:", "try it:",
     ];
     let line = line.trim_start();
     let begins = |with: &str| line.starts_with(with);

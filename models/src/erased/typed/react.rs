@@ -277,7 +277,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             }
             AnyInput::Link(peer, true) => format!("the start of its session with {peer}"),
             AnyInput::Link(peer, false) => format!("the end of its session with {peer}"),
-            AnyInput::Persist(_) => "the end of a persist".to_owned(),
+            AnyInput::Persist(_) => "the end of a disk write".to_owned(),
             AnyInput::Crash(_) | AnyInput::Damage(_) => "its restart".to_owned(),
             AnyInput::Tick => "a tick".to_owned(),
         });

@@ -154,7 +154,7 @@ impl Symmetry {
             && twins.all(|(renaming, image)| label(renaming.of(id), image) == label(id, node));
         if !are_alike {
             // No thread may use these images as those of a node.
-            self.refute(|| format!("the timers or the persists of {id} depend on names"));
+            self.refute(|| format!("the timers or the disk writes of {id} depend on names"));
         }
         self.images_of_node(id).learn(node, images) && are_alike
     }

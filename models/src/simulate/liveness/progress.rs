@@ -81,7 +81,7 @@ fn no_progress(phase: &SimPhase, core: &[NodeId]) -> Stall {
     let count = |kind: ActionKind| phase.counts.actions[kind as usize];
     let why = format!(
         "{} are up and connected and the others are down, but no operation is answered within \
-         {:?} of virtual time, while {} timers expire, {} messages arrive and {} persists \
+         {:?} of virtual time, while {} timers expire, {} messages arrive and {} disk writes \
          complete{}",
         names_of(core),
         time_limit(phase),

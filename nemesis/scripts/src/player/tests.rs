@@ -201,11 +201,11 @@ async fn a_failover_needs_another_leader() {
         ),
         (
             "pause follower --for 1s; await failover",
-            "0s pause n2; step 2: the leader n3 is not away, and no node took its role; to wait for writes alone, write `await service`",
+            "0s pause n2; step 2: the leader n3 can still be reached, and no node took its role; to wait for writes alone, write `await service`",
         ),
         (
             "kill n1; await failover",
-            "0s kill n1; 6s heal n1; step 2: the leader n3 is not away, and no node took its role; to wait for writes alone, write `await service`",
+            "0s kill n1; 6s heal n1; step 2: the leader n3 can still be reached, and no node took its role; to wait for writes alone, write `await service`",
         ),
     ])
     .await;

@@ -116,7 +116,8 @@ impl<S: Stage> Round<'_, S> {
 
     /// If the leader is not away, only another leader shows a failover.
     async fn await_other_leader(&mut self, wait: &Wait, away: &[Node]) -> Result<(), Miss> {
-        let why = "no node is away, and no leader is known from before the fault";
+        let why =
+            "no node is down, paused or cut off, and no leader is known from before the fault";
         let former = self.former_leader.ok_or(Miss::Goal(why.to_owned()))?;
 
         // A slow or restarted leader may take long to lose its role. One that has lost a follower keeps it.
@@ -133,7 +134,7 @@ impl<S: Stage> Round<'_, S> {
         else {
             let name = node_name(former);
             return Err(Miss::Goal(format!(
-                "the leader {name} is not away, and no node took its role; to wait for writes alone, write `await service`"
+                "the leader {name} can still be reached, and no node took its role; to wait for writes alone, write `await service`"
             )));
         };
         self.leader = Some(leader);

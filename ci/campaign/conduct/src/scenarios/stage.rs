@@ -190,7 +190,7 @@ impl Stage for LiveStage<'_> {
         } else if is_installed && report.fault == FaultKind::Clock {
             Miss::NotApplicable("needs a node that reads its clock")
         } else if is_installed && (report.fault.is_on_clients() || is_between_services) {
-            Miss::NotApplicable("needs an edge in use")
+            Miss::NotApplicable("needs traffic between two services")
         } else {
             Miss::Goal(format!("a {} had no effect", report.fault))
         }

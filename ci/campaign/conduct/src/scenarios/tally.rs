@@ -279,7 +279,7 @@ mod tests {
         );
         tally.add(
             "connections",
-            Err(Miss::NotApplicable("needs an edge in use")),
+            Err(Miss::NotApplicable("needs traffic between two services")),
         );
 
         let course = Course {
@@ -291,7 +291,7 @@ mod tests {
         assert_eq!(
             summarize(&reports),
             "crash 2×; only in part: crash (needs a longer --time); not tried: crash-at-call (--faults \
-             power-loss), connections (needs an edge in use), clock-jump (--faults clock)"
+             power-loss), connections (needs traffic between two services), clock-jump (--faults clock)"
         );
         assert_eq!(
             describe_unreached(&reports).unwrap(),

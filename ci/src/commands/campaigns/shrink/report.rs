@@ -99,8 +99,10 @@ impl SuiteAdvice {
 
         // A copy finds its system only within a checkout.
         let mut command = vec!["run".to_owned()];
-        command.extend(plan.system.path_outside_checkout());
-        command.extend(["--campaign".to_owned(), format!("{name}.toml")]);
+        if let Some(system) = plan.system.path_outside_checkout() {
+            command.extend([system, "--campaign".to_owned()]);
+        }
+        command.push(format!("{name}.toml"));
         let command = toml::Value::from(command);
 
         let mut entry = format!("[[entry]]\nname = \"{name}\"\ncommand = {command}");

@@ -297,7 +297,7 @@ fn a_healed_core_that_gets_nothing_done_is_a_violation_with_its_path() {
         let steps = crashes.iter();
         steps.filter(|step| step.action.contains(what)).count()
     };
-    let (silenced, written) = (count("crashes"), count("oldest persist"));
+    let (silenced, written) = (count("crashes"), count("oldest disk write"));
     assert!(
         (2..=3).contains(&silenced),
         "each of the core: {crashes:#?}"
