@@ -1,6 +1,6 @@
 """Counters, locks, ids and logs, for the workloads `counter`, `lock`, `unique-ids` and `log`.
 
-It replaces server.py of `tribunal adapter new`; see docs/system-reference.md, "Workloads".
+It replaces server.py of `tribunal adapter new`; see docs/reference/drivers-and-models.md, "Workloads".
 
 n1 keeps the data, in memory and in a file; the other nodes ask it. A request is a line of JSON,
 [operation, key, value]; between nodes also with the client, because a lock belongs to its client.

@@ -1,4 +1,8 @@
 //! The runs with which `replay` tries to bring a failure back. They end at the first violation.
+//!
+//! The likeliest suspect gets 20 rounds: more if they take less than 20 s, and fewer if they take more
+//! than 2 minutes. Up to two other suspects follow. A second run then plays all scenarios of the failed
+//! run on new nodes, for about a minute.
 
 use std::time::Duration;
 

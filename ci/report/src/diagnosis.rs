@@ -14,6 +14,9 @@
 //! | `jobs` | the faults that a job has met |
 //! | `lists` | the appends of transactions that were lost or applied twice |
 //! | `objects`, `contradictions` | the sentences about other objects, and about transactions |
+//!
+//! The checker decides the verdict, and the diagnosis only classifies the keys that the checker has
+//! refuted. The one exception is `durability`, which has its own verdict under a weaker model.
 
 #[cfg(test)]
 mod causes_tests;

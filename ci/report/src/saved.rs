@@ -3,6 +3,9 @@
 //!
 //! A report may come from any command, and from an earlier version. So every field is optional, and
 //! one that has another shape counts as missing.
+//!
+//! Tribunal does not parse its own sentences. Reasons and anomalies are types, and are put into words
+//! last. Code that needs a fact from a saved report gets a field here.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,7 @@
 //! The fields of a witness that reports and pages use, whichever checker wrote it.
+//!
+//! A counterexample leaves the checker as JSON. It is read by its fixed JSON names, never by its
+//! sentences.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,7 @@
 //! Exit codes and error messages.
+//!
+//! A harness failure is not a verdict. Tribunal's own mistakes end with exit code 255, and those of a
+//! user's model or checker with 254.
 
 use std::fmt;
 use std::io;

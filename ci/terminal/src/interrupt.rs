@@ -1,4 +1,6 @@
 //! Ends work early, on Ctrl-C or at a deadline. A second Ctrl-C ends the program.
+//!
+//! The deadline of `--for` ends work in the same way as Ctrl-C. Work that was ended early is never valid.
 
 #[cfg_attr(unix, path = "interrupt/unix.rs")]
 #[cfg_attr(windows, path = "interrupt/windows.rs")]

@@ -1,4 +1,7 @@
 //! Output to stdout: text for the terminal, or exactly one JSON object.
+//!
+//! Text from outside is printed, never executed. Every message and report passes through this module,
+//! which escapes control characters. Raw output to files is not escaped.
 
 mod pretty;
 mod screen;

@@ -8,6 +8,11 @@
 //! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |
 //! | [`side_services`] | the containers that nothing waits for |
 //! | `lifetimes` | whether a node without a probe is ready |
+//!
+//! Every system is a list of services here (`SystemPlan::services`), and `[node]` or a built-in system
+//! is a list of one. A rule about several services asks `SystemInfo::is_composed`. The spelling of a
+//! manifest still decides its names, its networks, and whether random faults may overlap within a
+//! service.
 
 mod fixed_ports;
 mod lifetimes;

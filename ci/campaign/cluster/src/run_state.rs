@@ -1,4 +1,7 @@
 //! The shared state of a run, and how its clients perform and record operations.
+//!
+//! A request is recorded before its first byte leaves, and a response after its last byte has arrived.
+//! Otherwise an error of the recorder could look like an error of the system.
 
 use std::collections::BTreeSet;
 use std::io;

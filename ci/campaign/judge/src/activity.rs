@@ -1,4 +1,11 @@
 //! Checks that enough happened for a run to mean something. Its verdict is never invalid.
+//!
+//! Each requested kind of fault must take effect at least once, with these exceptions:
+//!
+//! - A series needs each kind in only one of its runs, and `--faults all` needs only one kind.
+//! - A default kind is not needed if it has nothing to hit, or if it was never tried and another
+//!   fault took effect.
+//! - A fault whose trigger point did not come leaves the verdict alone, unless a scenario requires it.
 
 use tribunal_nemesis::{FaultKind, FaultReport, node_name};
 use tribunal_plan::Plan;

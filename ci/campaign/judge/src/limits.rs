@@ -1,5 +1,10 @@
 //! Names the limit that a verdict rests on, with the key that raises it. A circuit breaker or a lease may
 //! outlast any default.
+//!
+//! A verdict rests on what the run observed, or on what the user declared. The names of services and
+//! tests, and the words of errors and logs, may only choose a hint. Two texts do count: a runtime's
+//! exact report of a crash, and `timed out` from a driver that has waited. `tests/wording.rs` changes
+//! the words, and expects the same verdicts.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,8 @@
 //!
 //! They prove nothing if the machine did not give the nodes and the harness that time. Their verdict
 //! is then unknown, and their evidence stays. A wrong answer is a violation on any machine.
+//!
+//! `Check::invalid` asks every violation for the time that it waited, so no checker can bypass this rule.
 
 use std::ops::Range;
 use std::time::Instant;

@@ -68,128 +68,128 @@ macro_rules! doubt {
 pub const RULES: &[Rule] = &[
     // The system did not serve.
     invalid(
-        "the other nodes do not serve while a minority is down",
+        "the remaining nodes do not serve while a minority is down",
         Finding::Outage(Outage::WithoutMinority),
         &[NotHealed, Overload, Control, Contract],
     ),
     invalid(
-        "a restarted node neither gets ready nor makes progress",
+        "a restarted node hangs: it is not ready, and it makes no progress",
         Finding::Outage(Outage::HungNode),
         &[Damage, Reconfigured, Overload, Contract],
     ),
     invalid(
-        "a node is not ready in the end, or keeps exiting",
+        "a node is not ready after the last heal, or it keeps exiting",
         Finding::Outage(Outage::UnreadyNode),
         &[NotHealed, Overload, Contract],
     ),
     invalid(
-        "no node serves, for longer than the limit",
+        "the whole cluster is down for longer than the recovery limit",
         Finding::Outage(Outage::Total),
         &[NotHealed, CameBack, Damage, Overload, Control, Contract],
     ),
     invalid(
-        "one node serves no read, for longer than the limit",
+        "reads fail at one node for longer than the recovery limit",
         Finding::Outage(Outage::ReadsAtNode),
         &[NotHealed, Damage, Overload, Control, Contract],
     ),
     invalid(
-        "writes, or one kind of operation, fail for longer than the limit",
+        "writes, or one operation such as `cas`, fail for longer than the recovery limit",
         Finding::Outage(Outage::Operation),
         &[NotHealed, Damage, Reconfigured, Overload, Control, Contract],
     ),
     unknown(
-        "the same for an operation of your own, or one that often failed before the faults",
+        "one operation fails for longer than the recovery limit, but it is one of your own operations, or it often failed before the first fault",
         Finding::Outage(Outage::DoubtfulOperation),
     ),
     // It did something wrong.
     invalid(
-        "your test fails, or times out",
+        "your test command fails or times out",
         Finding::EvidenceOf(&[TESTS]),
         &[Overload, Control, Contract],
     ),
     invalid(
-        "the output of a command is not what its `expect` says",
+        "the output of a scenario's command does not match its `expect`",
         Finding::EvidenceOf(&[EXPECT]),
         &[Overload, Contract],
     ),
     invalid(
-        "a node exits or panics by itself",
+        "a node exits or panics unexpectedly",
         Finding::EvidenceOf(&["crash"]),
         &[Contract],
     ),
     invalid(
-        "a forbidden line, a failed assertion, or lines that contradict each other",
+        "a node logs a forbidden line, an assertion fails, or two log lines contradict each other",
         Finding::EvidenceOf(&[LOG, ASSERTIONS, INVARIANTS]),
         &[Contract],
     ),
     invalid(
-        "a node does not follow its state machine",
+        "a node's trace differs from the steps of its state machine",
         Finding::EvidenceOf(&["trace"]),
         &[Contract],
     ),
     invalid(
-        "your checker refutes the history",
+        "your own checker rejects the history",
         Finding::EvidenceOf(&[OWN_CHECK]),
         &[Contract],
     ),
     invalid(
-        "replicas differ, or one does not catch up",
+        "replicas hold different data, or a replica does not catch up after the last heal",
         Finding::EvidenceOf(&[DIGEST]),
         &[Overload, Contract],
     ),
     invalid(
-        "a transaction stays open, a detector is wrong, or too few operations succeed",
+        "a transaction stays open, a failure detector is wrong, or fewer operations succeed than `--availability` requires",
         Finding::EvidenceOf(&["termination", "detection", "availability"]),
         &[Overload, Contract],
     ),
     invalid(
-        "the workload's checker refutes the history",
+        "the workload's checker finds a violation in the history",
         Finding::AnyEvidence,
         &[Overload, Contract],
     ),
     // Nobody can tell.
     unknown(
-        "a checker gives up, has nothing to check, or contradicts the check during the run",
+        "a checker runs out of time or memory, has nothing to check, or disagrees with the live check",
         doubt!(CheckerGaveUp | NothingToCheck | CheckerContradiction),
     ),
     unknown(
-        "a response, a log or the output of an SDK cannot be read",
+        "Tribunal cannot read a driver's response, a log, or the output of an Antithesis SDK",
         doubt!(UnreadableAnswer | UnreadOutput),
     ),
     unknown(
-        "a node is killed from outside, may have ended on purpose, or may only quote a panic",
+        "another program or the kernel kills a node, a container exits with 0 after a fault, or a log line may only quote a panic",
         doubt!(KilledFromOutside | NodeEnded(_) | NodePanicked),
     ),
     unknown(
-        "replicas or open transactions cannot be compared",
+        "replicas cannot be compared, or a node does not report its open transactions",
         doubt!(ReplicasApart | NoAnswer),
     ),
     unknown(
-        "a replica does not gain on the others in `await catch-up`",
+        "a lagging replica does not gain on the others during the step `await catch-up`",
         doubt!(ReplicaBehind),
     ),
     unknown(
-        "the cluster never serves, its nodes flood each other, or the run is cut short",
+        "the cluster never serves, its nodes flood each other with messages, or the run is interrupted",
         doubt!(NeverServed | Flood | Interrupted),
     ),
     unknown(
-        "a fault is not healed, or a wait after a round fails and nothing later confirms why",
+        "a fault cannot be healed, or the system misses a check after a round and no later check confirms a violation",
         doubt!(FailureKind::NotHealed | NoRecovery),
     ),
     unknown(
-        "final reads stay open, a write is never read, or a backlog is still shrinking",
+        "the final reads do not finish, an acknowledged write is never read, or a backlog of work is still shrinking",
         doubt!(UnfinishedFinalReads | UnreadWrites | Backlog),
     ),
     unknown(
-        "a step is not reached, or a kind of fault or operation never takes effect",
+        "a required step of a scenario is not reached, or a kind of fault or operation never takes effect",
         doubt!(UnreachedStep | FaultWithoutEffect(_) | OperationWithoutEffect(_)),
     ),
     unknown(
-        "nothing succeeds under a fault, a node only fails, or the cluster is mostly down",
+        "no operation succeeds during any fault, a node returns only errors, or the cluster is down most of the time",
         doubt!(NoSuccessUnderFaults | NodeOnlyFails | LongDowntime | UnexplainedOutage),
     ),
     unknown(
-        "your test contacts no node, or has no result under a fault or after the heal",
+        "your test command contacts no node, has no result during any fault, or has no result after the last heal",
         doubt!(NoContact | NoTestUnderFaults | NoTestAfterHeal),
     ),
 ];

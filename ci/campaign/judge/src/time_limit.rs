@@ -1,4 +1,7 @@
 //! Ends the checkers when the time of `--for` is up, and keeps what they have seen.
+//!
+//! `--for` is a bound. Its deadline ends the work as Ctrl-C does, and stops the checkers a little
+//! later. Work that was ended early is never valid.
 
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;

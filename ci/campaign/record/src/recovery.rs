@@ -11,6 +11,9 @@
 //! It sees only requests, responses and faults, so it cannot know who has chosen the faults. Where nodes
 //! refused a kind before the first fault, as followers and shards do, roles may move. There each node must
 //! respond, and one must serve.
+//!
+//! So the same rule holds between rounds, in a timed schedule, while a minority is down, in the final
+//! reads and in the control run. A node is compared with its behaviour before the first fault.
 
 mod account;
 mod debt;

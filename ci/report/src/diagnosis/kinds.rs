@@ -1,4 +1,5 @@
-//! Sorts the wrong reads of registers into kinds of anomaly. `docs/counterexamples.md` defines them.
+//! Sorts the wrong reads of registers into kinds of anomaly. `docs/reference/verdicts.md` defines
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,6 +7,20 @@
 //! | an old write was applied again | no request to write the old value was open any more |
 //! | a failed write took effect | no write of the old value failed in the meantime |
 //! | the write was lost | a later read returns it |
+//!
+//! A write counts as lost only if the old value has no other source: no write of that value was
+//! pending, or failed, since the missing write began. One of these must also rule out a replica that
+//! is behind:
+//!
+//! - The last reads lack the write at every node that still serves, at least a second after the write
+//!   and after any fault. If other nodes have stopped serving, one of the readers leads, or has
+//!   acknowledged a write since.
+//! - A cas succeeded on the old value, and plain reads miss writes too.
+//! - No missing write ever reappeared, and after a fault this one was missing at the leader or at all
+//!   nodes.
+//! - No missing write ever reappeared, and two of three signs hold: this write was missing at all
+//!   nodes; a node that had returned it lacked it later; every node missed some write, and at least
+//!   three writes were missed.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The lines of JSON that are exchanged with a model. `docs/model-reference.md` describes them.
+//! The lines of JSON that are exchanged with a model. `docs/reference/drivers-and-models.md`
+//! describes them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;

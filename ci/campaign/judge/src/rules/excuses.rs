@@ -32,28 +32,28 @@ impl Excuse {
                 "a node has crashed, or a fault could not be healed",
             ],
             Excuse::CameBack => [
-                "came back",
-                "the system served again once the load had ended",
+                "late recovery",
+                "the system missed the recovery limit under load, but served again after the clients had stopped",
             ],
             Excuse::Damage => [
                 "damage",
-                "a fault has failed a node's calls or corrupted its files, so it may need its operator. Failing reads are excused only in that round",
+                "a fault made a node's system calls fail or corrupted its files, so the node may need an operator. For failing reads, the fault must be in the same round",
             ],
             Excuse::Reconfigured => [
-                "reconfigured",
-                "the same for an upgrade, a request to the cluster, or a fault of your own",
+                "reconfiguration",
+                "the run injected an upgrade, a request such as a membership change, or a fault of your own, so a node may need an operator",
             ],
             Excuse::Overload => [
                 "overload",
-                "the violation is only a missed deadline, and the host was overloaded then",
+                "the violation is only a missed deadline, and the host was overloaded at that time",
             ],
             Excuse::Control => [
-                "control",
-                "the same clients also fail on a fresh system without faults",
+                "control run",
+                "the run's clients also fail on new nodes without any fault",
             ],
             Excuse::Contract => [
                 "contract",
-                "a fault went beyond what the system claims to survive",
+                "the run injected a fault that the system does not claim to survive",
             ],
         }
     }
