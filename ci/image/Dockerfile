@@ -1,6 +1,6 @@
 # Tribunal with all that it needs for a Compose file. Build it in a folder that has the wheel, as ci/release leaves it:
 #   docker build --tag tribunal target/dist
-# docs/install.md has the command that runs it.
+# docs/reference/platforms.md has the command that runs it.
 
 # Debian 13 is the first with version 2 of Compose.
 ARG BASE=debian:trixie-slim
