@@ -1,4 +1,6 @@
 //! Verdicts, and the witnesses and reports that several checkers share.
+//!
+//! A check that gives up is unknown, never valid.
 
 use std::collections::BTreeSet;
 use std::fmt;

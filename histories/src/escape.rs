@@ -1,5 +1,7 @@
 //! Makes untrusted text safe for terminals and shells. File names, values, names of clients and
 //! logs can contain anything.
+//!
+//! Such text is printed, never executed. Commands that users are meant to paste are quoted here.
 
 use std::borrow::Cow;
 use std::ffi::OsStr;

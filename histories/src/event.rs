@@ -3,6 +3,9 @@
 //! The format is JSON Lines. Line 1 is the [`Header`]. Every other line is an [`Event`], whose
 //! fields have the same meaning as in Jepsen. The order of the lines counts; times are only for
 //! information.
+//!
+//! `fail` means that an operation never takes effect. Anything less certain is `info`, and may still take
+//! effect until the end of the history.
 
 use serde::{Deserialize, Serialize};
 

@@ -8,6 +8,8 @@
 //!
 //! Each number has one spelling, so `1.50` equals `1.5`, and `3.0` is the whole number 3. Whole
 //! numbers are exact, and a fraction is the nearest number of 64 bits.
+//!
+//! Parse all JSON that contains values with `from_json`, so that a number stays a number.
 
 use std::borrow::Cow;
 

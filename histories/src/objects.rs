@@ -1,4 +1,7 @@
 //! The operations of each object: their standard names, common alternatives, and signatures.
+//!
+//! This is the only table of what an operation takes and returns. Readers of files and drivers use it to
+//! decide whether a history has the argument or the response.
 
 use std::sync::LazyLock;
 

@@ -1,7 +1,7 @@
 //! Where an operation stands in its file, and how the file spells it.
 //!
 //! Events are sorted and renumbered, and their times get one unit. A counterexample is read next to the
-//! file, so it needs the file's own words.
+//! file, so every event keeps its origin, and a report shows the file's own lines, clients and times.
 
 mod columns;
 mod files;

@@ -4,6 +4,7 @@
 //! kernel before it returns, and the client sends its request only after that. The client calls
 //! [`Recorder::complete`] when it has the whole reply, and the completion gets its index then. One
 //! lock covers the index, the clock and the write, so lines, indices and times have the same order.
+//! Otherwise an error of the recorder could look like an error of the system.
 //!
 //! Each line is written at once. If the harness is killed, no recorded line is lost; a power loss
 //! can lose some, but it ends the run anyway. Buffering is not needed, because the kernel

@@ -30,6 +30,9 @@
 //! | [`recorded`] | the verdict of a run, from its folder |
 //! | [`trace`] | the actions of nodes, compared with their machine |
 //! | [`progress`] | progress and Ctrl-C |
+//!
+//! This is one pipeline. The flags become a typed `Reading` once, and the answers to a file's questions are
+//! types too. One loop checks all candidate readings, and only one of them is diagnosed.
 
 mod args;
 mod candidates;

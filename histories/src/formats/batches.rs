@@ -3,6 +3,14 @@
 //! The first batch decides what the fields mean. Each later one must lead to the same [`Decisions`].
 //! If it does not, or if a record needs the whole file, as a retry does, the file is not packed. It is
 //! then read whole, so batches never change an event. In this module, `None` means just that.
+//!
+//! So a long history of registers is never whole in memory, unless it is a log with:
+//!
+//! - later records that change the meaning of the first batch, such as a plain value among `[key value]` pairs;
+//! - retries under one id, repeated lines, expiring keys, or lists or encoded responses as values;
+//! - times without dates, missing starts, or a client whose time jumps back;
+//! - one line for each call, and also faults;
+//! - a field that may be a condition, and that the `sample` has missed.
 
 mod pending;
 mod sample;

@@ -3,6 +3,9 @@
 //! A field is harmless if its values show that it only describes an operation: it is the same for
 //! each operation, client or key, it is an id, or it follows a clock. Any other field leads to
 //! [`questions`], and so does one that is named like one of the [`options`].
+//!
+//! A duration such as `rtt` is harmless too, and so is a field of a Jepsen history that appears only on
+//! completions, such as `:retries`.
 
 mod options;
 mod questions;

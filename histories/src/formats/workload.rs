@@ -1,5 +1,18 @@
 //! Guesses the kind of object from the names and values of the operations, for files that do not
 //! name it.
+//!
+//! | operations | object |
+//! |---|---|
+//! | lists of micro-operations | transactions |
+//! | `read`, `write`, `cas` | a register |
+//! | `get`, `put`, `append` with a key | a key-value store |
+//! | transfers | a bank |
+//! | `RLock`, `RUnlock`, `Lock`, `Unlock` | a readers-writer lock |
+//! | `set` or `write` with `incr`, `getAndAdd` or `swap` | an `rmw-register` |
+//! | `generate` | unique ids |
+//! | `send`, `poll` with offsets | a log |
+//! | `deposit`, `withdraw`, `balance` | a counter for each account |
+//! | `acquire`, `release` | a lock; a semaphore with `--initial N` or a field `semaphore` |
 
 mod jepsen;
 

@@ -1,4 +1,13 @@
 //! Finds the files that form one history, such as one file for each client.
+//!
+//! | the files | are checked |
+//! |---|---|
+//! | have different clients that use the same keys at the same time | as one history |
+//! | overlap in time, but name no clients, or have the same clients and dates | both ways; asks if they differ |
+//! | follow each other, with different clients | one by one; asks if only their union is valid |
+//! | have no key in common, or have the same clients in separate tests | one by one |
+//!
+//! The first 2,000 records of each file decide, or all of a file that is earlier than another.
 
 use std::path::{Path, PathBuf};
 

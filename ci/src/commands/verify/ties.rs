@@ -4,6 +4,8 @@
 //! linearizability takes that guess back by itself. For any other, only *valid* is a verdict in the guess, and
 //! only *invalid* in the proved order. If they disagree, every possible order is tried, as long as these are
 //! few.
+//!
+//! So a log with equal times is read at least twice, unless it is valid in the first order that is tried.
 
 use std::time::Duration;
 

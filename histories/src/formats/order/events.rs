@@ -2,6 +2,13 @@
 //!
 //! The order of its lines is real if it has Jepsen's `:index`, if it has no times, or if its user says so.
 //! Any other log may have been buffered, joined or sorted, so its times decide.
+//!
+//! The user is asked for `--order` if the verdict depends on one of these:
+//!
+//! - Only the order of lines with equal times shows a violation.
+//! - Only the times show one, and the clients' lines are interleaved. Their clocks may differ.
+//! - The time of one client jumps back.
+//! - An `index` runs through logs that seem to be joined.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 

@@ -1,6 +1,10 @@
 //! Answers in another notation than the values that were written, such as base64.
 //!
 //! A single read that returns a value as it was written shows that the notation is the same.
+//!
+//! The known notations are JSON within a string, a line break at the end, Python's `b'blue'`, base64,
+//! hexadecimal digits, lists of bytes, and objects to which the server has added fields. In a Jepsen
+//! history, only reads of registers are decoded.
 
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;

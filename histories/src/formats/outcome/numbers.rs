@@ -3,6 +3,9 @@
 //! One answer does not show its meaning: 4 may be the new value of a counter, or repeat the amount.
 //! All answers of a file together show it. If they do not, they count as a field `F.answer`, and the
 //! user can have them checked with `--field F.answer=result`.
+//!
+//! If all responses of additions repeat the amount, or all are 200, they only acknowledge the operation.
+//! So do those of deletes, if all are `true` or HTTP status codes.
 
 use std::collections::BTreeSet;
 

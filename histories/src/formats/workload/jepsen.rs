@@ -1,4 +1,8 @@
 //! Workloads of Jepsen's suites and of Maelstrom that have their own way to write operations.
+//!
+//! For example, `echo` has its response in a field of that name, a `broadcast` counts as an `add`, and a
+//! lock's response may name the holder. A bank's read may be a list that begins with account 0. With
+//! `[key transaction]`, each key has its own registers.
 
 use super::{are_lock_calls, clients_mut, operation_names};
 use crate::{Event, History, Kind, Value, synonyms};
