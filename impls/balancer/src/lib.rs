@@ -5,6 +5,10 @@
 //! back ends share. A request without an answer is sent again with the same ticket, so that it is
 //! executed only once.
 //!
+//! It is for comparing policies, and for seeing why a retry needs an idempotency key, which is what a
+//! ticket is. It is no proxy for other servers. More back ends give no more throughput, because every
+//! request goes through one replicated log.
+//!
 //! # Start here
 //!
 //! [`Balancer`] is the protocol, and [`system`] has its model and its server. This example checks
@@ -23,6 +27,28 @@
 //! assert_eq!(report.verdict, Verdict::Valid);
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
+//!
+//! # Policies
+//!
+//! | `--set policy=` | chooses the next back end |
+//! |---|---|
+//! | 0 | at random; a check has too few requests to test whether that is fair |
+//! | 1 | by round robin |
+//! | 2 | by weighted round robin, as nginx does; n1 has the setting `weight`, and all others 1 |
+//! | 3 | by the fewest open requests |
+//! | 4 | by consistent hashing (Karger et al., "Consistent Hashing and Random Trees", 1997) |
+//!
+//! A front end suspects a back end that misses several heartbeats. It passes the unanswered requests
+//! of that back end to others, and sends it no more until it hears from it again. A request that is
+//! only slow goes to the next back end. Under consistent hashing, it goes to the same one again.
+//!
+//! The report of a run has each back end's share of the requests, retries included. `served` in a
+//! node's status is its count since its start.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every healed node suspects
+//! the nodes that are cut off. With a `patience` of 2 or more, it must trust the others again.
 
 mod bugs;
 mod exactly_once;

@@ -7,7 +7,11 @@
 //! | [`Accrual`] | is silent for longer than is likely, given its earlier silences (Hayashibara et al., SRDS 2004) |
 //! | [`Observer`] | its single observer, or a node that it observes, no longer hears; suspicions spread and are refuted (after SWIM: Das, Gupta and Motivala, DSN 2002) |
 //!
-//! Nothing is durable: a restarted node begins again.
+//! They are for comparing timeouts, and for seeing what partial synchrony can promise. They are no
+//! membership service: the set of nodes is fixed, and two nodes may disagree for a while.
+//!
+//! Nothing is durable: a restarted node begins again. So `--host` has no effect, and the fault
+//! `crash-at` fires only after a message or a response.
 //!
 //! # Start here
 //!
@@ -39,6 +43,15 @@
 //! Both make an eventually perfect detector, ◇P. If the bounds hold from the start, and the
 //! timeouts are long enough for them, accuracy is not only eventual: *strong accuracy*.
 //!
+//! With too short a timeout, a detector suspects healthy nodes:
+//!
+//! ```sh
+//! tribunal check heartbeat --nodes 2 --set delay=2                  # invalid
+//! tribunal check heartbeat --nodes 2 --set delay=2 --set timeout=4  # valid; minutes with three nodes
+//! ```
+//!
+//! [`model`] explains the settings for time. None of the seeded bugs is a published mistake.
+//!
 //! # Embedding one
 //!
 //! [`Pulse`], of which [`Heartbeat`] and [`Accrual`] are two kinds, is a plain value that another
@@ -46,6 +59,11 @@
 //! own timer expires, and [`Pulse::suspects`] for the result. It needs a clock. A machine without
 //! one embeds an [`ActivityTracker`], whose timeout is a timer of that machine. The leaders of Raft and Zab
 //! do so, to step down when no quorum is heard.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every running node suspects
+//! the nodes that have stopped.
 
 mod accrual;
 mod bugs;

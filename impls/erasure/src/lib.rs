@@ -7,6 +7,10 @@
 //! has damaged, and these are repaired. Heartbeats list the versions that a node knows, page by page,
 //! so a node also learns of writes that it has missed.
 //!
+//! It shows how coded storage stays linearizable through failures and repairs. It is no object store:
+//! all pieces stay in memory, clients cannot delete a key, and every change of the nodes rewrites all
+//! values.
+//!
 //! # Start here
 //!
 //! [`Erasure`] is the protocol, and [`system`] has its model and its server. This example checks
@@ -24,6 +28,37 @@
 //! assert_eq!(report.verdict, Verdict::Valid);
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
+//!
+//! # Guarantees
+//!
+//! A text has `n` pieces, one on each node, and any `n - m` of them restore it. `m` is the setting
+//! `parity`. With 0, 1 or 2, the store resembles RAID 0, 5 or 6.
+//!
+//! The others exclude a node that is unreachable for `patience` heartbeats, which is two seconds by
+//! default, and rewrite its pieces. They exclude only one node at a time, and at least two stay,
+//! unless there are only two. So two nodes of five may be missing only if they fail one after the
+//! other. Otherwise, the cluster stops until one returns. A value that was written meanwhile has no
+//! spare piece until an excluded node is back and has been repaired.
+//!
+//! A node that misses a write in a shorter absence gets its piece too. Each heartbeat lists the
+//! versions of 256 values, so a pass through a million values takes three minutes.
+//!
+//! # Damaged disks
+//!
+//! At its start, a node verifies the checksums of its pieces, and has damaged ones rebuilt. Up to
+//! ⌈m / 2⌉ disks can be damaged at the same time.
+//!
+//! ```sh
+//! tribunal check erasure --profile damaged                    # every state with two damaged disks
+//! tribunal run erasure --faults kill,damage
+//! tribunal run erasure --faults damage --bug trusts-its-disk  # stale and broken reads
+//! ```
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every storage node has its
+//! piece of the newest version that is on any disk, if all nodes are healed. The search
+//! `left-behind` checks this from every state.
 
 mod bugs;
 pub mod code;

@@ -6,6 +6,10 @@
 //! before its name: an append stores a chunk, and then adds it to the list of the file. The node
 //! that wrote a chunk frees it once no file has it.
 //!
+//! It has folders and append-only files, and shows how a replicated log and coded storage make up one
+//! system. It cannot be mounted, keeps all data in memory, and has no permissions and no writes in the
+//! middle of a file. `tribunal files` is its client.
+//!
 //! # Start here
 //!
 //! [`Files`] is the protocol, and [`system`] has its model and its server. This example checks
@@ -24,6 +28,36 @@
 //! assert_eq!(report.verdict, Verdict::Valid);
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
+//!
+//! # Guarantees
+//!
+//! An append returns the offset at which the new text begins, as in Ghemawat et al., "The Google File
+//! System" (2003). A read can fail if its file is deleted meanwhile. A folder cannot be moved into
+//! itself.
+//!
+//! A chunk is freed when its file is deleted or its append fails. After a crash, the node that wrote
+//! a chunk frees it if no file has it. That needs the node to return, and to be one of the `keepers`.
+//! A freed chunk leaves a few bytes on each node.
+//!
+//! To stay small, most searches keep the log and the chunks on one node. `simulate` and `run` use the
+//! whole system.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that the disks have the chunks of
+//! all files and no others, if all nodes are healed.
+//!
+//! # Trying it
+//!
+//! ```sh
+//! tribunal run files --time 1s --faults none --leave-running
+//! tribunal files put notes.txt notes --at ADDRESS
+//! ```
+//!
+//! To see the replication, kill a node and read the file from another one.
+//! `pgrep -af 'tribunal node files'` lists the nodes, and a killed one is not restarted. Wait some
+//! seconds before you kill a second node, so that the others can exclude the first and rebuild its
+//! data.
 
 mod bugs;
 pub mod namespace;

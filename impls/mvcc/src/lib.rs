@@ -10,6 +10,9 @@
 //! A restarted node does not know how old its copy is. So it sends all transactions through the log,
 //! until the first has come back.
 //!
+//! It shows what snapshot isolation allows (Berenson et al., "A Critique of ANSI SQL Isolation
+//! Levels", 1995), with short transactions on numbers and lists.
+//!
 //! # Start here
 //!
 //! [`Mvcc`] is the protocol, and [`system`] has its model and its server. This example checks
@@ -28,6 +31,44 @@
 //! assert_eq!(report.verdict, Verdict::Valid);
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
+//!
+//! # Guarantees
+//!
+//! The store is not serializable: it allows write skew.
+//!
+//! A read-only transaction does not wait for other nodes, so it may miss a recent commit on another
+//! node. It never misses one that its own node has reported.
+//!
+//! A transaction is aborted if its snapshot has been vacuumed. By default, that takes 100 to 200 later
+//! commits; see the setting `keep`.
+//!
+//! # Requests
+//!
+//! `{"type": "txn", "txn": [["w", 1, 7], ["r", 2, null]]}` is a whole transaction, and commits at once.
+//! To choose the writes after the reads, send these bodies to one node instead. `run mvcc` sends every
+//! second transaction in this way.
+//!
+//! | request | response |
+//! |---|---|
+//! | `{"type": "begin"}` | `"transaction": "1c0000002a"`, the name for the requests below |
+//! | `{"type": "read", "transaction": "1c0000002a", "key": 1}` | `"value": 7`, from the snapshot and the transaction's own writes |
+//! | `{"type": "write", "transaction": "1c0000002a", "key": 1, "value": 8}` | empty; other transactions see the write only after the commit |
+//! | `{"type": "txn", "transaction": "1c0000002a", "txn": [["append", 2, 5], ["r", 2, null]]}` | `"seen": [null, [5]]` |
+//! | `{"type": "commit", "transaction": "1c0000002a"}` | empty, or the error 30 if another transaction has written one of its keys first |
+//! | `{"type": "rollback", "transaction": "1c0000002a"}` | empty |
+//!
+//! The error 30 always ends the transaction. An operation also gets it if it does not fit its key,
+//! such as an `append` to a number.
+//!
+//! An open transaction lives in its node's memory, so a restart rolls it back. It can have 1,024
+//! writes. A node keeps 1,024 open transactions, and then rolls back the oldest. A request with a name
+//! that is not open gets the error 11. Such a `commit` gets 13 instead, because an earlier `commit`
+//! may have succeeded. Only a read tells whether it did.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that no healed node has a version
+//! that a vacuum should have deleted.
 
 mod bugs;
 mod open;

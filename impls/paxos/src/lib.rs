@@ -4,6 +4,9 @@
 //! PMS §n; van Renesse & Altınbüken, "Paxos Made Moderately Complex" (2015), PMMC §n, for many
 //! slots; Howard, Malkhi & Spiegelman, "Flexible Paxos" (2016), for its quorums.
 //!
+//! Client sessions make a repeated command take effect once. The replicated object is a store of
+//! numbers in memory, and the members cannot change.
+//!
 //! Every node is proposer, acceptor and learner. Every step requests at most one persist, before
 //! all other outputs.
 //!
@@ -36,6 +39,68 @@
 //! assert_eq!(report.verdict, Verdict::Valid);
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
+//!
+//! # Quorums
+//!
+//! Every quorum of phase 1 (promise) must intersect every quorum of phase 2 (accept), or the command
+//! refuses to start.
+//!
+//! ```sh
+//! tribunal check paxos --set phase1=1                     # phase 1 needs 1 node of 3, phase 2 all
+//! tribunal run paxos --set quorums=counts:4,2             # phase 1 needs 4 nodes of 5, phase 2 needs 2
+//! tribunal run paxos --nodes 6 --set quorums=grid:3       # in 3 columns: a row, then a column
+//! tribunal run paxos --set quorums=weights:3,1,1,1,1:4,4  # n1 counts as 3 nodes; each phase needs 4
+//! ```
+//!
+//! # Leases
+//!
+//! By default, a read takes a slot, just as a write does. With `--set lease-ms=300`, a real leader
+//! holds a lease and answers reads by itself. Leases use each node's monotonic clock, which must not
+//! gain more than 1% on another.
+//!
+//! - A leader keeps its role while its lease holds, even if a node returns with a higher ballot.
+//!   Commands in flight then have an unknown outcome.
+//! - A restarted node waits out the longest lease that it ever granted, even if `lease-ms` is shorter
+//!   now.
+//! - A leader that has not heard from a quorum of phase 2 for an election timeout stops renewing its
+//!   lease, and steps down when it ends. With `check-quorum=0`, it renews the lease with any node
+//!   that it reaches, which can block all others.
+//!
+//! In this search, n1 starts with a lease, and a clock gains at most one tick:
+//!
+//! ```sh
+//! tribunal check paxos --prefix leased --set lease=3 --elections 1 --ticks 4 \
+//!     --operations 1 --reads 1 --crashes 0
+//! ```
+//!
+//! It is valid, also with `--set skew=60`, which starts each clock 60 ticks ahead of the previous
+//! one. With `--drift 2`, a clock may gain two ticks, and the search is invalid.
+//!
+//! # The model
+//!
+//! `tribunal list properties paxos` prints the properties, and `tribunal list profiles paxos` the
+//! predefined searches with their bounds. No bound or setting changes these differences:
+//!
+//! | in the model | on servers |
+//! |---|---|
+//! | one key | any number of keys |
+//! | a lagging node gets 2 values in a message | it gets up to 4,096, within about 128 KiB |
+//! | sessions are open from the start, and never run out | clients open them, and a node keeps 4,096 |
+//! | the queue of requests that wait for a slot never fills | it takes 4,096 |
+//! | quorums are numbers of nodes | they can also be grids and weights |
+//!
+//! The four properties that end in *Are True* compare what a node believes with the disks of the
+//! others. A false belief would end a search before a seeded bug does its harm. So with most seeded
+//! bugs, they are checked only with `--property`.
+//!
+//! Every search checks progress. *Catching Up* skips states in which no node leads the highest
+//! ballot, and *A Majority Goes On* needs a stopped node. *Termination* skips no state, and implies
+//! *Nothing Is Left Behind*, which is therefore checked only with `--property`.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every healed member has
+//! caught up with the leader. With `check-quorum`, no node that is cut off may still lead.
 
 mod acceptor;
 mod ballot;

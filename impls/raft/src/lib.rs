@@ -4,6 +4,10 @@
 //! version, 2014), cited here as §n, and Ongaro's dissertation "Consensus: Bridging Theory and
 //! Practice" (2014), cited as diss. §n.
 //!
+//! It has linearizable reads and snapshots. Client sessions make a repeated command take effect
+//! once. The dissertation is the source for single-server membership changes, leadership transfers,
+//! pre-votes, and reads without a log entry. The replicated object is a store of numbers in memory.
+//!
 //! Every step requests at most one persist, before all other outputs. So a decision is either
 //! durable as a whole, or not at all.
 //!
@@ -32,6 +36,33 @@
 //! assert_eq!(report.verdict, Verdict::Valid);
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
+//!
+//! # The model
+//!
+//! `tribunal list properties raft` prints the properties, and `tribunal list profiles raft` the
+//! predefined searches with their bounds. The system `raft-election` is the same code without
+//! clients, so its check covers more elections, and *Termination*.
+//!
+//! The model differs from a server in these ways:
+//!
+//! - Every search has one key, and its client sessions never run out.
+//! - Servers have `pre-vote` and `check-quorum` on, and so do the generated searches. Most predefined
+//!   searches leave them off, because each multiplies the number of states.
+//! - A real leader refuses a membership change that needs a silent node. The model does so only with
+//!   `count-silence`.
+//!
+//! The properties that end in *Are True* compare what a node believes with the disks of the others.
+//! A false belief would end a search before a seeded bug does its harm. So with most seeded bugs,
+//! they are checked only with `--property`. With a bug of safety, so is liveness. The exceptions are
+//! `refusal-confirms-read-round`, `restarted-leaver-never-stands` and `learner-ahead-of-voters`: a
+//! stale read and two deadlocks that this Raft had up to 0.4.0. Only generated searches and
+//! simulations find these three.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every healed member has
+//! caught up with the leader. With `check-quorum`, no node that is cut off may still lead. The
+//! search `left-behind` checks this from every state, with all nodes healed.
 
 mod bugs;
 mod clients;

@@ -1,6 +1,14 @@
 //! Gray and Lamport's models of transaction commit ("Consensus on Transaction Commit", 2006, §2 and
 //! §3), translated from their TLA+ modules. The published numbers of states test the search.
 //!
+//! The systems `tla-tcommit` and `tla-two-phase` are the modules TCommit and TwoPhase. Their nodes are
+//! the resource managers, and `--nodes` is the only bound.
+//!
+//! ```sh
+//! tribunal check tla-two-phase --nodes 5                   # 8,832 states
+//! tribunal check tla-two-phase --nodes 5 --set symmetry=1  # 314 states
+//! ```
+//!
 //! # Start here
 //!
 //! [`tcommit()`] and [`two_phase()`] return the models. This example checks three resource managers:

@@ -49,6 +49,40 @@
 //!
 //! Messages before the decision are sent only once. If one is lost, the coordinator aborts the
 //! transaction after a timeout.
+//!
+//! # It blocks
+//!
+//! The store is not fault-tolerant: each key is on one node only. A node is *in doubt* if it has
+//! voted yes and does not know the decision. It is *blocked* if the coordinator has stopped, and all
+//! other running nodes that wrote in the transaction are in doubt too. The default check must reach
+//! such a state, and `--property non-blocking` shows the shortest path to one.
+//!
+//! Transactions have to end only once all failures are repaired (the property *AC5*). So a simulation
+//! ends with all nodes running and connected. A new transaction must then commit, and its client
+//! tries again after an abort.
+//!
+//! # The model
+//!
+//! `tribunal list properties two-phase` prints the properties, and `tribunal list profiles two-phase`
+//! the predefined searches with their bounds. These bounds allow two concurrent transactions:
+//!
+//! ```sh
+//! tribunal check two-phase --operations 2 --halts 0 --crashes 0 --timers 1
+//! ```
+//!
+//! The model leaves these things out:
+//!
+//! - In a search, transactions use at most three keys: two lists and a number.
+//! - A retry is a new transaction, so no client repeats one that may have committed. Use
+//!   `--operations` for more attempts.
+//! - The search `three` checks only safety. All others check liveness too.
+//! - With `--bug`, *Counted Replies Are True*, *Participants Know The Truth* and *Commits Outlast
+//!   Doubt* are checked only with `--property`, so that the counterexample shows the harm.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every node has ended and
+//! forgotten every transaction.
 
 mod bugs;
 mod coordinator;

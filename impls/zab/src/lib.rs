@@ -4,6 +4,12 @@
 //! (DSN 2011), cited here as DSN §n, and Medeiros, "ZooKeeper's atomic broadcast protocol: theory
 //! and practice" (2012).
 //!
+//! It has elections, synchronization, snapshots, and observers, which receive transactions but
+//! never vote. It is not ZooKeeper: its object is a store of numbers, without a tree, watches or
+//! ephemeral nodes, and its members cannot change.
+//!
+//! Every step requests at most one persist, before all other outputs.
+//!
 //! ```text
 //!            settled      promises       NEWLEADER        quorum of acks
 //!   Looking --------> Discovery ----> Synchronization ----------------> Broadcast
@@ -57,7 +63,52 @@
 //! all followers that were sent the history, not only to those that have acknowledged it; duplicate
 //! proposals are ignored; and COMMIT-LD contains the leader's last committed zxid.
 //!
-//! Every step requests at most one persist, before all other outputs.
+//! # Partial partitions
+//!
+//! With four or more voters, a connected majority may elect no leader while another node reaches
+//! only a part of it. Say that n1, n2 and n3 are connected, and n4 has the best vote but reaches only
+//! n3. Then n3 passes that vote on, and all three choose n4. But n4 sees no quorum, and never leads.
+//! Each round ends like that, until n4 is cut off completely or the links heal. No data is lost.
+//!
+//! The published election has this limit too. In ZooKeeper's [`lookForLeader`][election], a node
+//! adopts and forwards every better vote, and settles once a quorum agrees. It never asks whether it
+//! can reach the candidate.
+//!
+//! [election]: https://github.com/apache/zookeeper/blob/081c2a03b87313a677ef0fac56b5d5f0636f223f/zookeeper-server/src/main/java/org/apache/zookeeper/server/quorum/FastLeaderElection.java
+//!
+//! # The model
+//!
+//! `tribunal list properties zab` prints the properties, and `tribunal list profiles zab` the
+//! predefined searches with their bounds.
+//!
+//! A search starts with an established leader, because the first election has more states than
+//! everything after it. `--prefix start` includes that election. An election can go on forever, so
+//! the setting `rounds` bounds it. The system `zab-election` is the same code without clients, until
+//! a leader is established. Its check covers more elections, and *Termination*.
+//!
+//! The model leaves these things out:
+//!
+//! - All clients use one key. Their sessions are open from the start, and never expire.
+//! - A message has two transactions or two parts of a snapshot, where a server has 512 (the settings
+//!   `batch` and `chunk`).
+//! - The voters never change, and a quorum is a majority of them.
+//! - The search `whole` checks only safety. All others check liveness too.
+//! - In a search, a node that stops breaks its sessions. Only simulations have nodes that stay silent
+//!   forever. Without `check-quorum` a leader would wait for them, so such a simulation ends with all
+//!   nodes healed.
+//! - With `counter-max`, leaders step down by design, so simulations do not check *A Healthy Leader
+//!   Stays*.
+//! - Generated searches have `check-quorum` and `settle-late`, as servers do. The wait of
+//!   `settle-late` ends in the search `failover` and in simulations, but not together with every
+//!   other feature.
+//! - With `--bug`, the properties that begin with *Counted* are checked only with `--property`, so
+//!   that the counterexample shows the harm. With a bug of safety, so is liveness.
+//!
+//! # After the faults
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every healed member has
+//! caught up with the leader. With `check-quorum`, no node that is cut off may still lead. A search
+//! checks stronger properties, and this one only with `--property`.
 
 mod broadcast;
 mod bugs;

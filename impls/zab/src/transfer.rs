@@ -16,6 +16,13 @@
 //!
 //! Proposals of the meantime are part of a later window, because NEWLEADER comes only at the
 //! present end of the history.
+//!
+//! On a server, about 1 MB is in flight, and the follower acknowledges about every 64 kB. So the link
+//! must carry that much within an election timeout. The leader goes on with its clients' writes.
+//!
+//! A compaction, a timeout or a broken session starts the transfer again. So the leader postpones its
+//! next automatic compaction, until the history has grown by the length of the snapshot. With a large
+//! store, it waits for four times the snapshot's weight.
 
 use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid};
 use tribunal_machine::later_bugs::LaterBug;

@@ -4,6 +4,9 @@
 //! So the search notes each dropped message with the state of its receiver, and each step of a node.
 //! Afterwards, every state that the receiver could reach from there gets the message. If none reacts,
 //! keeping the message would have added no behaviour: its first effect would be in such a state.
+//!
+//! If one reacts, the search is repeated with all messages. A search that is paused and resumed
+//! verifies each stretch by itself.
 
 use parking_lot::Mutex;
 use rustc_hash::{FxHashMap, FxHashSet};

@@ -85,7 +85,7 @@ pub struct Omissions {
     pub unsearched: Option<&'static str>,
     /// The [`crate::ModelSystem::weaknesses`] that a search of all properties has not judged.
     pub on_request: BTreeSet<&'static str>,
-    /// The reductions that apply to the system, by their names in `docs/coverage.md`.
+    /// The reductions that apply to the system, by their names in `docs/reference/model-checking.md`.
     pub reductions: BTreeSet<&'static str>,
     /// The reason why a large search could not use symmetry.
     pub asymmetry: Option<String>,

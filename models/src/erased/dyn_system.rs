@@ -3,6 +3,8 @@
 //! The model, its searches and its simulations are compiled once and remember results by number.
 //! They call these traits only to compute a new step or to judge a new state. `typed` implements
 //! the traits for every [`ModelSystem`].
+//!
+//! Keep generic code small: the compiler copies it for each protocol, which slows down every build.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -9,6 +9,41 @@
 //! searches for the pairs of features that have not met. [`Generator::go_on`] lifts the budget, and
 //! adds random mixes.
 //!
+//! # The rule
+//!
+//! - Each step is a *feature*. Atomic persists come first, and staged ones are a further step.
+//! - The price of a search is its expected number of states. Most published bugs need a few operations
+//!   and timeouts, and at most one fault. So a fault multiplies the price, and so does a third write
+//!   or a fourth timeout.
+//! - A written search gets one more election, timeout or crash, or the settings of real servers.
+//! - Each setting of a `Protocol` is tried at its least value, and at one above its default.
+//! - A search that was cut can find a violation, but counts for nothing else.
+//!
+//! # The budget
+//!
+//! The usual budget is 20 million states. Costly steps and recoveries count as several states, and
+//! written searches use up to three quarters of it.
+//!
+//! Most of the budget goes to the usual size of the cluster. Half of that goes to searches with few
+//! messages in flight, which get several events further. Smaller shares go to the other sizes that
+//! simulations have.
+//!
+//! # Systems with bases of their own
+//!
+//! `raft`, `paxos`, `zab` and `two-phase` have their own budgets and bases, such as two nodes with one
+//! election and the settings of real servers. They have many features, so pairs come before triples.
+//! Pairs that have not met within the budget get half of it more. Any [`crate::ModelSystem`] can choose
+//! all this, with `bases`, `features`, `shows`, `server_settings` and `GENERATED_STATES`.
+//!
+//! Two features *meet* if both have occurred on the path to one state of a complete generated search.
+//! A bound that allows a crash is not enough: the crash must happen. A pair that never met is
+//! reported, and does not change the verdict.
+//!
+//! A random mix has up to five features. If a check is sharded, the first part follows the rule, and
+//! each part has its own mixes.
+//!
+//! # Files
+//!
 //! | file | content |
 //! |---|---|
 //! | `ingredients.rs`, `derived.rs` | the bases and the features of a system |
@@ -19,7 +54,10 @@
 //! | `pairs.rs` | the features that have met |
 //! | `unlimited.rs` | any number of duplicates or crashes |
 //!
-//! Nothing depends on time or on the number of cores, if each search has one thread.
+//! One generator widens the check of every system, so coverage follows from a rule. All its limits are
+//! numbers of states. Nothing depends on time or on the number of cores, if each search has one
+//! thread, so a verdict repeats. Coverage is counted where it happens: a property that skips states
+//! gives its reason in [`crate::ModelSystem::exemption`].
 
 mod derived;
 mod directions;

@@ -6,6 +6,22 @@
 //! | `unlimited.rs` | the number of duplicates and crashes, and that of the copies of a message |
 //!
 //! The reductions that only skip actions are listed in [`crate::Reductions`].
+//!
+//! No reduction knows a seeded bug. A search verifies that the messages which it dropped were harmless
+//! (`checking/dead_audit.rs`), and that the nodes which it took for alike were so. The one exception
+//! is [`crate::ModelSystem::is_symmetric`]: that only n1 needs the first timeout is a promise of the
+//! system, which nothing verifies.
+//!
+//! Reports call the reductions by these names:
+//!
+//! | name | leaves out | because |
+//! |---|---|---|
+//! | losses | the loss of a message as a step | a message that never arrives represents a lost one |
+//! | dead messages | messages that the system declares harmless forever, such as a reply of an earlier term | the audit finds that no later state of the receiver reacts to them |
+//! | idle steps | deliveries, timeouts and crashes that change nothing | they only spend a budget |
+//! | harmless persists | the wait for a disk, if nothing leaves the node before it ends | a crash during that wait equals one before the step |
+//! | symmetry | states that differ only in the names of nodes | nodes that are alike do the same in them |
+//! | copies | the number of copies of a message, with any number of duplicates | one copy that stays allows whatever two do |
 
 pub(crate) mod symmetry;
 pub(crate) mod unlimited;

@@ -26,6 +26,17 @@
 //!
 //! The states of a search are never renamed, so its paths are ordinary ones.
 //!
+//! # When it is used
+//!
+//! Once a search has 50,000 states, it tries which nodes are alike. If some are, it begins again with
+//! symmetry. With three nodes, that leaves as little as a sixth of the states. It uses at most 24
+//! renamings, which are all those of four nodes. A protocol that breaks ties by the numbers of nodes
+//! is still checked in full, and for a user's protocol a note names the reaction that depends on names.
+//!
+//! These searches go without it: those with a checkpoint, breadth-first ones, those with membership
+//! changes or transfers, those that assume a time of arrival, generated ones that may have fewer than
+//! 200,000 states, and those of models without a cluster.
+//!
 //! | file | content |
 //! |---|---|
 //! | `renaming.rs` | permutations of the nodes |

@@ -3,6 +3,9 @@
 //! A crashed node is modelled as one that pauses first and crashes when it returns, since it would
 //! lose everything in between anyway. Messages to it are lost, while messages to a paused node
 //! wait.
+//!
+//! A node can crash between two messages of one step. Its connections break either at once or when it
+//! restarts.
 
 use std::collections::BTreeSet;
 

@@ -4,6 +4,10 @@
 //! can be much longer than the paths of a search, with more nodes, clients and faults.
 //! `step_judge.rs` says when each property is judged.
 //!
+//! A search and a simulation run the same steps and properties. A search keeps every state, so it
+//! copies what a step changes. A simulation changes one state in place (`world.rs`). In tests,
+//! `audit.rs` compares the two after every step.
+//!
 //! | file | content |
 //! |---|---|
 //! | `swarm.rs`, `features.rs` | the conditions that a seed draws |

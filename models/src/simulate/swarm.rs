@@ -4,6 +4,13 @@
 //! This is swarm testing (Groce et al., ISSTA 2012). A run that can do everything does a little of
 //! everything, and misses states that need much of one thing or none of another. So each seed
 //! leaves out most kinds of faults and overdoes others.
+//!
+//! - Unless a system has tuned its own searches, three seeds in ten are *small*: three nodes, a few
+//!   operations on one key at nearly the same time, and many lost and late messages.
+//! - Every hundredth seed is *long*, if the system allows it: about 200 operations, and no retries.
+//! - Seeds also try each setting of a `Protocol` at its least value, and at one above its default.
+//!   Seeds that borrow settings from the searches test recovery only with all nodes up.
+//! - Half of the seeds take their operations from a workload of `run`, and half from the model.
 
 use std::collections::BTreeSet;
 

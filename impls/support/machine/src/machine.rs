@@ -20,9 +20,56 @@
 //!
 //! # The model is never kinder than the server
 //!
-//! All that a machine can observe of its host is the same in a search, a simulation and a server, or
-//! harsher in the first two. `docs/hosts.md` has the list, and
-//! `impls/support/systems/tests/hosts/` compares the three.
+//! A machine runs on three *hosts*: a search, a simulation and a server. All that it can observe of
+//! its host is the same on the three, or harsher in the first two. Whatever a host newly shows to a
+//! machine needs a line below, and a test in `impls/support/systems/tests/hosts/`. That test runs one
+//! protocol on all three hosts, and compares what it has observed.
+//!
+//! ## The same on all three
+//!
+//! | thing | rule |
+//! |---|---|
+//! | messages | The receiver gets what [postcard](https://docs.rs/postcard) has encoded and decoded, so a field with `#[serde(skip)]` has its default. A message has at most 64 MiB. |
+//! | records and disks | They are decoded after a restart. Before it, a node keeps the values that it saved. |
+//! | a [`RequestId`] | No other request has it, at any node or after any restart. Its size and its order mean nothing. |
+//! | responses | A client hears only the node that it asked, only its first response, and none after that node has restarted. |
+//! | a message to the node itself | It arrives like any other. |
+//! | a message before its session is reported as up | With [`Channel::Fifo`], it is lost. |
+//! | a cancelled timer | It never expires. |
+//! | the origin of a [`Clock`] | If the machine uses clocks, it is not 0, and differs between nodes. |
+//! | the node's id, the members, settings, the seeded bug | They are as the command line gives them. |
+//!
+//! A value that postcard cannot decode violates *No Panic*. That happens with serde's `untagged`,
+//! `tag`, `flatten` and `skip_serializing_if`. A value that only changes is no violation by itself,
+//! but a counterexample names the first one:
+//!
+//! ```text
+//! look at: the record Version { value: None, skipped: Some(11) } is encoded, and decoded as
+//! Version { value: None, skipped: None }
+//! ```
+//!
+//! ## Harsher in the model
+//!
+//! | thing | on a server | in a search | in a simulation |
+//! |---|---|---|---|
+//! | the network | TCP, with the faults of a run | every loss, copy and order that the [`Channel`] allows | random losses, copies and orders |
+//! | timers | expire after the length of their [`Span`] | expire at any time | have random lengths, and can be late |
+//! | a persist | is durable after an fsync | is durable at once, or in a later step | takes a random time |
+//! | a crash | ends the process; a power failure loses unsynced records | comes between any two steps, and loses any tail of the unsynced records | can also come between two messages of one step |
+//! | the speed of clocks | that of the computer, with the faults of a run | every order of ticks that the drift allows | random, within the drift |
+//! | outputs of one step | have no limit | more than 10,000 violate *No Panic* | more than 10,000 violate *No Panic* |
+//!
+//! ## Beyond a search
+//!
+//! Only simulations and servers have large values: many operations, a [`RequestId`] above 2³², or a
+//! long log. Only they decode calls from the JSON of clients. That is why the default check includes
+//! simulations. After a check with bounds of your own, also run `simulate`.
+//!
+//! Only a server encodes responses as JSON, where the keys of a map must be strings.
+//!
+//! No model sees what a protocol takes from elsewhere, such as `Setup::is_process`, the system's
+//! clock, files, or a static variable. `check` ends with an error if it notices that a node is not
+//! deterministic.
 
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;

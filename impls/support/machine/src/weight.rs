@@ -2,6 +2,11 @@
 //!
 //! A machine does not know how its host encodes a value. A weight is therefore an estimate in
 //! bytes, which is close for small values and exact for the content of large ones.
+//!
+//! No message, queue or step may grow with the store. So a protocol weighs what it sends, and builds
+//! a large snapshot in steps (`compaction.rs`). No model has such sizes, so
+//! `impls/support/systems/tests/scripts/sizes.rs` tests them. `docs/reference/systems.md` lists the
+//! limits and the exceptions.
 
 use crate::object::{Call, Part};
 

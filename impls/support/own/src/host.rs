@@ -14,6 +14,24 @@ pub(crate) const ABORTED: &str = "aborted: ";
 ///
 /// Actions happen in order. A message or an answer leaves only when everything saved before it is
 /// on the disk. So other nodes and clients never learn about a change that a crash could undo.
+///
+/// # What can go wrong
+///
+/// `check` tries every case that these rules allow:
+///
+/// - A message can be lost, arrive twice, or overtake another. With
+///   [`Channel::Fifo`](crate::Channel::Fifo), messages arrive once and in order, but the connection
+///   between two nodes can break.
+/// - [`Host::send_now`], [`Host::answer_now`] and [`Host::redirect`] do not wait for the disk. The
+///   messages of a [`Subprotocol`](crate::Subprotocol) always do.
+/// - A node can crash between any two steps. It then knows only what had reached its disk.
+/// - A timer expires once, at any time after it was set. Its [`Span`] gives its length only in
+///   `simulate` and `run`. `--timers` bounds the timeouts of every span.
+/// - Messages and saved data are encoded with postcard, also in a search. It cannot decode types
+///   with serde's `untagged`, `tag`, `flatten` or `skip_serializing_if`, which violates *No Panic*.
+///
+/// A search or a simulation is never kinder to a protocol than a server is. The module
+/// [`tribunal_machine::machine`] compares the three.
 pub struct Host<'a, P: Protocol> {
     pub(crate) setup: &'a Setup,
     pub(crate) clock: Clock,
@@ -122,12 +140,12 @@ impl<'a, P: Protocol> Host<'a, P> {
         self.clock
     }
 
-    /// The wrong version that the node runs, if any.
+    /// The seeded bug that the node runs, if any.
     pub fn bug(&self) -> Option<&'static str> {
         self.setup.bug
     }
 
-    /// Whether the node runs the wrong version with this name.
+    /// Whether the node runs the seeded bug with this name.
     pub fn is(&self, bug: &str) -> bool {
         self.setup.bug == Some(bug)
     }

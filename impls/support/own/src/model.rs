@@ -106,6 +106,49 @@ pub type ClusterPredicate<P> = fn(&Model<P>, &Cluster<P>) -> bool;
 pub type StepCheck<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
 
 /// A property that a protocol must have.
+///
+/// | kind | constructor |
+/// |---|---|
+/// | an invariant of the cluster | [`Property::always`] |
+/// | a rule for one node's state before and after a step | [`Property::of_steps`] |
+/// | liveness | [`Property::new`] with [`Check::Recoverable`] |
+///
+/// List your properties in [`Protocol::properties`]. If one matters only in some situation, such as
+/// after an election, name that with [`Property::when`].
+///
+/// # Liveness
+///
+/// A [`Recovery`] says that a desired state always stays reachable. From every state in which `from`
+/// holds, some path without faults must lead to a state in which `to` holds. In chain replication,
+/// every write of the head must be able to reach the tail:
+///
+/// ```ignore
+/// let catches_up = Check::Recoverable(Recovery::<Model<Self>> {
+///     from: |_, _| true,
+///     to: |_, cluster| {
+///         let mut nodes = cluster.nodes();
+///         nodes.all(|node| cluster.durable(node) == cluster.durable(HEAD))
+///     },
+///     goal: "equal logs on all nodes",
+///     grant: |bounds| bounds.with(Limit::Timers, 1).with(Limit::Retries, 0),
+///     repairs: true,
+///     exists: true,
+/// });
+/// let about = "every write of the head can still reach the tail";
+/// vec![Property::new("The Tail Catches Up", about, catches_up)]
+/// ```
+///
+/// `grant` bounds the path. To refute the property, a check tries every path within these bounds, so
+/// allow only the timeouts that a correct protocol needs. `repairs` first restarts stopped nodes.
+///
+/// All messages in flight are lost before the path begins, so the protocol must be able to resend
+/// them. A counterexample ends at the first state from which the target is unreachable. In
+/// `docs/examples/chain`, `check chain --bug forgets-to-resend` finds a node that does not set its
+/// timer after a crash.
+///
+/// You write no fairness conditions. The property holds if one path exists, so it finds dead ends,
+/// but not a livelock that lucky timing would end. `simulate` looks for those: see
+/// [`Protocol::must_progress`] and [`Protocol::left_behind`].
 #[derive(Debug)]
 pub struct Property<P: Protocol> {
     name: &'static str,

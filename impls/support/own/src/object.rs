@@ -48,6 +48,17 @@ use crate::protocol::Setup;
 ///     }
 /// }
 /// ```
+///
+/// Define only what a single client would see. If several responses are correct, as with stale
+/// reads, also implement [`Object::allows`].
+///
+/// To see whether the cluster serves, `run` needs an operation that does not disturb the others. So
+/// define [`Object::read`], or use [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`. That
+/// has one object for each key, and gives `run` a key of its own. Keys also keep histories quick to
+/// check. Without them, the verdict of a run may be unknown.
+///
+/// [`Replicated`](crate::Replicated) replicates any object with Raft, so you can try yours before you
+/// write a protocol for it.
 pub trait Object: 'static {
     /// The state. It begins with its default.
     type State: Clone + Eq + Hash + Debug + Default + Send + Sync + 'static;
@@ -60,7 +71,7 @@ pub trait Object: 'static {
     fn perform(state: &mut Self::State, call: &Self::Call) -> Self::Return;
 
     /// Performs a call on a node with a copy ([`Replicated`](crate::Replicated)). Override this for
-    /// wrong versions and settings.
+    /// seeded bugs and settings.
     fn perform_at(state: &mut Self::State, call: &Self::Call, setup: &Setup) -> Self::Return {
         let _ = setup;
         Self::perform(state, call)
@@ -75,6 +86,10 @@ pub trait Object: 'static {
 
     /// Returns a call that changes something: the first for 0, the second for 1, and so on. Calls
     /// with different effects expose more mistakes.
+    ///
+    /// A check uses only the first few calls, and the first one of another kind. So begin with calls
+    /// that conflict. To start at a later one, pass `--set first-change=3`, or use
+    /// [`beginning_with`](crate::beginning_with) in a predefined search.
     fn change(number: u64) -> Self::Call;
 
     /// Returns a call that only reads the state, if there is one.

@@ -32,6 +32,25 @@ pub type ReturnOf<P> = <<P as Protocol>::Object as Object>::Return;
 ///
 /// A node acts through its [`Host`]: it sends, answers, saves and sets timers there. Messages can
 /// be lost, reordered and duplicated. After a crash, a node has only its saved data.
+///
+/// # Progress
+///
+/// By default, a protocol promises to serve clients only when all its nodes are up. Override these
+/// functions to promise more, or less. Most of them receive the *core*: the nodes that are running
+/// and connected after the faults have ended. Progress is checked only where a client has asked for
+/// something.
+///
+/// | function | says | default |
+/// |---|---|---|
+/// | [`Self::must_progress`] | whether this core must serve clients | only if it has all nodes |
+/// | [`Self::is_enough`] | whether the settings allow a core of this size | yes |
+/// | [`Self::survives_partial_partitions`] | whether a majority also serves in a partial partition | no |
+/// | [`Self::must_answer`] | whether the core must respond to every request | if it must progress |
+/// | [`Self::must_keep_leader`] | whether a leader must go on leading | if the core must progress |
+/// | [`Self::left_behind`] | what is still missing in the end | nothing is missing |
+/// | [`Self::longest_wait`] | how many ticks a correct node may wait | 0 |
+/// | [`Self::may_wait`] | whether clients may wait forever in a state | no |
+/// | [`Self::growth`] | which data may grow with finished operations | data that survives a restart |
 pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// The name on the command line, in small letters.
     const NAME: &'static str;
@@ -76,22 +95,33 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
-    /// Events that must happen in some state. A check that never reaches them is not valid.
+    /// Goals: situations that some state must reach, like stateright's `sometimes`. A check that never
+    /// reaches one is not valid.
     fn goals() -> Vec<Goal<Self>> {
         Vec::new()
     }
 
-    /// Wrong versions, to test that mistakes are found. Each is an [`if
+    /// Seeded bugs for `--bug`, to test that mistakes are found. Each is an [`if
     /// host.is("its-name")`](Host::is) at the rule that it breaks.
     const BUGS: &'static [Bug] = &[];
 
     /// Settings for the command line. [`Host::setting`] returns their values.
+    ///
+    /// The default check tries each setting at its least value, and at one above its default. So do
+    /// simulations.
     const SETTINGS: &'static [Setting] = &[];
 
-    /// Searches that a check runs before it widens by itself, smallest first. Write some if your
-    /// protocol needs a setting, or more events than a check gets to.
+    /// Predefined searches, smallest first. `tribunal list profiles` shows them.
     ///
-    /// The default ones run only by their names, or with bounds such as `--operations 1`.
+    /// The default check generates ever wider searches, so most protocols need none of their own.
+    /// Write one for a situation beyond the frontier in its report, such as four timeouts with a
+    /// certain setting. Your searches run first, and are then widened too.
+    ///
+    /// The default is up to nine small searches, which the default check does not run:
+    ///
+    /// - With `--profile` or a bound above 0, such as `--crashes 2`, they replace the generated ones.
+    /// - With `--shard`, `--checkpoint`, `--spill` or `--bounds wide`, they come before the generated
+    ///   ones. `--bounds wide` adds one larger search.
     fn profiles() -> Vec<Profile> {
         // Enough for a short lease to end on every clock.
         let ticks = match Self::CLOCK {
@@ -149,7 +179,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     const GENERATED_STATES: Option<u64> = None;
 
     /// Whether the nodes in `core` must complete requests when all faults are healed and all other
-    /// nodes have stopped forever. `simulate` checks this ("A Healed Core Makes Progress").
+    /// nodes have stopped forever. `simulate` checks this ("A Healed Core Makes Progress"). It also
+    /// decides whether `run` expects the cluster to serve while a minority is down.
     ///
     /// By default, only the whole cluster must make progress. For a protocol with majorities,
     /// return `core.len() > cluster.size() / 2`.
@@ -183,6 +214,15 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// that every node has a copy. The nodes in `core` are up and connected, and all others are cut
     /// off. An error says what is missing. `simulate` checks this ("Nothing Is Left Behind"), and
     /// so does a profile with `.judging(LEFT_BEHIND)`, within [`Self::ANSWERS_AFTER`] timeouts or 2.
+    ///
+    /// ```ignore
+    /// fn left_behind(_: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
+    ///     match core.iter().find(|node| cluster.durable(**node) != cluster.durable(core[0])) {
+    ///         Some(node) => Err(format!("{node} has another log")),
+    ///         None => Ok(()),
+    ///     }
+    /// }
+    /// ```
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         let _ = (model, cluster, core);
         Ok(())
@@ -203,13 +243,18 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
 
     /// What may grow in a node with the number of finished operations. `simulate` checks this
     /// ("Finished Work Is Forgotten"). The object may always grow.
+    ///
+    /// Return [`Growth::Anything`] if a node keeps more than 1,024 finished operations in memory on
+    /// purpose, as a large cache does.
     fn growth(setup: &Setup) -> Growth {
         let _ = setup;
         Growth::Recoverable
     }
 
     /// Whether the clients that wait in this state may do so forever: for example, for a lock that
-    /// is never released.
+    /// is never released. The deadlock check, "No Stuck State", then accepts the state.
+    ///
+    /// `simulate` also lets clients wait if [`Object::is_possible`] can be false.
     fn may_wait(cluster: &Cluster<Self>) -> bool {
         let _ = cluster;
         false
@@ -235,6 +280,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
 
     /// Whether properties can ask which node answered an operation, with `answered_by()` of its
     /// progress. That multiplies the states.
+    ///
+    /// `cluster.operations()[i]` is the progress of an operation, and `model.call(i)` its call.
     const NOTES_WHO_ANSWERS: bool = false;
 
     /// Whether there are leaders, which faults can target.
@@ -268,6 +315,20 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     const CHANNEL: Channel = Channel::Unordered;
     /// Whether safety depends on clocks. A node reads its own with [`Host::clock`]; a tick takes a
     /// millisecond in a run.
+    ///
+    /// For leases or time limits, declare how far one clock may get ahead of another:
+    ///
+    /// ```ignore
+    /// const CLOCK: ClockUse = ClockUse::BoundedDrift { drift: 1 };
+    /// ```
+    ///
+    /// Each clock counts from a different origin, so compare only durations. In `check`, the clocks
+    /// tick in every order that the drift allows. The frontier in its report says how many ticks all
+    /// clocks had together. If your leases are longer than that, pass a bound such as `--ticks 30`.
+    ///
+    /// A node that has granted a lease must wait for the lease plus *twice* the drift, because the
+    /// other clock may go from being ahead to being behind. In `docs/examples/lease`,
+    /// `check lease --bug drift-counted-once` shows why once is not enough.
     const CLOCK: ClockUse = ClockUse::Untimed;
     /// The version of messages and saved data. Nodes and disks with another version are refused.
     const FORMAT: u32 = 1;
@@ -282,6 +343,21 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
 }
 
 /// The data of a node that survives a crash. It changes only through saved records.
+///
+/// Use [`LastValue`](crate::LastValue), [`Log`](crate::Log) or `()`, or implement it yourself.
+///
+/// # Data that the disk may damage
+///
+/// Everything that a node saves goes into its journal, and the node refuses to start if a byte of
+/// that file is damaged. To test how your protocol repairs data from other nodes:
+///
+/// 1. Keep that data in [`Bulk`](crate::Bulk), which a server stores in a file next to the journal.
+/// 2. Save a checksum outside of it, and verify the checksum in [`Protocol::start`].
+/// 3. Set [`Disk::HAS_BULK`], and call `Bulk::damage` for each piece of data in [`Disk::damage`].
+/// 4. Return true from [`Protocol::repairs`] while more damage could lose data.
+///
+/// Then test it with `check --damages 1`, `simulate` and `run --faults damage`. `impls/erasure` is
+/// an example.
 pub trait Disk:
     Clone + Eq + Hash + Debug + Default + Serialize + DeserializeOwned + Send + Sync + 'static
 {
@@ -308,7 +384,7 @@ pub struct Setup {
     pub id: NodeId,
     /// All nodes, including this one.
     pub nodes: BTreeSet<NodeId>,
-    /// The wrong version that it runs, if any.
+    /// The seeded bug that it runs, if any.
     pub bug: Option<&'static str>,
     /// The values of the settings, by name.
     pub settings: Vec<(&'static str, u8)>,

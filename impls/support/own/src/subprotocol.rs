@@ -29,6 +29,24 @@ pub type Outcomes<R> = Vec<(RequestId, Outcome<R>)>;
 
 /// A protocol inside another one. The outer protocol passes messages and timers to it, and sends it
 /// requests like a client. It dereferences to the inner protocol.
+///
+/// Keep it in a field, and implement [`Embeds`] to wrap its messages, timers and saved data in yours:
+///
+/// ```ignore
+/// pub struct Files {
+///     names: Subprotocol<Replicated<Namespace>>,
+///     chunks: Subprotocol<Erasure>,
+/// }
+///
+/// impl Embeds<Node<Erasure>> for Files {
+///     fn message(message: erasure::Message) -> Message {
+///         Message::Chunks(message)
+///     }
+///     // `timer` and `saved` wrap their arguments in the same way
+/// }
+/// ```
+///
+/// All its messages wait for the disk, even those that it sends with [`Host::send_now`].
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Subprotocol<Q>(Node<Q>);
 

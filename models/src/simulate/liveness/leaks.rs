@@ -6,6 +6,10 @@
 //!
 //! A log or an object may grow. It is told from a leak by a restart, on a copy of the cluster: the
 //! node then gets back all that it needs, and whatever it had beyond that was garbage.
+//!
+//! Growth must stop before 2,048 operations have finished. If a system compacts often and its data does
+//! not grow, all memory and the disk must stop growing within 1,024. Growth that is gone again within
+//! 64 more is no leak, because a compacted log grows and shrinks in turn.
 
 use tribunal_machine::NodeId;
 

@@ -2,6 +2,13 @@
 //!
 //! Such a node can do more harm than one that is down: it may keep a follower from voting, or win
 //! votes that it cannot use. Links are cut in both directions.
+//!
+//! Mostly, the leader is outside the majority. A write must succeed within ten times the usual limit,
+//! and another one a few timeouts later. So the stage finds a cluster that is blocked, and not one
+//! that is only slow. Its writes are outside the history, so it judges no property of safety.
+//!
+//! All seeds with an even number of nodes have this stage, and a quarter of the others, if the system
+//! promises it.
 
 use std::time::Duration;
 

@@ -1,13 +1,66 @@
 //! A register that was written as a stateright [`Actor`], as a protocol.
 //!
+//! Such an actor gets `check`, `simulate` and `run` without any change. Create a crate with
+//! `tribunal protocol new abd`, add `stateright = "0.31"`, and register the actor in `main`:
+//!
+//! ```ignore
+//! fn main() -> std::process::ExitCode {
+//!     tribunal::main_with([tribunal::actor!("abd", AbdActor, |_id, peers| AbdActor { peers })])
+//! }
+//! ```
+//!
+//! The macro takes a name for the command line, the actor's type, and a function that builds the
+//! actor from its [`Id`] and those of all other servers. Actors have no `--bug` and no settings, so
+//! register each variant under a name of its own.
+//!
+//! ```sh
+//! cargo run --release -- check abd               # with crashes
+//! cargo run --release -- check abd --crashes 0   # for an actor that saves nothing
+//! cargo run --release -- run abd
+//! ```
+//!
+//! # What the actor needs
+//!
+//! Its messages are `RegisterMsg<u64, char, YourMessage>`, as for stateright's
+//! `RegisterActor::Server`. Your messages and the `Storage` implement `Serialize` and `Deserialize`.
+//!
 //! | the actor | the protocol |
 //! |---|---|
 //! | `Id` 0, 1, … | the nodes n1, n2, … |
 //! | `Put` and `Get`, each from a client of its own | a request; one that the actor ignores is refused |
 //! | `PutOk` and `GetOk` | the answer, passed on to the node that has the request |
 //! | the values `'A'`, `'B'`, … and `'\0'` | the numbers 1, 2, … and nil |
-//! | `save` | the last saved value, which later messages wait for |
+//! | `save` | the last saved value. Only later messages wait for it, so save before you send |
+//! | `set_timer` | a timer whose duration is ignored. An empty range, such as `model_timeout()`, means a retry, and any other an election timeout |
 //! | `choose_random` | a timer for each choice, of which the first to expire wins |
+//!
+//! # Progress
+//!
+//! Most actors never resend a message. So `check` and `simulate` expect no progress of them, and do
+//! not test *No Stuck State*. If yours does resend, implement [`ActorSystem`] in place of the macro,
+//! and register `tribunal::system::<ActorNode<Abd>>()`:
+//!
+//! ```ignore
+//! use tribunal::protocol::actor::{ActorNode, ActorSystem, Id};
+//!
+//! enum Abd {}
+//!
+//! impl ActorSystem for Abd {
+//!     const NAME: &'static str = "abd";
+//!     type Actor = AbdActor;
+//!
+//!     fn new(_id: Id, peers: Vec<Id>) -> AbdActor {
+//!         AbdActor { peers }
+//!     }
+//!
+//!     fn must_progress(core: usize, nodes: usize) -> bool {
+//!         core > nodes / 2
+//!     }
+//! }
+//! ```
+//!
+//! `run` always expects nodes to serve again after a fault. An actor that waits forever for a lost
+//! message is invalid there, once the time limit for a recovery has passed.
 
 mod types;
 

@@ -39,11 +39,46 @@ pub type Call<L> = <<L as Library>::Object as Object>::Call;
 
 /// A replicated log from a library: one node of it, and how to pass things on to it.
 ///
-/// Clients use the log as an [`Object`], such as a register. Each of their calls is a [`Command`]
-/// that the library replicates. Tribunal performs it once the library reports it as decided.
+/// Many consensus libraries, such as TiKV's `raft` and `omnipaxos`, do no I/O. They take messages and
+/// ticks, and return messages and writes. This trait tests such a library as it was published,
+/// without a server around it.
 ///
-/// The library must react to the same inputs in the same way. If it draws random numbers, such as
-/// for election timeouts, replace them with numbers that follow from the node's id and its term.
+/// Clients use the log as an [`Object`], such as a register. Each of their calls is a [`Command`]
+/// that the library replicates. Tribunal performs it once the library reports it as decided, and
+/// checks the responses for linearizability. It does not check for missing responses or for memory
+/// leaks.
+///
+/// # Start here
+///
+/// ```sh
+/// tribunal protocol new quorum-log --library
+/// cd quorum-log
+/// cargo run --release -- check quorum-log
+/// cargo run --release -- check quorum-log --bug not-saved   # shows what a finding looks like
+/// ```
+///
+/// In `src/quorum_log.rs`, replace the stand-in `Sequencer` with your library, and add that to
+/// `Cargo.toml`. Tribunal's repository has two complete examples, `docs/examples/omnipaxos` and
+/// `docs/examples/tikv-raft`. The second has snapshots and membership changes.
+///
+/// After each call of the library, report its results to `out` in this order: [`Output::save`],
+/// [`Output::send`], [`Output::decided`]. Messages and disk writes follow the rules of a
+/// [`Host`](crate::Host). If the library expects ordered connections, set [`Library::CHANNEL`] to
+/// [`Channel::Fifo`].
+///
+/// # Common difficulties
+///
+/// | difficulty | remedy |
+/// |---|---|
+/// | The library uses random numbers, such as election timeouts. The check ends with "is not deterministic". | Set them after each input, to a value that follows from the node's id and its term. |
+/// | The library forwards commands to its leader, so a message that arrives twice takes effect twice. | In [`Library::on_command`], call [`Output::redirect`] if another node leads. |
+/// | The library expects reports from its server, such as `report_snapshot` in `raft`. The cluster makes no progress. | Make these reports as a server would. |
+/// | The library's storage cannot be read from outside. | Write a storage with plain types, as both examples do. |
+/// | The library cannot restart from its old state. | Save all its inputs in a [`Log`](crate::Log), and repeat them in [`Library::start`]. |
+/// | The membership changes, so a majority of all nodes may not be enough. | Return the current members from [`Library::voters`]. |
+///
+/// To debug, write the events of one seed with `simulate quorum-log --seed 7 --events events.txt`.
+/// Print statements would repeat, because Tribunal often rebuilds a node from its inputs.
 pub trait Library: Sized + Send + 'static {
     /// The name on the command line, in small letters.
     const NAME: &'static str;
@@ -54,14 +89,15 @@ pub trait Library: Sized + Send + 'static {
     type Object: Object;
     /// The library's own type for messages between nodes.
     type Message: Debug;
-    /// The data of a node that survives a crash.
+    /// The data of a node that survives a crash. [`LastValue`](crate::LastValue) saves the library's
+    /// whole storage as one value.
     type Disk: Disk;
 
     /// The links that the library expects.
     const CHANNEL: Channel = Channel::Unordered;
     /// Settings for the command line, at most nine. [`Setup::setting`] returns their values.
     const SETTINGS: &'static [Setting] = &[];
-    /// Wrong versions, such as one without a fix. [`Setup::bug`] is the name of the chosen one.
+    /// Seeded bugs, such as a version without a fix. [`Setup::bug`] is the name of the chosen one.
     const BUGS: &'static [Bug] = &[];
 
     /// Starts a node with the data on its disk, and reports again all that it knows to be decided. If
@@ -74,7 +110,8 @@ pub trait Library: Sized + Send + 'static {
     /// The node has waited too long. A leader sends heartbeats, any other node begins an election.
     ///
     /// `check` calls this instead of [`Library::on_tick`], because no leader is elected in the few
-    /// ticks for which a search has room.
+    /// ticks for which a search has room. `simulate` uses either, depending on the seed, and `run`
+    /// always uses ticks. `--set heartbeats=1` selects ticks.
     fn on_timeout(&mut self, out: &mut Output<Self>) {
         self.on_tick(out);
     }
@@ -92,7 +129,7 @@ pub trait Library: Sized + Send + 'static {
         let _ = (peer, up, out);
     }
 
-    /// Converts a message to bytes.
+    /// Converts a message to bytes. [`to_bytes`] and [`from_bytes`] convert types that use serde.
     fn write(message: &Self::Message) -> Vec<u8>;
 
     /// Converts bytes from [`Library::write`] to the message.
@@ -113,6 +150,10 @@ pub trait Library: Sized + Send + 'static {
 
     /// Everything that decides how the node will react, as a text. `check` then treats states as
     /// equal that were reached in different ways, and can visit far more of them.
+    ///
+    /// Without a fingerprint, `check` distinguishes states by all inputs since the start, and so
+    /// visits the same situation many times. The example `tikv-raft` returns the `Debug` output of
+    /// its node's fields. `omnipaxos` has no such output, and no fingerprint.
     ///
     /// A fingerprint that leaves something out would hide states. So `check` now and then gives two
     /// nodes with the same fingerprint the same input, and ends with an error if they differ.

@@ -145,6 +145,18 @@ impl<C: Wire> Disk for ReplicaDisk<C> {
 }
 
 /// A node with a copy of an object.
+///
+/// It is a whole protocol, which commands call `replicated`:
+///
+/// ```ignore
+/// tribunal::main_with([tribunal::system::<Replicated<Tickets>>()])
+/// ```
+///
+/// To use it as the log of your own protocol, embed it as a [`Subprotocol`](crate::Subprotocol).
+/// `--set log=0` then replaces Raft with a single node, which keeps a check small. Simulations
+/// demand no recovery with that setting.
+///
+/// A snapshot encodes the whole object in one step, so a node with a large object pauses for it.
 pub struct Replicated<O: Object>(ReplicaState<O::State, O::Call>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

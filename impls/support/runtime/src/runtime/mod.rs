@@ -8,6 +8,10 @@
 //!   sessions.rs      (where order counts)   ├─ events ─> host.rs ─┤
 //!   client_server.rs the client port ───────┘            machine  └── writer.rs ──> journal/
 //! ```
+//!
+//! The runtime is tested like a protocol. Its disk is a trait, and `journal/crash/` tries every crash
+//! of small scripts on a simulated one. A trace compares a real node with its state machine.
+//! `Mutant` lists deliberate mistakes in the runtime, and a test detects each of them.
 
 mod accept;
 mod client_server;

@@ -90,7 +90,7 @@ impl Members {
         Some(format!(
             "its cluster was founded by {founders}, and --peer cannot add {stranger} to it. Leave \
              that out, start {stranger} with --join, and add it with a `reconfigure` request \
-             (docs/servers.md)"
+             (docs/reference/systems.md)"
         ))
     }
 

@@ -1,5 +1,6 @@
 //! The model is never kinder than the server. One protocol notes what it can observe of its host, and
-//! runs in a search, in seeds and as real nodes. `docs/hosts.md` has the list in words.
+//! runs in a search, in simulations and as real nodes. The header of
+//! `impls/support/machine/src/machine.rs` has the list in words.
 
 mod probe;
 mod server;
