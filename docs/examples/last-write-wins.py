@@ -1,6 +1,11 @@
 """A key-value store in which the last write wins: last by the clock of the node that took it.
 
-It is right for as long as all clocks agree. See docs/faults.md, "Clocks".
+It is right for as long as all clocks agree. See docs/reference/faults.md, "Clocks". To see it fail:
+
+    tribunal adapter new mykv
+    cp docs/examples/last-write-wins.py mykv/server.py
+    sed -i 's/, "cas"//' mykv/system.toml
+    tribunal run mykv --faults clock
 
 n1 keeps the data, in memory and in a file; the other nodes ask it. A request is a line of JSON,
 ["read", key, null] or ["write", key, value]; between nodes also with the time of the first one.

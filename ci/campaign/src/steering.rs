@@ -11,6 +11,20 @@
 //! and two go through the scenarios with a third fault.
 //! A short soak limits the opening, and then has those scripts and the aimed faults first.
 //!
+//! | kind of run | faults |
+//! |---|---|
+//! | blind | random, with the options of a swarm |
+//! | improvised | random scripts: leaders and other nodes go and return between waits, within the contract |
+//! | crossed | the next 16 scenarios with a third fault, in an order from the soak's seed; shards share them out |
+//! | exploring | one node is unreachable for 1 to 75 s, under up to 10,000 operations a second |
+//! | aimed | repeats what led to rare moments, and injects up to 12 faults there |
+//!
+//! `ROUND` has their order. The opening gets a third of the soak's time, or a minute. If a node creates a new
+//! kind of file on its return, the ordinary calls that follow are targets too.
+//!
+//! This module only writes ordinary plans, scripts and schedules, so a replay needs nothing that the soak
+//! has learnt.
+//!
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
 //! an instrumented program. Here the feedback is the calls on files and the lines of logs.
 //!

@@ -1,4 +1,4 @@
-"""Lets a test inject faults into a system that `tribunal up` keeps running. See docs/up.md."""
+"""Lets a test inject faults into a system that `tribunal up` keeps running. See docs/reference/faults.md."""
 
 from tribunal_pytest.cluster import Address, Cluster
 from tribunal_pytest.fault import Fault, FaultError, HealError

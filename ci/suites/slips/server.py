@@ -1,6 +1,9 @@
 """A small key-value store that can make one mistake that real servers have made.
 
-See docs/faults.md, "A store with seeded bugs".
+It is correct unless the setting `mistake` adds a bug. Most bugs appear only under certain faults, which
+ci/suites/detection.toml lists. This run is invalid, but valid with `--faults kill`:
+
+    tribunal run ci/suites/slips --set mistake=snapshot-before-last-answers --faults terminate --targets leader
 
 n1 keeps the data, in memory and in a journal. The other nodes forward requests to it, and cache
 what they read until its lease ends. A request is a line of JSON: ["read", key, null] or

@@ -16,6 +16,8 @@
 //! | `container`, `signals` | the running container |
 //! | `resolver` | the name server |
 //! | `requests`, [`client`], `execution`, `readiness` | probes and commands |
+//!
+//! To the rest of the harness, a container is therefore a service like any other, with this command.
 
 mod bundle;
 mod cgroup_files;

@@ -6,6 +6,13 @@
 //! | `waits` | `await` |
 //! | `operator` | `run`, `expect`, `maintenance` and `start` |
 //! | `stage` | all that these need of a cluster |
+//!
+//! Invariants:
+//!
+//! - This player injects all faults of a workload. Scenarios, timed schedules, soaks and users only write
+//!   scripts. The player knows the cluster through the trait `Stage`, so its tests need no processes.
+//! - A step does what it says, or its round does not count. No other node replaces a target, and `absence`
+//!   derives the unreachable nodes from processes and links.
 
 mod faults;
 mod operator;

@@ -39,7 +39,7 @@ impl KindOptions for ClockChange {
     }
 }
 
-/// Draws a change. Small and large ones are equally likely, up to an hour.
+/// Draws a change. Small and large ones are equally likely, up to almost two hours.
 fn draw_change(rng: &mut FaultRng) -> ClockChange {
     const DOUBLED: u64 = 14;
     let kind = rng.weighted([3, 1, 1].into_iter());

@@ -3,7 +3,7 @@
 //! 1. a row in the list below, and its arms in `injection`;
 //! 2. a definition in this folder: its description, and a type for its options if it has new ones;
 //! 3. a function in `injection/` that installs, observes and heals it;
-//! 4. a row in `docs/faults.md`.
+//! 4. a row in `docs/reference/faults.md`.
 
 use std::time::Duration;
 

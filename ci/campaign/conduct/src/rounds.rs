@@ -1,4 +1,4 @@
-//! The one loop of a load. Whoever has written a script, its round takes the same steps:
+//! The one loop of a load. A `Supply` only hands it scripts, and the name of a script decides nothing:
 //!
 //! ```text
 //!   ┌─> play ── heal ── wait for the recovery ── read back ── check ─┐
@@ -8,6 +8,22 @@
 //!
 //! If the system does not work again, no later fault may cure it: the load ends, and the phases after the
 //! heal collect the evidence. The loop knows the processes only through [`RoundStage`].
+//!
+//! Not every round needs every step. A round without faults has no test, background work or replicas to wait
+//! for. The last round may leave its reads and its check to the end of the run. No request follows the last
+//! fault on a job queue, because it could wake the queue up.
+//!
+//! The reads ignore `--rate`. The check covers:
+//!
+//! | workload | after each round | only in the end |
+//! |---|---|---|
+//! | linearizable objects, a user's model | everything; eventual reads must be right, or catching up | locks, which are not read back |
+//! | transactions, `local-reads`, `watch`, `log`, weaker models | the operations on the round's keys | cycles through other keys |
+//! | `g-set`, `g-counter`, `pn-counter` | that all replicas get every update | values that nobody wrote |
+//! | `total-queue` | elements that come twice, or were never sent | lost elements, because that takes draining |
+//! | `jobs` | that a new job runs, and no forbidden repetition | lost jobs |
+//! | `unique-ids`, `echo` | everything | nothing more |
+//! | `suspects`, a user's checker | nothing | everything |
 
 mod read_back;
 #[cfg(test)]

@@ -1,4 +1,10 @@
 //! Nodes crash while requests are in flight, many times. Their callers must recover by themselves.
+//!
+//! In the variants, the node stays down until its callers' connections are refused, or its callers crash next,
+//! or its whole cluster crashes. A node outside a cluster also crashes after a failed write or sync. That needs
+//! `disk-error`, frequent writes, and all that `crash-at-call` needs.
+//!
+//! A crash counts if a client wrote to the node, or if the node received data while a write was under way.
 
 use std::time::Duration;
 

@@ -1,8 +1,19 @@
 //! A leader is cut off with writes that it never acknowledged. It returns as its successor goes, and so
 //! gets the chance to lead again, as in figure 8 of the Raft paper (§5.4.2).
 //!
-//! In the variants, it restarts before it returns. With [a third fault](super::third_fault), its successor's
-//! voters do, and must remember what they have promised.
+//! In the variants, nodes restart before it returns:
+//!
+//! | restarted | must remember |
+//! |---|---|
+//! | only the old leader, while it is cut off | that it may no longer lead, and that its last writes were never committed |
+//! | only the successor's voters, after an election without any write | their votes, although no entry has the new term |
+//! | all nodes | whose log is the newest |
+//! | all but the successor, the old leader first | that the others' entries outrank its own, if it wins the election |
+//! | all but the successor, after its first write | that a newer log outranks a longer one |
+//!
+//! In one more variant, the old leader follows its successor, and then gets a head start in the next
+//! election. In another, it is paused instead of cut off, so it cannot step down. With
+//! [a third fault](super::third_fault), the successor's voters restart at the handover.
 
 mod steered;
 

@@ -1,5 +1,8 @@
 //! Fits a script to a contract. Where that forbids a kill, a pause or a cut takes its place: most scripts only
 //! need the node to be away.
+//!
+//! Every script is written for a system that survives all faults. This one rule fits it to the contract, and
+//! `third_fault` adds one more fault, so no scenario needs a variant for either.
 
 use std::time::Duration;
 

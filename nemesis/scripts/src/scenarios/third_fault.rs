@@ -9,7 +9,8 @@
 //! A crossing has a moment, a third fault, and a pace. There are hundreds. Every run has the restart at the
 //! *handover* of a few scripts, where one node leaves as another returns, so that the next quorum depends on
 //! the nodes that were left alone. It also has a few [reversals](reversal) of a handover. It samples the rest,
-//! and a soak goes through them.
+//! and a soak goes through them. Crashes at a rare system call are not crossed, because only a run can see
+//! those calls. Neither are the scenarios that end the workload.
 
 mod reversal;
 

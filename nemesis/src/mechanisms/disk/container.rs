@@ -8,6 +8,8 @@
 //!
 //! A container has the table for that in [`TABLE`]. So the programs that start it, which share its
 //! filter and not its paths, are told apart by their root folder.
+//!
+//! Code for disks must take every path of a process from `OpenFile` or `SystemCall`, which apply this table.
 
 // Only Linux has containers.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]

@@ -6,6 +6,9 @@
 //! ```text
 //!   db ─ kill    app->db ─ cut    app ─ pause  │  app->db ─ lost answers    db ─ pause  │  …
 //! ```
+//!
+//! Random faults never overlap within a service. Without `--time`, a workload with only these faults grows to
+//! about a minute, so that it has a whole round.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! The result of each scenario, from the turns that it has had at each service.
+//!
+//! A scenario counts only for the service that it hit, so each service has its own tally. Without a `leader`
+//! probe, a fault that stalls no write may have hit a follower. Such rounds count as one failover once every
+//! node has had one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,9 @@
 //!
 //! At that pace, the later faults wait until the system works again. Otherwise a slow cluster would never
 //! serve, and a kill could cure a service that never recovers by itself.
+//!
+//! A schedule with written times is one round, unless it has a gap that is 5 s longer than the limit for a
+//! recovery. Such a gap ends a round if all faults name their nodes, and none waits for an event.
 
 use std::collections::VecDeque;
 use std::ops::Range;

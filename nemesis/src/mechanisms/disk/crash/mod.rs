@@ -7,7 +7,8 @@
 //! `crashes` tries many such disks. A power loss in a run draws one, from a recording that keeps only
 //! what is not safe yet: an *account* (`recording/account.rs`).
 //!
-//! `docs/crashes.md` gives the reasons for the rules.
+//! Both use the same rules, so there is one model of the disk. `docs/reference/disks-and-containers.md`
+//! gives the reasons for them.
 
 // Only Linux records calls.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
