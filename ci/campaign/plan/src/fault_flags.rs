@@ -25,14 +25,18 @@ use super::types::List;
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct FaultOptions {
-    /// Nodes that faults may hit (except damage): one, minority, majority, all, rolling (one after the other), or those in a role: leader, coordinator, prepared; among services also db, app-1, db.leader, 'app->db'; for one kind of fault: kill:leader [default: any that the system supports]
+    /// Nodes that faults may hit (except damage): one, minority, majority, all, rolling (one after
+    /// the other), or those in a role: leader, coordinator, prepared. Among services also db,
+    /// app-1, db.leader, 'app->db'. For one kind of fault: kill:leader [default: any that the
+    /// system supports]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub targets: Option<List<TargetArg>>,
     /// Shapes of partitions: isolate-one, majority-minority, halves, bridge, isolate-leader, isolate-coordinator, majorities-ring [default: any that the system supports; the ring only with --faults all]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub shapes: Option<List<Shape>>,
-    /// How partitions cut a link: hold, reset [default: any of these]; with --net switch or router also in only
-    /// one direction: mute, deaf (TCP acknowledgements pass), out, in (nothing passes)
+    /// Ways to cut a link in a partition: hold, reset [default: any of these]. With --net switch or
+    /// router, also in only one direction: mute, deaf (TCP acknowledgements pass), out, in (nothing
+    /// passes)
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub cuts: Option<List<Cut>>,
     /// Changes to clocks, such as 'jump -2s,drift +20%,strobe 500ms' [default: random]
@@ -50,13 +54,15 @@ pub struct FaultOptions {
     /// Time between the crash of the first target of crash-at and that of the others [default: 0s]
     #[arg(long, value_name = "TIME", help_heading = "Faults")]
     pub crash_lag: Option<Time>,
-    /// Mean time between the starts of two faults of the same kind; for one kind: 2s,partition:5s [default: scenarios set the pace; for random faults, a fifth of --time, 1s to 10s]
+    /// Mean time between the starts of two faults of the same kind; for one kind: 2s,partition:5s
+    /// [default: as the scenarios need; for random faults, a fifth of --time, 1s to 10s]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub fault_interval: Option<Intervals>,
     /// Mean duration of a fault; for one kind: 1s,partition:3s [default: as a scenario needs; for random faults, half the interval]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub fault_lasts: Option<Intervals>,
-    /// Pace faults for a cluster that takes this long to recover; some may still overlap, and the run has no scripted scenarios
+    /// Space random faults for a cluster that takes this long to recover. Some may still overlap,
+    /// and they replace the usual scenarios
     #[arg(long, value_name = "TIME", help_heading = "Faults", conflicts_with_all = ["fault_interval", "fault_lasts"])]
     pub recovery: Option<Time>,
     /// Maximum number of nodes that are down, paused, cut off or damaged at the same time [default: any number]

@@ -32,14 +32,19 @@ use super::{CONCURRENCY_MAX, SEED_MAX};
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct UserOptions {
+    /// The version of the file's format; 2 by default.
     #[arg(skip)]
     pub version: Option<FileVersion>,
+    /// The system to test: a name from `tribunal list systems`, or the path of a manifest or
+    /// Compose file, such as `"./mykv"`.
     #[arg(skip)]
     pub system: Option<String>,
-    /// The root of the project that the other paths of a file lead into.
+    /// The root of the project that `system` and `test-directory` lead into, so that they can be
+    /// found in another clone. Runs write it.
     #[arg(skip)]
     pub checkout: Option<PathBuf>,
-    /// The `name` in its manifest, which tells its checkouts from other projects.
+    /// The `name` in the system's manifest, which tells its clones from other projects. Runs write
+    /// it.
     #[arg(skip)]
     pub system_name: Option<String>,
     /// Run the system with a seeded bug (see `tribunal list bugs`)
@@ -53,24 +58,30 @@ pub struct UserOptions {
     /// workload that fits the system]
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
     pub workload: Option<String>,
-    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this host support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers; power-loss and clock where `stands` names them; paxos, raft, zab and two-phase add power-loss and crash-at, and the first three slow-disk]
+    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this host
+    /// support [default: kill,pause,partition, if there are enough nodes; between services also
+    /// lost-answers,client-cut,late-answers; power-loss and clock if the contract lists them;
+    /// paxos, raft, zab and two-phase add power-loss and crash-at, and the first three slow-disk]
     #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
     pub faults: Option<FaultsArg>,
     /// Inject exactly the faults in this file, instead of generating them from the seed
     #[arg(long, value_name = "FILE", help_heading = "Faults",
         conflicts_with_all = ["faults", "targets", "shapes", "cuts", "clocks", "strength", "fault_interval", "fault_lasts", "recovery", "quiet", "max_faulty"])]
     pub schedule: Option<PathBuf>,
-    /// The way in which they are drawn.
+    /// The options for generating faults from the seed.
     #[command(flatten)]
     #[serde(flatten)]
     pub draw: FaultOptions,
-    /// All faults were requested at once, so a single one need not take effect.
+    /// `true` if `faults` came from `--faults all`. The run then needs only one kind of fault to
+    /// take effect. Runs write it.
     #[arg(skip)]
     pub all_faults: Option<bool>,
-    /// Clients ignore their rate while a fault waits for an event, as they do in scenarios.
+    /// `true` if clients ignore `rate` while a fault waits for a trigger point, as they do in
+    /// scenarios. Runs write it.
     #[arg(skip)]
     pub bursts: Option<bool>,
-    /// The faults of the schedule wait until the system works again, as they do in scenarios.
+    /// `true` if each fault of the `schedule` waits until the system works again, as in scenarios.
+    /// Runs write it.
     #[arg(skip)]
     pub paced: Option<bool>,
     /// Faults come when the user asks for them, as in `tribunal up`. No file has this.
@@ -80,12 +91,12 @@ pub struct UserOptions {
     /// Also inject faults that the system does not claim to survive; violations then prove nothing against it
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Faults")]
     pub beyond_contract: Option<bool>,
-    /// Links between nodes: switch (a virtual network, whose packets the harness forwards), proxy
-    /// (a stream proxy in front of every node), router (the same for single messages, if these are
-    /// lines), or auto [default: auto]
+    /// Network between nodes: switch (a virtual network), proxy (a TCP proxy in front of every
+    /// node), router (a proxy for single messages, if they are lines), or auto [default: auto]
     #[arg(long, value_name = "KIND", help_heading = "Faults")]
     pub net: Option<NetKind>,
-    /// Time during which clients send operations and faults occur [default: until each scenario has had its turns, and at least 20s]
+    /// Time during which clients send operations and faults occur [default: until every scenario
+    /// has run, and at least 20s]
     #[arg(long, short, value_name = "TIME")]
     pub time: Option<Time>,
     /// Seed of the operations and faults [default: random, and printed]
@@ -107,11 +118,13 @@ pub struct UserOptions {
     /// How long an operation may take before another client takes over [default: 250ms]
     #[arg(long, value_name = "TIME", help_heading = "Clients")]
     pub patience: Option<Time>,
-    /// Operations per second that all clients together aim for; 100 with the workload jobs [default: 500]
+    /// Operations per second that all clients together aim for; 100 with the workload jobs
+    /// [default: 500]
     #[arg(long, value_name = "R", value_parser = parse_positive, help_heading = "Clients")]
     pub rate: Option<f64>,
-    /// Time before the first fault in which many clients race, without a limit on the rate [default: a
-    /// tenth of a --time of 10s or more, at most 5s; 0s with --rate or --concurrency]
+    /// Length of the burst of contention before the first fault, in which many clients race without
+    /// a rate limit [default: a tenth of a --time of 10s or more, at most 5s; 0s with --rate or
+    /// --concurrency]
     #[arg(long, value_name = "TIME", help_heading = "Clients")]
     pub pressure: Option<Time>,
     /// Sizes of the values that clients write [default: mixed, if the client takes large values]
@@ -130,7 +143,9 @@ pub struct UserOptions {
     /// Retry an operation while its outcome is unknown, with the same session and serial number [default: half of the clients in the scenarios of paxos, raft and zab]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
     pub retry: Option<bool>,
-    /// Time without a sign of life after which nodes elect a new leader: from this to twice this, at random [default: the system's; 150ms in a default run of paxos, raft, zab or two-phase]
+    /// Shortest time without a heartbeat before nodes elect a new leader; each node waits up to
+    /// twice as long, at random [default: the system's; 150ms in a default run of paxos, raft, zab
+    /// or two-phase]
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub election_timeout: Option<Time>,
     /// Time between two heartbeats of a leader [default: the system's; 25ms in a default run of paxos, raft, zab or two-phase]
@@ -148,7 +163,8 @@ pub struct UserOptions {
     /// Number of log entries after which a node compacts its log [default: the system's; 150 in a default run of paxos, raft or zab]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Nodes")]
     pub compact_after: Option<u32>,
-    /// Run the system's commands for maintenance during the load [default: if it has any, except in your own scenarios]
+    /// Run the system's maintenance commands during the load [default: if it has any, except in
+    /// your own scenarios]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Nodes")]
     pub maintenance: Option<bool>,
     /// Change a setting of the system (see `tribunal list settings`), or a variable of a Compose file
@@ -173,7 +189,7 @@ pub struct UserOptions {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking")]
     pub stop_on_invalid: Option<bool>,
     /// Exit codes of your test that mean neither a pass nor a violation, such as 75 if no node
-    /// answered [default: `no-result` in system.toml]
+    /// responded [default: `no-result` in system.toml]
     #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = in_range(1..=u8::MAX), help_heading = "Checking")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub no_result: Vec<u8>,
@@ -184,35 +200,42 @@ pub struct UserOptions {
     #[arg(long, value_name = "SIZE", help_heading = "Checking")]
     pub check_memory: Option<Size>,
     /// Your test, which runs again and again under faults, and passes with exit code 0. It can use
-    /// {address} and the other placeholders of system.toml
+    /// `{address}` and the other placeholders of system.toml
     #[arg(last = true, value_name = "COMMAND")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub test: Vec<String>,
-    /// The folder in which `test` and the commands of steps run.
+    /// The folder in which `test` and the commands of steps run; the file's own folder by default.
     #[arg(skip)]
     pub test_directory: Option<PathBuf>,
-    /// How long nodes without a fault may take to serve. The other deadlines are shares of it.
+    /// The time that healthy nodes get to serve again, to respond to a final read, and to catch up;
+    /// `"30s"` by default. Too short a deadline causes false alarms.
+    ///
+    /// The other deadlines are shares of it; see `Deadlines`.
     #[arg(skip)]
     pub deadline: Option<Time>,
-    /// Further promises to which the system is held.
+    /// Promises that replace those in the contract of every service: `contract.loses-disks = true`.
     #[arg(skip)]
     #[serde(skip_serializing)]
     pub contract: Option<WiderContract>,
-    /// Time limits in place of those in the manifest.
+    /// Time limits that replace those in the manifest: `limits.start = "2m"`. A built-in system
+    /// takes none.
     #[arg(skip)]
     #[serde(skip_serializing)]
     pub limits: Option<CampaignLimits>,
-    /// The scripts of a file, and that file.
+    /// A table `[[scenario]]` for each scenario. The run then injects only the faults in their
+    /// steps.
     #[arg(skip)]
     #[serde(skip_serializing)]
     pub scenario: Vec<ScenarioTable>,
+    /// The file that has the scenarios, for the positions of errors.
     #[arg(skip)]
     #[serde(skip)]
     pub scenario_file: Option<PathBuf>,
-    /// The number of passes through them.
+    /// The number of passes through all scenarios; 1 by default.
     #[arg(skip)]
     pub repeat: Option<NonZero<u32>>,
-    /// The share of their rounds in which `shrink` has seen them fail.
+    /// The share of rounds that failed when `shrink` measured it: `"3 of 10"`. `replay` compares
+    /// its result with that share, and keeps the number of rounds that `shrink` chose.
     #[arg(skip)]
     pub failed: Option<RoundRate>,
 }

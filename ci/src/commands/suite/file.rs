@@ -17,28 +17,40 @@ const COMMANDS: [&str; 7] = [
     "run", "check", "simulate", "crashes", "verify", "replay", "findings",
 ];
 
+/// One `[[entry]]`, with one of its variants applied.
+///
+/// # Keys that are read by hand
+///
+/// - `with`: A table `[[entry.with]]` for each variant of this entry.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table")]
 pub struct SuiteEntry {
+    /// A name that no other entry of the file has. Required.
     pub name: String,
-    /// Without the program's name.
+    /// The words after `tribunal`: `["run", "raft"]`. The first is `run`, `check`, `simulate`,
+    /// `crashes`, `verify`, `replay` or `findings`. Leave out `--format`. Required.
     #[serde(deserialize_with = "parse_words")]
     pub command: Vec<String>,
+    /// The expected verdict: `"valid"`, `"invalid"` or `"unknown"`. The default is `"valid"`.
     #[serde(default = "valid")]
     pub expected: Conclusion,
+    /// The seeds with which `run` or `crashes` is repeated: `"7"`, or a range of up to 10,000 with
+    /// both ends included, such as `"1..5"`. Without this key or `--seed`, the command runs once
+    /// with a random seed.
     pub seeds: Option<SeedRange>,
-    /// How many seeds must have the expected verdict; all by default.
+    /// The number of seeds that must have the expected verdict; all by default.
     pub at_least: Option<usize>,
-    /// Runs all seeds even after the entry is decided, for the table of bugs.
+    /// `true` runs all seeds, to measure how often a bug is found. By default, an entry ends as
+    /// soon as its result is certain.
     #[serde(default)]
     pub every_seed: bool,
-    /// For each command.
+    /// The time limit of each execution of the command; `"10m"` by default.
     #[serde(default = "ten_minutes")]
     pub timeout: Time,
-    /// Used to select entries.
+    /// Words by which `--tag` selects the entry: `["bugs"]`.
     #[serde(default)]
     pub tags: Vec<String>,
-    /// How often a command without a verdict is repeated.
+    /// The number of times that a command is repeated while its verdict is unknown; 0 by default.
     #[serde(default)]
     pub retries: u8,
 }

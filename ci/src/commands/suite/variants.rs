@@ -43,14 +43,23 @@ pub struct RawEntry<'a> {
 #[derive(Deserialize)]
 #[serde(expecting = "a table")]
 struct EntryVariant {
+    /// The variant's name. The variant `kills` of the entry `raft` is reported as `raft: kills`.
+    /// Required.
     name: String,
+    /// Words to add to the entry's command: `["--faults", "kill"]`.
     #[serde(default, deserialize_with = "parse_words")]
     add: Vec<String>,
+    /// Tags to add to the entry's tags.
     #[serde(default)]
     tags: Vec<String>,
 }
 
 /// Finds the entries of a suite, one for each variant. Unknown fields are an error.
+///
+/// # Keys that are read by hand
+///
+/// - `entry`: A table `[[entry]]` for each command. A suite needs at least one.
+/// - `with`: A table `[[with]]` for each variant that applies to every entry.
 pub fn raw_entries(text: &str) -> Result<Vec<RawEntry<'_>>, TomlError> {
     let mut suite = toml_fields::parse(text)?;
     toml_fields::check_fields(&suite, &["entry", "with"])?;

@@ -15,18 +15,25 @@ use crate::toml_fields::TextVisitor;
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct Contract {
-    /// The number of nodes that each listed fault can hit at the same time. A limit that counts its fault
-    /// by itself has a second key, `FAULT.by-itself`; [`Contract::limits`] reads both.
+    /// The faults that the system survives, each with the number of nodes that it may hit at the
+    /// same time: `{ kill = "minority" }`. A fault that is not listed may hit all nodes.
+    ///
+    /// A limit that counts its fault by itself has a second key, `FAULT.by-itself`;
+    /// [`Contract::limits`] reads both.
     #[serde(deserialize_with = "by_fault")]
     pub stands: BTreeMap<String, Extent>,
-    /// The number of nodes that can be down forever while the others serve.
+    /// The number of nodes that may stay down while the others serve; `"none"` by default. Any
+    /// other value promises a failover, and adds the scenario `minority-down`.
     pub serves_without: Extent,
-    /// The maximum error of a node's clock; any if not given.
+    /// The largest error of a clock that the system tolerates: `"250ms"`. By default, there is no
+    /// limit.
     #[serde(deserialize_with = "nonzero_span")]
     pub clocks_within: Option<Duration>,
-    /// The number of nodes whose files can be damaged, one after the other; one if not given.
+    /// The number of nodes whose files the fault `damage` may corrupt in a run, one after the
+    /// other; `"one"` by default.
     pub damaged_nodes: Option<Extent>,
-    /// Whether a node can lose its whole data folder, and return under its old name.
+    /// `true` if a node may lose its whole data folder and return under its old name. The default
+    /// is `false`.
     pub loses_disks: bool,
 }
 

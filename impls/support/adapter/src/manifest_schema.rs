@@ -48,76 +48,101 @@ pub use vary::OtherValues;
 pub use workload::{HISTORY, WorkloadTable, WorkloadWord};
 
 /// A whole manifest.
+///
+/// In this type and the others that are read from a manifest, the first paragraph of the comment on
+/// a key is its row in `docs/reference/manifest.md`.
+///
+/// # Keys that are read by hand
+///
+/// - `without`: The services of the Compose file to leave out: `["grafana"]`.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ManifestSchema {
-    /// The version of the format.
+    /// The version of the format, which must be `1`. Required.
     pub version: u32,
-    /// The system's name: letters, digits and hyphens.
+    /// The system's name, of at most 40 letters, digits, hyphens and underscores. Required.
     pub name: Name,
-    /// A description in one sentence.
+    /// A description of the system in one sentence.
     #[serde(default)]
     pub about: String,
-    /// The operations that the driver performs. The default for a built-in driver is all.
+    /// The operations that the driver performs: `["read", "write", "cas"]`. They decide which
+    /// workloads can run, and the first one decides the default workload. A built-in client has its
+    /// own default list.
     #[serde(default)]
     pub operations: Vec<String>,
-    /// The number of nodes, or their addresses.
+    /// The default number of nodes, which is otherwise 3. For remote nodes, it is a table of their
+    /// addresses.
     #[serde(default)]
     pub nodes: Nodes,
-    /// How a node runs. In a manifest with services, this and `nodes` describe the first one that
-    /// gets clients.
+    /// The table that says how to start and probe a node.
+    ///
+    /// In a manifest with services, this and `nodes` describe the first one that gets clients.
     #[serde(default = "NodeTable::absent")]
     pub node: NodeTable,
-    /// Its services, which are read apart. The key stands here for those who misspell it.
+    /// A table `[service.NAME]` for each kind of node, in place of `[node]`.
+    ///
+    /// Services are read separately. The key is listed here so that a misspelling gets a hint.
     #[serde(default, rename = "service", deserialize_with = "read_apart")]
     pub(crate) service_tables: Vec<ServiceTable>,
     #[serde(skip)]
     pub(crate) stack: Option<Arc<Stack>>,
-    /// The client. A system that has only tests needs none; see [`ClientTable::has_driver`].
+    /// The table that names the driver. A system that has only tests needs none.
+    ///
+    /// See [`ClientTable::has_driver`].
     #[serde(default)]
     pub client: ClientTable,
-    /// The isolation level that it promises for transactions.
+    /// The isolation level that the system promises for transactions, from `tribunal list levels`.
+    /// The default is strict serializability.
     pub level: Option<String>,
-    /// The consistency model that it promises for registers, if that is weaker than linearizability.
+    /// The guarantee to check in place of the usual one: a weaker consistency model for registers,
+    /// such as `"sequential"`, or `"at-least-once"` or `"exactly-once"` for queues and jobs.
     pub spec: Option<String>,
-    /// What it means if the driver refuses a cas without an error; by default, that the key held another value.
+    /// The meaning of a cas that the driver reports as `fail` without an error. With `"observed"`,
+    /// the default, the key held another value, and the run checks that. With `"fail"`, it says
+    /// nothing about the key.
     #[serde(rename = "failed-cas")]
     pub failed_cas: Option<FailedCas>,
-    /// Time limits.
+    /// The table of time limits.
     #[serde(default)]
     pub limits: LimitsTable,
-    /// The faults that it promises to survive.
+    /// The table of the faults that the system claims to survive.
     #[serde(default)]
     pub contract: Contract,
-    /// The settings, with their chosen values.
+    /// The table of settings, each with its default value as a string.
+    ///
+    /// Once the manifest is read, it has the chosen values.
     #[serde(default)]
     pub settings: Settings,
-    /// Other legal values of settings, which the runs of a soak draw.
+    /// The table of other values of settings, from which a soak chooses.
     #[serde(default)]
     pub vary: BTreeMap<String, OtherValues>,
-    /// Its own faults, by name.
+    /// A table `[fault.NAME]` for each fault of your own.
     #[serde(default, rename = "fault")]
     pub faults: BTreeMap<Name, FaultTable>,
-    /// Its own workloads and checkers, by the name of the workload.
+    /// A table `[workload.NAME]` for each workload or checker of your own.
     #[serde(default, rename = "workload")]
     pub workloads: BTreeMap<Name, WorkloadTable>,
-    /// Its own tests.
+    /// The table that names your own test.
     pub test: Option<TestTable>,
-    /// The names of its nodes, and its set-up.
+    /// The table of host names and set-up commands.
     #[serde(default)]
     pub cluster: ClusterTable,
-    /// Its next version.
+    /// The table that describes an upgrade to another version.
     pub upgrade: Option<UpgradeTable>,
-    /// The commands that change its members.
+    /// The table of the commands that remove and add a member.
     pub membership: Option<MembershipTable>,
-    /// The commands by which an operator maintains a running node, by name.
+    /// The table of the commands that an operator runs on a live node.
     #[serde(default)]
     pub maintenance: BTreeMap<Name, Command<Template>>,
     /// The text of the file, to read it again with other settings.
     #[serde(skip)]
     pub(crate) text: String,
-    /// The tables that its Compose file has added, for the same purpose. The key stands here for those
-    /// who misspell it.
+    /// A Compose file that describes the services, in place of `[node]`. In a list of files, later
+    /// ones override earlier ones.
+    ///
+    /// [`ComposeKeys`] reads that key, which is listed here so that a misspelling gets a hint. This
+    /// field has the tables that the Compose file has added, to read the manifest again with other
+    /// settings.
     #[serde(default, rename = "compose")]
     pub(crate) compose_services: String,
 }
@@ -154,9 +179,9 @@ pub struct NodeAddress {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultTable {
-    /// Installs the fault.
+    /// The command that injects the fault: `["ssh", "{address}", "cut-links", "on"]`. Required.
     pub install: Command<Template>,
-    /// Heals the fault.
+    /// The command that ends the fault. Required.
     pub heal: Command<Template>,
 }
 
@@ -169,18 +194,24 @@ impl FaultTable {
 }
 
 /// Time limits, where they differ from the defaults.
+///
+/// The comments are the rows of "Time limits" in `docs/reference/verdicts.md`. A test adds the
+/// defaults.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LimitsTable {
-    /// The start of all nodes, until the cluster serves.
+    /// The time for a new cluster to serve, and for each `prepare` or `setup` command.
     pub start: Option<Limit>,
-    /// The restart of one node, until it is ready.
+    /// The time for a restarted node to become ready. It also limits a change of members, a
+    /// maintenance command, and the wait for nodes after a fault of your own.
     pub restart: Option<Limit>,
-    /// One check for whether a node is ready, or leads.
+    /// The time for one probe of one node.
     pub probe: Option<Limit>,
-    /// The time to recover between faults, if the first start takes longer than that.
+    /// The time for the system to fail over, to serve or pass your tests again after a heal, and to
+    /// respond to a final read. A value below the default does not shorten these waits.
     pub recovery: Option<Limit>,
-    /// The time after the heal in which the stale and eventual reads of a model must become right.
+    /// The time after the last heal for stale and eventual reads to become right, for replicas to
+    /// converge, and for a queue to deliver a job again.
     pub settle: Option<Limit>,
 }
 

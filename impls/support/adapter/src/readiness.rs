@@ -106,15 +106,27 @@ impl PartialEq for Pattern {
 
 parsed_from_text!(Pattern, Pattern::new);
 
+/// All keys of a probe.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ProbeFields {
+    /// Passes if this port accepts a connection: `{ tcp = 7000 }`.
     tcp: Option<u16>,
+    /// A line to send to the port in `tcp`: `{ tcp = 7000, send = "role", answer = "^leader" }`.
     send: Option<String>,
+    /// A regular expression that the first line of the response to `send` must match.
     answer: Option<Pattern>,
+    /// Passes if a GET of this port and path succeeds: `{ http = "7000/health" }`. With
+    /// `"/health"`, it uses the first port.
     http: Option<PortAndPath>,
+    /// Passes if a GET over TLS succeeds: `{ https = "8443/health" }`. It needs `curl`, accepts any
+    /// certificate, and sends none.
     https: Option<PortAndPath>,
+    /// Passes if the node has printed a matching line since its last start:
+    /// `{ log = "ready to serve" }`.
     log: Option<Pattern>,
+    /// Passes if this command exits with 0. It runs in the manifest's folder. Each probe starts a
+    /// process, so prefer the other kinds.
     command: Option<Command<Template>>,
 }
 

@@ -1,7 +1,7 @@
 """Runs a model and its clients for Tribunal, which talks to it in lines of JSON.
 
 Tribunal puts this file on Python's path, so a model needs no copy of it. The manual describes the
-functions (docs/own-model.md) and the protocol (docs/model-reference.md).
+functions (docs/own-model.md) and the protocol (docs/reference/drivers-and-models.md).
 """
 from __future__ import annotations
 

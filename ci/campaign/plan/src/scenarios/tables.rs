@@ -22,15 +22,27 @@ use crate::system::SystemPlan;
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table with `name` and `steps`")]
 pub struct ScenarioTable {
+    /// The name of the scenario in reports. Required.
     name: String,
+    /// The number of rounds that must count; 1 by default.
     rounds: Option<NonZero<u32>>,
+    /// `true` if a round that does not count is neither repeated nor makes the verdict unknown. The
+    /// default is `false`.
     #[serde(default)]
     optional: bool,
+    /// `true` skips the checks after its rounds, because a request could wake up a queue that has
+    /// lost its last jobs. It is only for the workload `jobs`.
     quiet: Option<bool>,
+    /// `true` if the nodes in its steps were chosen at random. `replay` and `shrink` may then hit
+    /// other nodes that have the same roles. Runs write it.
     drawn: Option<bool>,
+    /// `true` gives each round new nodes, with empty data folders. Remote nodes do not allow this.
     fresh: Option<bool>,
+    /// Nodes that stay down until a step `start` names them: `["n2", "n3"]`. This implies
+    /// `fresh = true`.
     #[serde(default)]
     down: Vec<String>,
+    /// The steps, each as a string: `["kill leader", "await failover"]`. Required.
     steps: Vec<String>,
 }
 

@@ -72,23 +72,47 @@ impl ClientTable {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct ClientFields {
+    /// The driver and its arguments: `["python3", "{here}/driver.py"]`. It runs in the folder of
+    /// the run.
     command: Option<Command<GlobalTemplate>>,
+    /// A built-in client, in place of `command`: `"postgres"`, `"redis"`, `"etcd"` or
+    /// `"etcd-serializable"`.
     speaks: Option<ProtocolName>,
+    /// The user of the built-in client for PostgreSQL or Redis. For PostgreSQL, the default is
+    /// `"postgres"`.
     user: Option<String>,
+    /// The password of the built-in client for PostgreSQL or Redis. By default, it comes from
+    /// `PGPASSWORD` or `REDISCLI_AUTH`.
     password: Option<String>,
+    /// The database of the PostgreSQL client; `"postgres"` by default.
     database: Option<String>,
+    /// The isolation level that the PostgreSQL client asks for: `"read-committed"`,
+    /// `"repeatable-read"` or, by default, `"serializable"`.
     isolation: Option<Isolation>,
+    /// A statement that the PostgreSQL client sends at the end of every transaction.
     before_commit: Option<String>,
+    /// Additional environment variables for the driver.
     #[serde(default)]
     environment: BTreeMap<String, GlobalTemplate>,
+    /// The number of driver processes that share the clients, up to 64; 1 by default.
     processes: Option<Processes>,
+    /// Advice that is shown if the driver's program or one of its modules is missing.
     #[serde(default)]
     needs: String,
+    /// The modules that a Python driver imports: `["kazoo"]`. Tribunal looks for a `python3` that
+    /// has them.
     #[serde(default)]
     modules: Vec<String>,
+    /// `true` if the system can store long strings in place of numbers. The default is `false` for
+    /// your own driver, and `true` for the built-in clients above.
     large_values: Option<bool>,
+    /// The workloads from which a soak chooses: `["register", "set"]`. They also come first if
+    /// several workloads fit `operations`.
     #[serde(default)]
     workloads: Vec<String>,
+    /// The services that the workload calls: `["app"]`. The default is the service that has a port
+    /// and is in no `depends-on`. If several qualify, a driver needs this key, and a test gets one
+    /// of them.
     #[serde(default)]
     services: Vec<String>,
 }

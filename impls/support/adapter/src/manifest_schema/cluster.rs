@@ -17,9 +17,10 @@ const MEMBER: &str = "{member}";
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct ClusterTable {
-    /// A host name for each node, beginning with `n1`.
+    /// A host name for each node, beginning with n1: `["db1", "db2", "db3"]`. It also sets the
+    /// default number of nodes.
     pub hosts: Vec<HostName>,
-    /// The commands that run once, when all nodes are ready.
+    /// A command, or a list of commands, to run once when all nodes are ready.
     pub setup: CommandList,
 }
 
@@ -28,9 +29,10 @@ pub struct ClusterTable {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpgradeTable {
-    /// The settings with which a node runs that version.
+    /// The values of settings with which a node runs the new version: `{ version = "1.5" }`.
+    /// Required.
     pub to: Settings,
-    /// Whether a node may return to the first version.
+    /// `true` if an upgraded node may return to the old version. The default is `false`.
     #[serde(default)]
     pub rollback: bool,
 }
@@ -40,14 +42,15 @@ pub struct UpgradeTable {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MembershipTable {
-    /// Removes a node.
+    /// The command that removes a node: `["mydb-admin", "--at", "{member}", "remove", "{node}"]`.
+    /// Required.
     pub remove: Command<MemberWord>,
-    /// Adds it again, before it starts.
+    /// The command that adds the node as a new member, before it starts. Required.
     pub add: Command<MemberWord>,
-    /// The settings with which a node runs once it was added.
+    /// The values of settings with which the node runs from then on: `{ mode = "join" }`.
     #[serde(default)]
     pub join: Settings,
-    /// The check for whether it has become a member.
+    /// A probe that passes once the node is a full member.
     pub joined: Option<NodeProbe>,
 }
 

@@ -15,13 +15,18 @@ pub struct LogMeanings(pub Vec<(ClaimKind, Pattern)>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClaimKind {
-    /// It leads in a term.
+    /// A node leads in a term, ballot or epoch: `'leading in term (?<term>\d+)'`. A term must have
+    /// only one leader among the nodes of a service.
     Leads,
-    /// It has voted for a candidate in a term.
+    /// A node has voted: `'voted for (?<candidate>\S+) in term (?<term>\d+)'`. Each node may vote
+    /// for only one candidate in a term.
     Voted,
-    /// It has applied a value at an index.
+    /// A node has applied an entry: `'applied (?<value>.+) at index (?<index>\d+)'`. An index must
+    /// have the same value on all nodes of a service.
     Applied,
-    /// It has decided the outcome of a transaction.
+    /// A node has decided a transaction:
+    /// `'decided (?<decision>commit|abort) for (?<transaction>\S+)'`. A transaction must have the
+    /// same decision in all services.
     Decided,
 }
 

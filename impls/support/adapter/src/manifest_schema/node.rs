@@ -129,39 +129,86 @@ enum MessageFraming {
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct NodeFields {
+    /// All ports that clients and other nodes connect to, with the clients' port first:
+    /// `[2379, 2380]`. Required, unless the node has `localhost-ports`, is remote, or belongs to a
+    /// service.
     ports: Option<Ports>,
+    /// A probe that passes when the node is ready. By default, the node is ready when its first
+    /// port accepts connections.
     ready: Option<NodeProbe>,
+    /// A probe that passes on the leader, so that the nemesis can target it.
     leader: Option<NodeProbe>,
+    /// A command that prints the node's local state in a fixed order. At the end of a run, it must
+    /// print the same for all replicas.
     digest: Option<Command<Template>>,
+    /// `true` if a node may refuse all clients while other nodes serve. The default is `false`.
     #[serde(default)]
     standbys: bool,
+    /// A command that prints the program's version in its first line, for reports.
     version: Option<Command<Template>>,
+    /// Advice that is shown if a program is missing: `"apt install etcd-server"`.
     #[serde(default)]
     needs: String,
+    /// The program and its arguments. The program must stay in the foreground, and listen only on
+    /// its own `{address}`. Required, unless the nodes are remote.
     command: Option<Command<Template>>,
+    /// `true` if nodes tell each other their addresses. They then bypass Tribunal's proxies, so
+    /// partitions need the virtual network. The default is `false`.
     advertises: Option<bool>,
+    /// The fixed ports of each node on 127.0.0.1, in place of `ports`: `[7001, 7002, 7003]`.
     localhost_ports: Option<LocalhostPorts>,
+    /// `"lines"` if every message between nodes is one line on a one-way connection. This allows
+    /// faults on single messages, with `--net router`.
     messages: Option<MessageFraming>,
+    /// Additional environment variables: `{ PYTHONPATH = "{here}" }`.
     environment: Option<BTreeMap<String, Template>>,
+    /// Files that Tribunal writes into the node's folder before its first start:
+    /// `{ "peers.txt" = "{lines:{number} {address}}" }`.
     files: Option<BTreeMap<FileName, Template>>,
+    /// The user that a program sees if it refuses to run as root: `"postgres"`. Some containers
+    /// forbid this, and `tribunal doctor` reports that.
     user: Option<String>,
+    /// The files in `{data}` that the fault `damage` may corrupt: `["wal/*"]`. By default, there
+    /// are none.
     damage: Option<Vec<FilePattern>>,
+    /// Other programs that `command` starts. A run is refused if one of them is missing.
     programs: Option<Vec<String>>,
+    /// Folders to search for programs before `PATH`: `["/usr/lib/postgresql/*/bin"]`. If `*`
+    /// matches several folders, the newest version comes first. An entry `"$PATH"` moves `PATH` to
+    /// that place in the list.
     path: Option<Vec<String>>,
+    /// `"on-failure"` restarts a node that fails, and `"always"` also one that exits with 0. By
+    /// default, any exit of a node counts as a crash.
     restarts: Option<Restarts>,
+    /// A command, or a list of commands, to run before the first start of each node.
     prepare: Option<CommandList>,
+    /// Other values of settings for the first node of the cluster or service:
+    /// `{ mode = "bootstrap" }`.
     on_first_node: Option<Settings>,
+    /// Other values of settings for every start after the cluster has first served:
+    /// `{ mode = "join" }`.
     on_restart: Option<Settings>,
+    /// Regular expressions that no log line may match: `["ASSERTION FAILED", "^panic:"]`. A match
+    /// is a violation.
     log_never: Option<Vec<Pattern>>,
+    /// Regular expressions that must each match a log line in some run of a soak, or the soak is
+    /// unknown: `["installed a snapshot"]`.
     log_sometimes: Option<Vec<Pattern>>,
+    /// The table of log patterns for the invariants of the system's protocol.
     log_means: Option<LogMeanings>,
-    /// A signal here, a command elsewhere.
+    /// The signal for a clean shutdown; `"SIGTERM"` by default. For a remote node, it is the
+    /// command that shuts the node down.
     stop: Option<StopField>,
-    /// Files here, a command elsewhere.
+    /// Log files or globs, relative to the node's folder: `["{data}/logs/*.log"]`. For a remote
+    /// node, it is the command that prints the log.
     logs: Option<Vec<Template>>,
+    /// The command that starts a remote node with its existing data.
     start: Option<Command<Template>>,
+    /// The command that kills a remote node. It needs `start`.
     kill: Option<Command<Template>>,
+    /// The command that pauses a remote node. It needs `resume`.
     pause: Option<Command<Template>>,
+    /// The command that resumes a paused remote node. It needs `pause`.
     resume: Option<Command<Template>>,
 }
 

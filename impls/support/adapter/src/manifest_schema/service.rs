@@ -87,20 +87,39 @@ pub(crate) struct ServiceTable {
 }
 
 /// The keys of a service that `[node]` does not have.
+///
+/// # Keys that are read by hand
+///
+/// - `settings`: Other values for the settings of the system in `from`:
+///   `{ appendfsync = "always" }`. For a service `cache`, `--set cache.appendfsync=always` does the
+///   same.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub(crate) struct ServiceFields {
+    /// The number of nodes; 1 by default. `--nodes app=3` changes it, and `--nodes 3` changes that
+    /// of the workload's service.
     pub nodes: Option<u8>,
+    /// The services that must be ready before this one is prepared and started: `["db"]`.
     pub depends_on: Vec<String>,
+    /// `true` for a start-up job, such as a migration. It has one node, which is ready when it has
+    /// exited with 0. No fault hits it.
     pub once: bool,
-    /// The shipped system whose keys were filled in.
+    /// A third-party system whose keys the service copies: `"etcd"`.
     pub from: Option<String>,
+    /// A command, or a list of commands, to run when its nodes are ready, before the services that
+    /// depend on it start.
     pub setup: CommandList,
+    /// Time limits that override the top-level `[limits]`.
     pub limits: LimitsTable,
+    /// The faults that this service claims to survive, with the keys of `[contract]`.
     pub contract: Contract,
+    /// Your own faults for this service, each with the keys of `[fault.NAME]`.
     pub fault: BTreeMap<Name, FaultTable>,
+    /// The maintenance commands of this service, as in `[maintenance]`.
     pub maintenance: BTreeMap<Name, Command<Template>>,
+    /// An upgrade of this service, with the keys of `[upgrade]`.
     pub upgrade: Option<UpgradeTable>,
+    /// The commands that change the members of this service, with the keys of `[membership]`.
     pub membership: Option<MembershipTable>,
 }
 

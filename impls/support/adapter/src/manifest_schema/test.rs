@@ -12,23 +12,26 @@ use crate::template::{GlobalTemplate, Template};
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct TestTable {
-    /// The command that runs again and again.
+    /// The test, which runs again and again in the manifest's folder:
+    /// `["python3", "itest.py", "{address}"]`. `{address}` and `{node}` rotate through the nodes.
     pub command: Option<Command<Template>>,
-    /// A folder of commands whose names say when they run, as in Antithesis's test templates.
+    /// The folder of an Antithesis test template, in place of `command`.
     pub folder: Option<GlobalTemplate>,
-    /// The command that runs once, after the heal.
+    /// A command that runs after the last heal, such as an audit of the data.
     pub finally: Option<Command<Template>>,
-    /// The number of executions at the same time.
+    /// The number of executions at the same time; 1 by default, or 3 with `folder`.
     pub parallel: Option<Processes>,
-    /// The time limit of one execution.
+    /// The time limit of one execution; `"60s"` by default.
     pub timeout: Option<Limit>,
-    /// The exit codes that mean neither a pass nor a violation.
+    /// The exit codes that mean neither a pass nor a violation: `[75]`. `--no-result` overrides
+    /// them.
     #[serde(default)]
     pub no_result: Vec<u8>,
-    /// Whether the command may fail under faults, and only has to pass again after them.
+    /// `true` if the test may fail under faults, and only has to pass again after them. This also
+    /// applies to a command after `--`. It has no effect if there are codes for `no-result`.
     #[serde(default)]
     pub recovery_only: bool,
-    /// Additional environment variables.
+    /// Additional environment variables for the test: `{ DATABASE = "{address}:5432" }`.
     #[serde(default)]
     pub environment: BTreeMap<String, Template>,
 }

@@ -39,13 +39,23 @@ impl WorkloadTable {
     }
 }
 
+/// All keys of `[workload.NAME]`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct WorkloadFields {
+    /// The command that runs the model: `["python3", "{here}/model.py"]`. It also generates the
+    /// operations, unless you set `client`.
     model: Option<Command<WorkloadWord>>,
+    /// The command that generates the operations, like a Jepsen generator.
     client: Option<Command<WorkloadWord>>,
+    /// The command that checks a history. It must have the placeholder `{history}`, which is a file
+    /// in Tribunal's own format.
     check: Option<Command<WorkloadWord>>,
+    /// `false` skips the burst of contention before the first fault. The default is `true` if there
+    /// is a `model`.
     pressure: Option<bool>,
+    /// Further files and folders that these commands need, and that a run copies into its folder:
+    /// `["prices.json", "../lib"]`.
     #[serde(default)]
     files: Vec<WorkloadWord>,
 }
