@@ -183,9 +183,9 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
     const PART_OF: Option<&'static str> = A::PART_OF;
-    /// They take less time than the written searches.
+    /// Enough for every pair of features to meet. The last is a write with a snapshot in chunks.
     const GENERATED_STATES: Option<u64> = match A::PART_OF {
-        None => Some(4_000_000),
+        None => Some(5_000_000),
         Some(_) => None,
     };
     const UNSEARCHED: Option<&'static str> =
