@@ -97,7 +97,12 @@ mod long_sweeps {
 fn repeats(bug: &Value) {
     let folder = TestFolder::new();
     let [path, out] = ["path.json", "runs"].map(|name| folder.path().join(name));
-    fs::write(&path, refuted(bug).to_string()).unwrap();
+    // One step may violate several properties, and `replay` takes the first.
+    let mut result = refuted(bug);
+    let properties = result["properties"].as_array_mut().unwrap();
+    properties.retain(|property| property["name"] == bug["property"]);
+    fs::write(&path, result.to_string()).unwrap();
+
     let [path, out] = [path, out].map(|path| path.to_string_lossy().into_owned());
     let (code, answer, stderr) = support::json(&["replay", &path, "--out", &out]);
     assert_eq!(

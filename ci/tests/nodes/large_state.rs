@@ -26,7 +26,7 @@ const STATE_BYTES: u64 = 100_000_000;
 /// A key takes 20 bytes with its value, because both are large numbers.
 const KEYS: u64 = STATE_BYTES / 20;
 
-/// A little more than the 10,000 entries after which nodes compact their logs.
+/// The entries that the second snapshot adds to the first.
 const WRITES: i64 = 10_100;
 
 /// The time for one stage. With little optimisation on a busy host, the longest took a minute.
@@ -108,8 +108,8 @@ async fn wait_for_checkpoint(cluster: &Cluster, node: u8) {
     .await;
 }
 
-/// Repeats an operation until it succeeds. All nodes compact at the same entry, and take no writes
-/// until their snapshots are durable, so this may take as long as a stage.
+/// Repeats an operation until it succeeds. A node that loads a snapshot serves nothing, so this may
+/// take as long as a stage.
 async fn perform(client: &mut dyn Client, invocation: &Invocation) -> Value {
     until_within(STAGE_LIMIT, &invocation.f, async || {
         match client.invoke(invocation).await {
@@ -121,7 +121,7 @@ async fn perform(client: &mut dyn Client, invocation: &Invocation) -> Value {
 }
 
 /// A hundred clients write, so that many writes share a sync.
-async fn write_past_compaction(cluster: &Cluster) {
+async fn write_many(cluster: &Cluster) {
     let begun = Instant::now();
     let mut writers = JoinSet::new();
     for first in 1..=100 {
@@ -133,7 +133,23 @@ async fn write_past_compaction(cluster: &Cluster) {
         });
     }
     writers.join_all().await;
-    println!("{WRITES} writes with a compaction: {:.1?}", begun.elapsed());
+    println!("{WRITES} writes: {:.1?}", begun.elapsed());
+}
+
+/// Returns the position that the node has applied. By itself, it would compact only after 100 MB of
+/// new entries.
+async fn compact_beyond(cluster: &Cluster, node: u8, position: u64) -> u64 {
+    stage(&format!("n{node} compacts its log"), async || {
+        let status = cluster.status(node).await?;
+        if status.compacted > position {
+            return Some(status.applied);
+        }
+        if status.applied > position {
+            cluster.ask(node, r#"{"type": "compact"}"#).await;
+        }
+        None
+    })
+    .await
 }
 
 /// Of three nodes, n1 has the state as a snapshot that ends at `position`.
@@ -148,16 +164,13 @@ async fn catches_up_and_recovers(mut cluster: Cluster, position: u64) {
     )
     .await;
 
+    LocalSet::new().run_until(write_many(&cluster)).await;
+
     // The others replace their snapshots while n3 needs one.
     cluster.start(3);
-    LocalSet::new()
-        .run_until(write_past_compaction(&cluster))
-        .await;
-    let position = stage("n2 compacts its log", async || {
-        let status = cluster.status(2).await?;
-        (status.compacted > position + WRITES as u64 / 2).then_some(status.applied)
-    });
-    let position = position.await;
+    let further = position + WRITES as u64 / 2;
+    compact_beyond(&cluster, 1, further).await;
+    let position = compact_beyond(&cluster, 2, further).await;
 
     agree(
         &cluster,

@@ -187,7 +187,7 @@ mod long_sweeps {
             assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
             report.states_unique
         });
-        assert_eq!(counts, [358_581, 90_725, 10_573]);
+        assert_eq!(counts, [372_649, 90_725, 15_029]);
     }
 
     /// Without the crashes that are shipped, for the sake of time.

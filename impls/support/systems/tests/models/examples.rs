@@ -132,7 +132,9 @@ mod long_sweeps {
     #[ignore = "a long sweep: run by .ci/run all"]
     fn the_order_of_the_search_and_the_number_of_threads_change_no_count() {
         let bounds = commitment();
-        let usual = with(bounds, Granularity::Staged, None);
+        let mut usual = with(bounds, Granularity::Staged, None);
+        // A search by breadth has no full symmetry.
+        usual.reductions.symmetry = false;
         let counts = |order, threads| {
             let report = checked::<Commitment>(&CheckOptions {
                 order,

@@ -15,13 +15,15 @@ use crate::models::catalogue::{explored, named};
 /// budgets that were met, and on how often each goal is reached.
 fn agree(system: &dyn System, usual: &CheckOptions) {
     let found = |engine, order, threads, interned| {
-        let options = CheckOptions {
+        let mut options = CheckOptions {
             engine,
             order,
             threads,
             interned,
             ..usual.clone()
         };
+        // The plain form searches by breadth, which has no full symmetry.
+        options.reductions.symmetry = false;
         let report = explored(system, &options);
         let counts = report.properties.iter().map(|each| (each.name, each.count));
         let counts: Vec<_> = counts.collect();

@@ -509,7 +509,10 @@ mod long_sweeps {
     #[ignore = "a long sweep: run by .ci/run all"]
     fn a_stale_read_in_a_long_seed_gets_a_short_path() {
         let bug = Some("local-read-at-follower");
-        let report = shipped("raft", &only_seed(bug, LONG_SEED));
+        // Not every long seed reads at a follower that is behind.
+        let long_seeds = (1..=10).map(|count| count * LONG_SEED);
+        let mut reports = long_seeds.map(|seed| shipped("raft", &only_seed(bug, seed)));
+        let report = reports.find(|report| report.failing.is_some()).unwrap();
         let property = violated(&report);
         assert_eq!(property.name, "Linearizability");
         assert!(report.failing.as_ref().unwrap().drawn > 500);
