@@ -8,6 +8,13 @@ has_docker() { docker version >/dev/null 2>&1; }
 has_static_busybox() { [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1; }
 has_languages() { [ -f target/languages/packages ]; }
 
+has_shop_images() { # those of docs/examples/shop
+    local image
+    for image in debian:bookworm-slim postgres:15 redis:7; do
+        docker image inspect "$image" >/dev/null 2>&1 || docker pull --quiet "$image" >/dev/null 2>&1 || return
+    done
+}
+
 # A workflow has the means to install everything, so a skip there would only hide tests.
 not_installed() { # not_installed WHAT
     echo "not installed: $1" >&2
@@ -53,6 +60,11 @@ missing_for() { # missing_for STEP: prints names of Debian's packages
             has newuidmap || echo uidmap
         fi
         ;;
+    guide)
+        if has_docker; then
+            has newuidmap || echo uidmap
+        fi
+        ;;
     release)
         missing_servers
         if has_docker; then
@@ -82,6 +94,18 @@ install_plain_python() {
     PATH=$plain/bin:$PATH
 }
 
+install_pytest() {
+    local tools=$PWD/target/pytest
+    if [ ! -x "$tools/bin/pytest" ]; then
+        python3 -m venv "$tools"
+        "$tools/bin/pip" install --quiet pytest
+    fi
+    # Only this program: the environment's Python is not for the nodes.
+    mkdir -p "$tools/on-path"
+    ln -sf ../bin/pytest "$tools/on-path"
+    PATH=$tools/on-path:$PATH
+}
+
 install_languages() {
     if .ci/languages install; then
         PATH=$PWD/target/languages/for-tests:$PATH
@@ -107,6 +131,11 @@ install_for() { # install_for STEP…
             install_languages
             ;;
         core | campaigns | findings) install_plain_python ;;
+        guide)
+            install_plain_python
+            install_compose
+            install_pytest
+            ;;
         integrations)
             install_plain_python
             install_compose

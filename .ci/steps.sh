@@ -148,6 +148,20 @@ step_integrations() {
     cargo test "${profile[@]}" --no-fail-fast --package tribunal --test main -- --ignored "${modules[@]}"
 }
 
+# The commands of the README and of the guide, with their output. Three pages build the program from scratch.
+step_guide() {
+    cargo build "${profile[@]}"
+    local skipped=()
+    if lacks compose || ! has_shop_images; then
+        echo "skipped: the guide's page about containers, which needs Docker and three public images"
+        skipped=(--skip guide::followed::containers)
+    fi
+    # The plugin for pytest comes from this checkout. The step `release` tries that of the wheel.
+    PYTHONPATH=$PWD/ci/python PYTEST_PLUGINS=tribunal_pytest.plugin PYTHONDONTWRITEBYTECODE=1 \
+        cargo test "${profile[@]}" --no-fail-fast --package tribunal --test main -- \
+        --ignored --test-threads 2 guide::followed:: "${skipped[@]}"
+}
+
 # The README's command for an ordinary user who may create no user namespace, as on Ubuntu 24.04.
 # Its property tests also try eight times as many cases.
 step_unprivileged() {

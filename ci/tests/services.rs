@@ -88,7 +88,7 @@ fn flags_that_name_no_service_are_refused_with_what_there_is() {
             "a target with `->` needs quotes in a shell",
         ),
         ("--targets app->ap", "there is no service or node `ap`"),
-        ("--targets app->app-1", "different nodes at its ends"),
+        ("--targets app->app-1", "different nodes at the two ends"),
         ("--targets store.leader", "[service.store] has no `leader`"),
         ("--targets kill:app->store", "a kill may hit"),
         (

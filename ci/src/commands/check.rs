@@ -579,7 +579,7 @@ impl CheckArgs {
         }
         if self.seeds.is_some_and(|count| count != LAST_SEEDS) && !self.is_unrestricted() {
             refuse!(
-                "a check within your own bounds has no seeds; leave out --seed-count, or the bounds"
+                "a check within your own bounds has no simulations; leave out --seed-count, or the bounds"
             );
         }
         Ok(())

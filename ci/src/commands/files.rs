@@ -62,11 +62,22 @@ enum FilesCommand {
         folder: String,
     },
     /// Create a folder
-    MakeFolder { folder: String },
+    MakeFolder {
+        /// Its path
+        folder: String,
+    },
     /// Rename or move a file or a folder
-    Rename { from: String, to: String },
+    Rename {
+        /// Its present path
+        from: String,
+        /// Its new path
+        to: String,
+    },
     /// Delete a file or an empty folder
-    Delete { path: String },
+    Delete {
+        /// Its path
+        path: String,
+    },
 }
 
 #[derive(Default, Serialize)]

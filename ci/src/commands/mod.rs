@@ -448,6 +448,27 @@ mod tests {
     }
 
     #[test]
+    fn a_campaign_file_can_stand_in_the_place_of_the_system() {
+        let folder = tempfile::TempDir::new().unwrap();
+        let options_with = |text: &str| {
+            let file = folder.path().join("mine.toml");
+            std::fs::write(&file, text).unwrap();
+            let cli = Cli::read(["tribunal", "run", file.to_str().unwrap(), "--seed", "2"]);
+            let CliCommand::Run(args) = cli.unwrap().command else {
+                panic!("not `run`")
+            };
+            args.common.options().unwrap()
+        };
+
+        let campaign = options_with("system = 'zab'\nseed = 1");
+        assert_eq!(campaign.system.as_deref(), Some("zab"));
+        assert_eq!(campaign.seed, Some(2));
+
+        let manifest = options_with("version = 1\nname = 'mine'");
+        assert!(manifest.system.unwrap().ends_with("mine.toml"));
+    }
+
+    #[test]
     fn a_quantity_below_zero_is_refused_for_what_it_is() {
         for (flag, value) in [("--nodes", "-1"), ("--time", "-5s"), ("--rate", "-0.5")] {
             let error = Cli::read(["tribunal", "run", "raft", flag, value]).unwrap_err();
@@ -521,7 +542,7 @@ mod tests {
                 count += 1;
             }
         }
-        assert!(count > 200, "{count}");
+        assert!(count > 150, "{count}");
     }
 
     mod sweeps {

@@ -1,10 +1,12 @@
 //! Every link in the manual leads somewhere, on GitHub and in the book that `mdbook build`
-//! makes of `docs/`.
+//! makes of `docs/`. So does every page that a message, a template or a comment names.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::{pages, root};
+use regex_lite::Regex;
+
+use super::{guide_pages, pages, root};
 
 /// A text without its code, in which nothing is a link or a heading.
 fn without_code(text: &str) -> String {
@@ -82,20 +84,65 @@ fn every_link_leads_somewhere() {
 }
 
 #[test]
-fn the_book_and_the_readme_have_every_page() {
+fn the_book_has_every_page_and_the_readme_has_the_guide() {
     let root = root();
-    for (list, from) in [("docs/SUMMARY.md", "docs"), ("README.md", "")] {
-        let text = fs::read_to_string(root.join(list)).expect(list);
-        let links = links(&text);
-        let from = root.join(from);
-        for (page, _) in pages() {
-            let name = page.file_name().and_then(|name| name.to_str());
-            // These two are the lists themselves, one of the book and one of the folder.
-            if matches!(name, Some("SUMMARY.md" | "README.md")) {
-                continue;
-            }
-            let leads = |link: &String| from.join(link) == Path::new(&page);
-            assert!(links.iter().any(leads), "{list} has no {}", page.display());
+    let summary = root.join("docs/SUMMARY.md");
+    let mut book = pages();
+    book.retain(|(page, _)| page.starts_with(root.join("docs")) && *page != summary);
+
+    for (list, pages) in [(summary, book), (root.join("README.md"), guide_pages())] {
+        let links = links(&fs::read_to_string(&list).expect("a page"));
+        for (page, _) in pages {
+            let is_listed = links.iter().any(|link| list.with_file_name(link) == page);
+            assert!(is_listed, "{} has no {}", list.display(), page.display());
         }
     }
+}
+
+#[test]
+fn every_page_that_a_file_names_exists() {
+    // Without a name before it, such as that of another project's site.
+    let mention = Regex::new(r"(?:^|[^\w/]|\.\./|root/)(docs/[\w/-]+\.md)(?:#([\w-]+))?").unwrap();
+    let root = root();
+
+    let mut count = 0;
+    for file in source_files(&root) {
+        let text = fs::read_to_string(&file).unwrap_or_default();
+        // The regular expression is slow in an unoptimised build.
+        let lines = text.lines().filter(|line| line.contains(".md"));
+        for found in lines.flat_map(|line| mention.captures_iter(line)) {
+            let says = format!("{} names {}", file.display(), &found[0]);
+            let page = fs::read_to_string(root.join(&found[1])).expect(&says);
+            if let Some(anchor) = found.get(2) {
+                assert!(
+                    anchors(&page).contains(&anchor.as_str().to_owned()),
+                    "{says}"
+                );
+            }
+            count += 1;
+        }
+    }
+    assert!(count > 50, "{count}");
+}
+
+/// All files below a folder, except for the results of builds and runs.
+fn source_files(folder: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).expect("a folder") {
+        let entry = entry.expect("a file");
+        let name = entry.file_name();
+        if [".git", "target", "tribunal-runs"]
+            .iter()
+            .any(|skipped| name == *skipped)
+        {
+            continue;
+        }
+
+        if entry.file_type().expect("a type").is_dir() {
+            files.extend(source_files(&entry.path()));
+        } else {
+            files.push(entry.path());
+        }
+    }
+    files
 }

@@ -1,13 +1,14 @@
-//! The manual in `docs/`: its tables say what the catalogue says, its links lead somewhere,
-//! and its commands do what it says.
+//! The manual in `docs/`: its tables say what the code says, its links lead somewhere, and the
+//! commands of its guide print what it shows.
 
-mod blocks;
-mod commands;
+mod guide;
+mod keys;
 mod links;
 mod rules;
 mod scenarios;
+mod shown_output;
 mod tables;
-mod tutorial;
+mod transcript;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,11 +19,11 @@ fn root() -> PathBuf {
     folder.canonicalize().expect("the checkout is there")
 }
 
-/// The README, and every page in `docs/`, each with its text.
+/// The pages at the top of the checkout and in `docs/`, each with its text.
 fn pages() -> Vec<(PathBuf, String)> {
     let root = root();
-    let mut paths = vec![root.join("README.md")];
-    for folder in ["docs", "docs/systems"] {
+    let mut paths = Vec::new();
+    for folder in ["", "docs", "docs/reference", "docs/findings"] {
         let files = fs::read_dir(root.join(folder)).expect("a folder");
         let files = files.map(|file| file.expect("a file").path());
         paths.extend(files.filter(|path| path.extension().is_some_and(|kind| kind == "md")));
@@ -35,10 +36,14 @@ fn pages() -> Vec<(PathBuf, String)> {
     paths.into_iter().map(read).collect()
 }
 
-/// A page without the tables and commands that a test writes.
-fn without_tables(text: &str) -> String {
-    let mut parts = text.split(tables::WRITTEN);
-    let first = parts.next().unwrap_or_default().to_owned();
-    let behind = parts.filter_map(|part| part.split_once(tables::END));
-    behind.fold(first, |text, (_, rest)| text + rest)
+/// The pages of the guide: those directly in `docs/`, except for the index and the figures.
+fn guide_pages() -> Vec<(PathBuf, String)> {
+    let docs = root().join("docs");
+    let mut pages = pages();
+    pages.retain(|(path, _)| {
+        path.parent() == Some(&docs)
+            && !path.ends_with("SUMMARY.md")
+            && !path.ends_with("figures.md")
+    });
+    pages
 }

@@ -1,4 +1,4 @@
-//! The scripts in `docs/scenarios.md`, from the code that writes them for a run.
+//! The scripts in `docs/reference/steps.md`, from the code that writes them for a run.
 
 use tribunal_adapter::CrashKinds;
 use tribunal_nemesis::schedule::{Budget, Targets, stream};
@@ -9,11 +9,14 @@ use tribunal_scripts::scenarios::{
 
 #[test]
 fn the_page_has_the_script_of_every_scenario() {
-    let path = super::root().join("docs/scenarios.md");
+    let path = super::root().join("docs/reference/steps.md");
     let text = std::fs::read_to_string(path).expect("the page");
     for scenario in &SCRIPTED {
         let marker = format!("<!-- script {}{}", scenario.name, super::tables::WRITTEN);
-        assert!(text.contains(&marker), "docs/scenarios.md lacks {marker}");
+        assert!(
+            text.contains(&marker),
+            "docs/reference/steps.md lacks {marker}"
+        );
     }
 }
 

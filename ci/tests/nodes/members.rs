@@ -1,4 +1,4 @@
-//! A cluster that grows and shrinks, as `docs/servers.md` shows it.
+//! A cluster that grows and shrinks, as `docs/reference/systems.md` shows it.
 
 use serde_json::{Value, json};
 

@@ -57,8 +57,7 @@ fn the_manuals_property_about_paths_finds_a_forgotten_timer() {
     assert_eq!((check(""), check("--bug forgets-to-resend")), (0, 1));
 }
 
-/// Every piece of code on the page stands in one of the crates that are tested here, but
-/// for those that say `ignore`.
+/// The guide's test compiles the page's whole file. Each shorter piece stands in a crate that is tested here.
 #[test]
 fn the_page_shows_what_the_crates_have() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -69,15 +68,13 @@ fn the_page_shows_what_the_crates_have() {
     };
     let sources = [
         "docs/examples/abd/src/abd.rs",
-        "docs/examples/chain/src/chain.rs",
-        "impls/support/own/templates/main.rs",
-        "impls/support/own/templates/protocol.rs",
+        "ci/tests/classics/combinations.rs",
     ];
     let sources = sources.map(|path| without_margin(&read(path)));
     let page = read("docs/own-protocol.md");
-    let pieces = page.split("```rust\n").skip(1);
+    let pieces = page.split("```rust\n").skip(2);
     let pieces: Vec<&str> = pieces.filter_map(|rest| rest.split("```").next()).collect();
-    assert!(pieces.len() > 5);
+    assert!(pieces.len() > 1);
     for piece in pieces {
         let shown = without_margin(piece);
         let is_there = sources.iter().any(|source| source.contains(&shown));

@@ -51,7 +51,7 @@ pub struct FaultOrder {
     /// The error of a disk-error: eio, enospc, eio-once or enospc-once [default: eio]
     #[arg(long, requires = "kind")]
     pub error: Option<DiskError>,
-    /// The calls that fail in a disk-error: sync or write [default: sync]
+    /// The calls that fail in a disk-error: sync, write or read [default: sync]
     #[arg(long, requires = "kind")]
     pub call: Option<DiskCall>,
     /// The files whose calls fail or wait, such as 'wal/*' [default: all]

@@ -224,7 +224,8 @@ impl Searches<'_> {
         } else if report.states_unique > states_max {
             self.give_up(index, &mut report);
         } else if report.states_unique > states_left {
-            report.verdict = Verdict::Unknown("ended early, after the first seeds".to_owned());
+            report.verdict =
+                Verdict::Unknown("ended early, after the first simulations".to_owned());
         }
         Ok(report)
     }
@@ -278,7 +279,7 @@ impl Searches<'_> {
             };
             text += &progress_text(progress, self.states + states, plan.began.elapsed(), left);
             if plan.may_give_up && plan.system.simulates() && plan.states_max.is_none() {
-                text += "; seeds follow";
+                text += "; simulations follow";
             }
             text
         });
