@@ -211,14 +211,11 @@ fn progress_text(
         None => (format!(" of {}", with_commas(all)), left),
     };
 
-    let seeds = format!(
-        "{}{of_all} seeds{}",
-        with_commas(progress.seeds),
-        time_and_left(time, left)
-    );
+    let count = with_commas(progress.seeds) + &of_all;
+    let time = time_and_left(time, left);
     match stage {
-        Some(stage) => format!("{stage}: {seeds}"),
-        None => format!("{seeds}, {} steps", with_commas(progress.steps)),
+        Some(stage) => format!("{stage}: {count} simulations{time}"),
+        None => format!("{count} seeds{time}, {} steps", with_commas(progress.steps)),
     }
 }
 

@@ -352,9 +352,7 @@ impl CrashCase {
             DiskModel::Zeros => {
                 "Not counted: the disk has zeros for appended data, which many programs leave to a repair tool. --disk posix counts it."
             }
-            DiskModel::Posix => {
-                "This needs --disk posix: the model of ext4 and XFS does not allow the disk."
-            }
+            DiskModel::Posix => "This needs --disk posix: ext4 and XFS cannot leave this disk.",
         }
     }
 }

@@ -233,7 +233,7 @@ impl CrashReport {
             let writes = plural(self.writes, "write");
             let points = plural(self.crash_points, "crash point");
             let disks = plural(self.disks, "different disk");
-            let tried = format!("{writes}, {points}, {disks} of the model {}", self.disk);
+            let tried = format!("{writes}, {points}, {disks} ({})", self.disk);
             let time = HumanTime(began.elapsed());
             writeln!(text, "{tried}; seed {}; {time}", self.seed)?;
         }

@@ -88,7 +88,7 @@ impl<'a> CheckSeeds<'a> {
         }
 
         self.next += self.args.salt % SALTS * SEEDS_OF_A_SALT;
-        self.run(ENDLESS_SEEDS, Some(limit), "further simulations")
+        self.run(ENDLESS_SEEDS, Some(limit), "with --for")
     }
 
     /// Runs this part's share of the next seeds.
