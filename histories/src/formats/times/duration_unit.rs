@@ -1,10 +1,17 @@
 //! The unit of the durations of a file, by their name or by the times beside them.
 
-use super::durations::{RawDuration, with_durations};
+use super::durations::with_durations;
 use super::{Clock, SCALES, UNIT, unit_of_field};
 use crate::formats::ambiguity;
 use crate::formats::fields::OpRecord;
 use crate::formats::source::ParseResult;
+
+/// The longest call fills at least this share of the time until its client's next one. Units are a
+/// thousand apart, so at most one fits between the two limits.
+const SHARE_MIN: f64 = 0.03;
+
+/// Rounded times can make a call look longer than the time until the next one.
+const SHARE_MAX: f64 = 2.0;
 
 /// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
 /// if not by a name.
@@ -30,8 +37,9 @@ pub(super) fn unit_beside(
         (None, Some(times)) => {
             let name = &duration.name;
             if let Some((unit, fits)) = infer_unit(records, times) {
-                let note =
-                    format!("`{name}` counts {unit}: no other unit fits the times beside it");
+                let note = format!(
+                    "`{name}` has the unit `{unit}`: no other unit fits the times beside it"
+                );
                 return Ok((fits, Some(note)));
             }
             let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
@@ -41,25 +49,65 @@ pub(super) fn unit_beside(
     }
 }
 
-/// The only unit in which operations fill a good part of the time until their client begins the next,
-/// and not more than that; as a multiple of that of the times, which have so many seconds.
+/// The only unit in which operations fill a good part of the time between their client's calls, and
+/// not more than that; as a multiple of that of the times, which have so many seconds.
 fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
-    let call = |(it, took): (&OpRecord, &RawDuration)| {
-        Some((
-            it.client?,
-            it.begin.or(it.end)? as f64 / UNIT as f64,
-            took.number,
-        ))
-    };
-    let mut calls: Vec<_> = with_durations(records).filter_map(call).collect();
-    calls.sort_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
-    let pairs = calls.windows(2).filter(|both| both[0].0 == both[1].0);
+    let mut shares = shares_of_gaps(records);
     // A few may look like anything.
-    if pairs.clone().count() < 8 {
+    if shares.len() < 8 {
         return None;
     }
-    let parts = pairs.map(|both| both[0].2 / (both[1].1 - both[0].1).max(1e-9));
-    let most = parts.fold(0.0, f64::max);
+    shares.sort_by(f64::total_cmp);
+    let (median, most) = (shares[shares.len() / 2], shares[shares.len() - 1]);
+
     let mut units = SCALES.iter().map(|(name, unit)| (*name, unit / times));
-    units.find(|(_, unit)| (0.03..2.0).contains(&(most * unit)))
+    let (name, unit) = units.find(|(_, unit)| (SHARE_MIN..SHARE_MAX).contains(&(most * unit)))?;
+
+    // One call that its client gave up on can outlast its gap by far. Too small a unit would then
+    // shorten all other calls, and accuse a correct system.
+    let fits_next_unit = median * unit * 1000.0 < SHARE_MAX;
+    if fits_next_unit && name != "s" {
+        return None;
+    }
+    Some((name, unit))
+}
+
+/// For each two successive calls of a client, the duration that lies between their times, divided by
+/// the gap between those.
+fn shares_of_gaps(records: &[OpRecord]) -> Vec<f64> {
+    let mut calls = Vec::new();
+    for (record, duration) in with_durations(records) {
+        if let (Some(client), Some(time)) = (record.client, record.begin.or(record.end)) {
+            calls.push(TimedCall {
+                client,
+                time: time as f64 / UNIT as f64,
+                is_at_start: record.begin.is_some(),
+                duration: duration.number,
+            });
+        }
+    }
+    calls.sort_by(|one, other| {
+        one.client
+            .cmp(&other.client)
+            .then(one.time.total_cmp(&other.time))
+    });
+
+    let mut shares = Vec::new();
+    for pair in calls
+        .windows(2)
+        .filter(|pair| pair[0].client == pair[1].client)
+    {
+        let (earlier, later) = (&pair[0], &pair[1]);
+        let between = if earlier.is_at_start { earlier } else { later };
+        shares.push(between.duration / (later.time - earlier.time).max(1e-9));
+    }
+    shares
+}
+
+struct TimedCall<Client> {
+    client: Client,
+    time: f64,
+    /// Otherwise the time is that of its end.
+    is_at_start: bool,
+    duration: f64,
 }

@@ -38,6 +38,39 @@ fn an_unset_value_is_no_observation() {
 }
 
 #[test]
+fn one_long_call_does_not_shrink_the_unit_of_durations() {
+    let line = |client: u64, fields: &str, end: u64, latency: u64| {
+        let end = 1_700_000_000_000 + end;
+        format!("{{\"client\":{client},{fields},\"end\":{end},\"latency\":{latency}}}\n")
+    };
+    // Each write takes 8 ms, and a read returns its value before it has ended.
+    let mut log = String::new();
+    for value in 1..=20 {
+        log += &line(
+            1,
+            &format!(r#""op":"write","value":{value}"#),
+            11 * value + 8,
+            8,
+        );
+        log += &line(
+            2,
+            &format!(r#""op":"read","result":{value}"#),
+            11 * value + 3,
+            2,
+        );
+    }
+    let timeout = |end, latency| line(3, r#""op":"read","status":"timeout""#, end, latency);
+
+    // The long call lies before its time, and not in the short gap after it.
+    let with_long_call = log.clone() + &timeout(1_500, 900) + &timeout(1_505, 2);
+    assert_eq!(verdict(&with_long_call, &[]), Valid);
+
+    // Here it fits no gap, so the unit is a question.
+    let with_overlap = log + &timeout(1_500, 2) + &timeout(1_505, 900);
+    assert_ne!(verdict(&with_overlap, &[]), Invalid);
+}
+
+#[test]
 fn an_unset_end_leaves_the_outcome_unknown() {
     for end in [
         "0",
