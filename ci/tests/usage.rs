@@ -469,7 +469,7 @@ mod core_sweeps {
         let done = done(&child.wait_with_output().unwrap());
 
         assert!(progress.is_some());
-        assert_eq!(has_advice, env!("TRIBUNAL_OPT_LEVEL") == "0");
+        assert_eq!(has_advice, env!("TRIBUNAL_IS_SLOW_BUILD") == "true");
         assert!(answer.is_some_and(|length| length <= 80), "{answer:?}");
         assert_eq!(done.code, 2);
         assert!(done.stdout.contains(" not begun\n"), "{}", done.stdout);

@@ -256,7 +256,7 @@ fn check(
         part = Some(begun);
     }
 
-    if env!("TRIBUNAL_OPT_LEVEL") == "0"
+    if env!("TRIBUNAL_IS_SLOW_BUILD") == "true"
         && args.is_unrestricted()
         && args.bug.is_none()
         && system.ingredients().is_some()
