@@ -108,7 +108,7 @@ const SHORT_CHECK_HELP: &str = "\
   -v, --verbose           Print all tables
       --format json       Print one JSON object
 
-One search within your own bounds:
+Within your own bounds:
   -n, --nodes <N>         Members of the cluster
       --operations <N>    At most N writes; also --reads, --elections, --crashes
       --set <NAME=VALUE>  Change a setting (`tribunal list settings`)

@@ -207,7 +207,8 @@ pub fn print_notes(history: &History, path: &Path) {
     if let Some(truncated) = &history.truncated {
         eprintln!("warning: {}: {truncated}", path.display());
     }
-    if !history.notes.is_empty() {
-        eprintln!("note: {}: {}", path.display(), history.notes.join("; "));
+    // On one line, an important guess would get lost among the others.
+    for note in &history.notes {
+        eprintln!("note: {}: {note}", path.display());
     }
 }

@@ -512,6 +512,8 @@ mod tests {
         let mut pages: Vec<_> = files.map(|page| page.unwrap().path()).collect();
         pages.extend(["README.md", "checker/README.md"].map(|page| root.join(page)));
         pages.retain(|page| page.extension().is_some_and(|kind| kind == "md"));
+        // Its lines of usage are no examples.
+        pages.retain(|page| !page.ends_with("commands.md"));
         let mut count = 0;
         for page in pages {
             let text = std::fs::read_to_string(&page).unwrap();

@@ -287,7 +287,7 @@ async fn await_violation(
     }
 
     progress.print_line(if load.plan.time.can_grow && load.plan.is_paced() {
-        "the run ends with this round, unless it has seen only stale reads"
+        "the run ends after this round; after mere stale reads it goes on, to look for lost writes"
     } else {
         "the run goes on; Ctrl-C shows the counterexample now"
     });

@@ -162,8 +162,13 @@ fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
             course.interruption()
         ));
     } else if course.digests == Digests::NothingToCompare && has_replicas {
-        notes
-            .push("replicas were not compared: the nodes report no hash of their state".to_owned());
+        let why = match plan.system.info.manifest() {
+            Some(_) => "that needs `digest` under [node]",
+            None => "the nodes report no hash of them",
+        };
+        notes.push(format!(
+            "the stored states of the replicas were not compared: {why}"
+        ));
     }
 
     if course.stopped {

@@ -75,7 +75,7 @@ impl SummaryLine {
         let count = match (self.rounds, self.missed) {
             (1, 0) => String::new(),
             (rounds, 0) => format!("{rounds} rounds: "),
-            (rounds, missed) if rounds == missed => "goal missed: ".to_owned(),
+            (rounds, missed) if rounds == missed => "not reached: ".to_owned(),
             (rounds, missed) => format!("{} of {rounds} rounds: ", rounds - missed),
         };
         format!(
