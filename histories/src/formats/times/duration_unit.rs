@@ -36,14 +36,15 @@ pub(super) fn unit_beside(
         (_, None) => Ok((1.0, None)),
         (None, Some(times)) => {
             let name = &duration.name;
-            if let Some((unit, fits)) = infer_unit(records, times) {
+            let shares = shares_of_gaps(records);
+            if let Some((unit, fits)) = shares.and_then(|shares| infer_unit(shares, times)) {
                 let note = format!(
                     "`{name}` has the unit `{unit}`: no other unit fits the times beside it"
                 );
                 return Ok((fits, Some(note)));
             }
             let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
-            let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
+            let units = possible_fields(shares, times);
             ambiguity::ask_meaning(record.place, &question, name, &units)
         }
     }
@@ -51,15 +52,7 @@ pub(super) fn unit_beside(
 
 /// The only unit in which operations fill a good part of the time between their client's calls, and
 /// not more than that; as a multiple of that of the times, which have so many seconds.
-fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
-    let mut shares = shares_of_gaps(records);
-    // A few may look like anything.
-    if shares.len() < 8 {
-        return None;
-    }
-    shares.sort_by(f64::total_cmp);
-    let (median, most) = (shares[shares.len() / 2], shares[shares.len() - 1]);
-
+fn infer_unit(Shares { median, most }: Shares, times: f64) -> Option<(&'static str, f64)> {
     let mut units = SCALES.iter().map(|(name, unit)| (*name, unit / times));
     let (name, unit) = units.find(|(_, unit)| (SHARE_MIN..SHARE_MAX).contains(&(most * unit)))?;
 
@@ -72,9 +65,30 @@ fn infer_unit(records: &[OpRecord], times: f64) -> Option<(&'static str, f64)> {
     Some((name, unit))
 }
 
-/// For each two successive calls of a client, the duration that lies between their times, divided by
-/// the gap between those.
-fn shares_of_gaps(records: &[OpRecord]) -> Vec<f64> {
+/// The units to ask about. One in which most calls outlast their client's next call is wrong, and would
+/// make so many calls overlap that their check takes all the time.
+fn possible_fields(shares: Option<Shares>, times: f64) -> Vec<&'static str> {
+    let mut fields = vec!["duration_s", "duration_ms", "duration_us", "duration_ns"];
+    let is_too_large = |field: &str| {
+        let unit = unit_of_field(field).expect("the name has a unit") / times;
+        shares.is_some_and(|shares| shares.median * unit >= SHARE_MAX)
+    };
+    while fields.len() > 2 && is_too_large(fields[0]) {
+        fields.remove(0);
+    }
+    fields
+}
+
+/// Between the times of two successive calls of a client lies one duration. Its share is its number,
+/// divided by the gap between those times.
+#[derive(Clone, Copy)]
+struct Shares {
+    median: f64,
+    most: f64,
+}
+
+/// `None` for a few calls, which may look like anything.
+fn shares_of_gaps(records: &[OpRecord]) -> Option<Shares> {
     let mut calls = Vec::new();
     for (record, duration) in with_durations(records) {
         if let (Some(client), Some(time)) = (record.client, record.begin.or(record.end)) {
@@ -101,7 +115,15 @@ fn shares_of_gaps(records: &[OpRecord]) -> Vec<f64> {
         let between = if earlier.is_at_start { earlier } else { later };
         shares.push(between.duration / (later.time - earlier.time).max(1e-9));
     }
-    shares
+    if shares.len() < 8 {
+        return None;
+    }
+
+    shares.sort_by(f64::total_cmp);
+    Some(Shares {
+        median: shares[shares.len() / 2],
+        most: shares[shares.len() - 1],
+    })
 }
 
 struct TimedCall<Client> {

@@ -67,7 +67,13 @@ fn one_long_call_does_not_shrink_the_unit_of_durations() {
 
     // Here it fits no gap, so the unit is a question.
     let with_overlap = log + &timeout(1_500, 2) + &timeout(1_505, 900);
-    assert_ne!(verdict(&with_overlap, &[]), Invalid);
+    let report = verify(&with_overlap, &[]).unwrap();
+    assert_eq!(report.verdict, Unknown);
+    let asked = serde_json::to_string(&report).unwrap();
+    assert!(
+        asked.contains("=duration_ms") && !asked.contains("=duration_s"),
+        "{asked}"
+    );
 }
 
 #[test]
