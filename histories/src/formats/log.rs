@@ -23,6 +23,10 @@ use crate::origin::FileLines;
 use crate::question::Question;
 use crate::{Header, History, HistoryError, LimitReached, PackedHistory, ReadOptions};
 
+/// A record can leave open its times, its operation and its outcome. An answer that settles nothing must
+/// not make a survey endless.
+const SURVEY_QUESTIONS_MAX: usize = 8;
+
 /// The files of one history.
 #[derive(Clone)]
 pub struct Log {
@@ -173,12 +177,28 @@ impl Log {
     /// of another tool, or cannot be read.
     pub fn survey(&self, options: &ReadOptions, records_max: usize) -> Option<Survey> {
         self.only_file()?;
+
+        let mut options = options.clone();
+        for _ in 0..SURVEY_QUESTIONS_MAX {
+            let answers = match self.try_survey(&options, records_max) {
+                Err(ParseError::Ambiguous(_, _, answers)) => answers,
+                other => return other.ok()?,
+            };
+            // Any answer will do: a time that is taken for the wrong end of its call still dates the file.
+            for choice in &answers.first()?.choices {
+                options.meanings.choose(choice);
+            }
+        }
+        None
+    }
+
+    fn try_survey(&self, options: &ReadOptions, records_max: usize) -> ParseResult<Option<Survey>> {
         let words = Vocabulary::new(options.meanings.clone());
         let files = OpenFiles::new(self, options.clone());
-        let Contents::Records(notation) = files.open(&words).ok()? else {
-            return None;
-        };
-        Survey::of(notation, words, records_max)
+        match files.open(&words) {
+            Ok(Contents::Records(notation)) => Survey::of(notation, words, records_max),
+            _ => Ok(None),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use super::fields::{FIRST_NAMED, RecordSet};
 use super::import::add_next_row;
 use super::outcome::Vocabulary;
 use super::rows::{RecordReader, RowReader};
+use super::source::ParseResult;
 use super::times::{self, RawTime, UNIT};
 use crate::Value;
 
@@ -38,18 +39,19 @@ pub enum Kinship {
 }
 
 impl Survey {
+    /// `None` if no record has a time.
     pub(super) fn of(
         notation: impl RecordReader,
         words: Vocabulary,
         records_max: usize,
-    ) -> Option<Survey> {
+    ) -> ParseResult<Option<Survey>> {
         let (mut rows, mut parsed) = (RowReader::new(notation), RecordSet::new(words));
         let (mut numbers, mut keys) = (BTreeSet::new(), BTreeSet::new());
         let (mut first, mut last) = (RawTime::MAX, RawTime::MIN);
         let mut is_whole = false;
 
         for _ in 0..records_max {
-            is_whole = !add_next_row(&mut rows, &mut parsed, &mut None).ok()?;
+            is_whole = !add_next_row(&mut rows, &mut parsed, &mut None)?;
             if is_whole {
                 break;
             }
@@ -67,13 +69,13 @@ impl Survey {
         }
 
         let numbers = numbers.iter().map(|it| it.to_string());
-        (first <= last).then(|| Survey {
+        Ok((first <= last).then(|| Survey {
             clients: numbers.chain(parsed.clients.keys().cloned()).collect(),
             keys,
             times: first..=last,
             is_whole,
             has_dates: times::epoch_ticks_per_second((first / UNIT) as f64).is_some(),
-        })
+        }))
     }
 
     /// Whether only the rest of its file can tell if that lasts until the other begins.

@@ -101,8 +101,11 @@ impl Budget {
     pub fn describe_end(&self) -> Option<String> {
         self.is_spent.then(|| match self.used {
             _ if interrupt::is_requested() => "the check was interrupted".to_owned(),
-            ..=READINGS_MAX => format!("the time for further readings is {}", Time(self.time)),
-            _ => format!("at most {READINGS_MAX} readings are tried"),
+            ..=READINGS_MAX => format!(
+                "the time for further interpretations is {}",
+                Time(self.time)
+            ),
+            _ => format!("at most {READINGS_MAX} interpretations are tried"),
         })
     }
 }

@@ -265,7 +265,7 @@ impl Resolution {
             .map(|way| command_line(way.verdict, &format!("{command} {}", way.answer)))
             .collect();
         let limit = self.ways.iter().find_map(|it| it.limit.as_deref());
-        text.extend(limit.map(|it| format!("\nNot every reading was decided: {it}")));
+        text.extend(limit.map(|it| format!("\nNot every interpretation was decided: {it}")));
         text
     }
 }

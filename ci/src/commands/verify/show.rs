@@ -131,7 +131,7 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
         if !file.left_out.is_empty() && file.readings.is_empty() {
             let names = file.left_out.join("`, `");
             note(format!(
-                "the fields `{names}` are unknown and were ignored; \
+                "unknown fields were ignored: `{names}`; \
                  --field NAME=WHAT says what one means: client, key, value, …"
             ));
         }

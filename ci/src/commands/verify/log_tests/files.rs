@@ -93,6 +93,22 @@ fn clients_that_follow_each_other_get_a_question() {
 }
 
 #[test]
+fn an_unclear_name_of_a_time_does_not_keep_files_apart() {
+    let log = |rows: &str| {
+        format!(
+            "client,op,key,value,sent_at,took_ms\n{}\n",
+            rows.replace(' ', "\n")
+        )
+    };
+    let texts = [
+        log("a,put,x,1,1700000010,2 a,get,x,1,1700000050,2"),
+        log("b,put,x,2,1700000030,2"),
+    ];
+
+    assert_eq!(verdicts(&texts, &[]), [Invalid]);
+}
+
+#[test]
 fn the_files_may_have_different_formats() {
     let [first, _] = logs("a,put,x,1,10,20 a,get,x,1,50,60", "");
     let second = r#"{"client":"b","op":"put","key":"x","value":2,"start":30,"end":40}"#;
