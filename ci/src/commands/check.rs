@@ -70,7 +70,7 @@ pub struct CheckArgs {
     /// End with this many simulations, and begin with a fifth as many [default: 2500 or 10000]
     #[arg(long = "seed-count", alias = "seeds", value_name = "N", value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
     pub seeds: Option<u64>,
-    /// Spend up to this time on shortening a seed's counterexample [default: a few seconds' work]
+    /// Spend up to this time on shortening a simulation's counterexample [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
     pub shorten: Option<Time>,
     /// After the usual searches, go on until this time is up: with simulations for up to half of it, then

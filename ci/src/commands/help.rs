@@ -124,6 +124,7 @@ const SHORT_VERIFY_HELP: &str = "\
       --spec <SPEC>             Data type or consistency model (`list specs`)
       --level <LEVEL>           Isolation level of transactions (`list levels`)
       --model <MODEL>           Check against a model of your own
+      --files together          Check all files as one history
       --html <PATH>             Write the counterexample as an HTML report
       --check-timeout <TIME>    Give up on a file after this time
       --format json             Print one JSON object

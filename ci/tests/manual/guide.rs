@@ -20,8 +20,8 @@ use crate::support::{TestFolder, slots, tribunal};
 /// These print nothing. The page must show the output of any other program.
 const SILENT_PROGRAMS: [&str; 4] = ["cd", "cp", "mkdir", "sed"];
 
-/// The commands of Tribunal that start no node, and so give the same numbers each time.
-const REPEATABLE_COMMANDS: [&str; 3] = ["check", "simulate", "verify"];
+/// The commands that report on real processes, whose numbers differ each time.
+const VARYING_COMMANDS: [&str; 6] = ["adapter", "crashes", "replay", "run", "shrink", "soak"];
 
 /// Where a page expects its reader to be.
 #[derive(Clone, Copy, PartialEq)]
@@ -81,9 +81,12 @@ fn every_page_with_a_command_is_followed_and_shows_the_output() {
             };
             assert!(is_followed, "no test follows {}", path.display());
 
+            let has_words = session
+                .output
+                .is_some_and(|text| text.contains(char::is_alphabetic));
             for command in &session.commands {
                 let program = command.line.split(' ').next().unwrap_or_default();
-                let is_shown = session.output.is_some() || SILENT_PROGRAMS.contains(&program);
+                let is_shown = has_words || SILENT_PROGRAMS.contains(&program);
                 assert!(
                     is_shown,
                     "{}: no output of `{}`",
@@ -188,7 +191,13 @@ impl Terminal {
 
     /// Returns what the command prints, and also shows it if the test fails.
     fn run(&self, command: &TypedCommand) -> String {
-        let mut shell = self.shell(&command.line).spawn().expect("bash starts");
+        // A server that never says how to end it must not hang the test.
+        let limit = match command.ending {
+            Ending::Interrupted => "timeout --foreground 120 ",
+            Ending::Code(_) => "",
+        };
+        let line = format!("{limit}{}", command.line);
+        let mut shell = self.shell(&line).spawn().expect("bash starts");
         let group = Pid::from_raw(shell.id() as i32);
         let output = BufReader::new(shell.stdout.take().expect("a pipe"));
 
@@ -238,16 +247,15 @@ fn copy_checkout(target: &Path) {
 }
 
 fn numbers_of(session: &Session<'_>) -> Numbers {
-    let is_repeatable = |command: &TypedCommand| {
-        let mut arguments = command
-            .line
-            .strip_prefix("tribunal ")
-            .unwrap_or_default()
-            .split(' ');
-        REPEATABLE_COMMANDS.contains(&arguments.next().unwrap_or_default())
-    };
-    if session.commands.iter().all(is_repeatable) {
-        return Numbers::Same;
+    for command in &session.commands {
+        let line = &command.line;
+        let after_cargo = || Some(line.strip_prefix("cargo run ")?.split_once("-- ")?.1);
+        let arguments = line.strip_prefix("tribunal ").or_else(after_cargo);
+
+        let name = arguments.and_then(|arguments| arguments.split(' ').next());
+        if name.is_some_and(|name| VARYING_COMMANDS.contains(&name)) {
+            return Numbers::Any;
+        }
     }
-    Numbers::Any
+    Numbers::Same
 }

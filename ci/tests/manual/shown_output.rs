@@ -4,8 +4,13 @@
 
 use regex_lite::Regex;
 
-/// Durations never repeat, and choose their unit by their size.
-const DURATION: &str = r"[0-9][0-9.]* (m [0-9]+ s|µs|ms|s)\b";
+/// Durations never repeat, and choose their unit by their size. A suite prints them in brackets.
+const DURATION: &str = r"[0-9][0-9.]* (m [0-9]+ s|µs|ms|s)\b|\[ *[0-9.]+s\]";
+
+const NUMBER_OR_NIL: &str = r"[0-9]+([,.][0-9]+)*|\bnil\b";
+
+/// The last letter of a plural.
+const PLURAL: &str = r"s\b";
 
 /// The bars of a chart, and the lines of a timeline.
 const DRAWING: &str = "[▁▂▃▄▅▆▇█]|==+";
@@ -25,7 +30,7 @@ pub fn first_difference(shown: &str, real: &str, numbers: Numbers) -> Option<Str
 
     let mut pattern = "^".to_owned();
     for part in shown.split('…').map(str::trim) {
-        pattern += &regex_lite::escape(part);
+        pattern += &as_whole_words(part);
         if !regex(&pattern).is_match(&real) {
             return Some(part.to_owned());
         }
@@ -39,14 +44,24 @@ pub fn first_difference(shown: &str, real: &str, numbers: Numbers) -> Option<Str
     Some("the end of the output".to_owned())
 }
 
+/// So `valid` does not match `invalid`.
+fn as_whole_words(part: &str) -> String {
+    let boundary = |letter: Option<char>| match letter {
+        Some(letter) if letter.is_ascii_alphanumeric() => r"\b",
+        _ => "",
+    };
+    let (before, after) = (boundary(part.chars().next()), boundary(part.chars().last()));
+    format!("{before}{}{after}", regex_lite::escape(part))
+}
+
 fn normalize(text: &str, numbers: Numbers) -> String {
     let text = one_line(&regex(DRAWING).replace_all(text, ""));
     let text = regex(DURATION).replace_all(&text, "TIME");
     match numbers {
         Numbers::Same => text.into_owned(),
         Numbers::Any => {
-            let text = regex(r"[0-9]+([,.][0-9]+)*|\bnil\b").replace_all(&text, "N");
-            regex(r"s\b").replace_all(&text, "").into_owned()
+            let text = regex(NUMBER_OR_NIL).replace_all(&text, "N");
+            regex(PLURAL).replace_all(&text, "").into_owned()
         }
     }
 }
@@ -76,6 +91,7 @@ fn only_times_cuts_and_the_numbers_of_runs_may_differ() {
         "…\nverdict: valid\n…\n1 fault\n…",
         Numbers::Any
     ));
+    assert!(!is_accepted("…lid", Numbers::Any));
     assert!(!is_accepted("1 fault at n2\n…", Numbers::Any));
     assert!(!is_accepted("…\n1 fault at n2", Numbers::Any));
 }

@@ -7,6 +7,7 @@ mod actors;
 #[path = "../../../docs/examples/chain/src/chain.rs"]
 mod chain;
 mod forwards;
+mod gaps;
 #[path = "../../../docs/examples/lease/src/lease.rs"]
 mod lease;
 mod libraries;
@@ -69,6 +70,7 @@ fn the_page_shows_what_the_crates_have() {
     let sources = [
         "docs/examples/abd/src/abd.rs",
         "ci/tests/classics/combinations.rs",
+        "ci/tests/protocols/gaps.rs",
     ];
     let sources = sources.map(|path| without_margin(&read(path)));
     let page = read("docs/own-protocol.md");

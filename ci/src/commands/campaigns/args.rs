@@ -59,7 +59,7 @@ pub struct SoakArgs {
     /// Which run folders to keep
     #[arg(long, value_enum, default_value_t, value_name = "WHICH")]
     keep: KeepSoakRuns,
-    /// Let each run choose its workload, sizes, clients, rate and kinds of fault at random, unless flags fix them, and inject targeted faults at rare trigger points
+    /// Let each run choose its workload, sizes, clients, rate and kinds of fault at random, unless flags fix them, and inject faults at rare trigger points
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = ArgAction::Set)]
     pub swarm: bool,
 }
