@@ -2,9 +2,10 @@
 
 use std::ptr;
 
-use crate::{Command, Leadership, Log, Membership, Raft, Role};
+use crate::{Command, Leadership, Log, Raft, Role};
 
 use super::{RaftModel, Scope};
+use tribunal_machine::NodeId;
 use tribunal_search::system::{Judgement, Property};
 
 /// A name, a description, and a check that compares a node before and after a step.
@@ -126,25 +127,27 @@ fn only_voters_stand(before: &Raft, after: &Raft) -> Judgement {
     let (true, Some(own)) = (after.role() == "candidate", after.vote()) else {
         return Ok(());
     };
-    let open = after
-        .log()
-        .indexed()
-        .filter(|(index, _)| *index > after.commit());
-    let open = open.filter_map(|(_, entry)| super::membership_in(entry));
-    let mut possible = open.chain([after.committed_membership()]);
-    match before.term() == after.term() || possible.any(|it| it.voters.contains(&own)) {
+    match before.term() == after.term() || may_be_voter(after, own) {
         true => Ok(()),
         false => Err(format!("stands in term {}, but is no voter", after.term())),
     }
+}
+
+/// Whether a node votes in the membership that it knows to be committed, or in a later one. After a restart, it
+/// may know neither that its promotion is committed, nor its removal.
+fn may_be_voter(node: &Raft, own: NodeId) -> bool {
+    let entries = node.log().indexed();
+    let open = entries.filter(|(index, _)| *index > node.commit());
+    let open = open.filter_map(|(_, entry)| super::membership_in(entry));
+    let mut possible = open.chain([node.committed_membership()]);
+    possible.any(|membership| membership.voters.contains(&own))
 }
 
 fn removed_leader_steps_down(before: &Raft, after: &Raft) -> Judgement {
     let Some(own) = after.leader().filter(|_| keeps_leading(before, after)) else {
         return Ok(());
     };
-    let is_voter = |membership: &Membership| membership.voters.contains(&own);
-    let is_removed = !is_voter(after.committed_membership()) && !is_voter(after.membership());
-    if is_removed {
+    if !may_be_voter(after, own) {
         let term = after.term();
         return Err(format!(
             "has committed its own removal, but still leads term {term}"

@@ -99,6 +99,14 @@ const FOUND: [(&str, &str); 6] = [
     ("prevote-reply-counted-as-vote", "Election Safety"),
 ];
 
+/// A spare node is promoted, logs its own removal, and restarts with a commit index of 0. It must lead to
+/// commit that removal.
+#[test]
+fn a_leader_whose_promotion_and_removal_are_both_open_need_not_step_down() {
+    let report = shipped("raft", &only_seed(None, 1_799_073_373_603));
+    assert!(report.failing.is_none(), "{report:?}");
+}
+
 #[test]
 fn a_wrong_version_is_found_with_a_path_that_is_shorter_than_what_was_drawn() {
     are_found(&FOUND[..1]);
