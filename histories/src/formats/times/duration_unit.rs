@@ -13,6 +13,12 @@ const SHARE_MIN: f64 = 0.03;
 /// Rounded times can make a call look longer than the time until the next one.
 const SHARE_MAX: f64 = 2.0;
 
+/// Each unit is this many times the next smaller one.
+const UNIT_RATIO: f64 = 1000.0;
+
+/// Fewer gaps between calls may look like anything.
+const GAPS_MIN: usize = 8;
+
 /// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
 /// if not by a name.
 pub(super) fn unit_beside(
@@ -58,7 +64,7 @@ fn infer_unit(Shares { median, most }: Shares, times: f64) -> Option<(&'static s
 
     // One call that its client gave up on can outlast its gap by far. Too small a unit would then
     // shorten all other calls, and accuse a correct system.
-    let fits_next_unit = median * unit * 1000.0 < SHARE_MAX;
+    let fits_next_unit = median * unit * UNIT_RATIO < SHARE_MAX;
     if fits_next_unit && name != "s" {
         return None;
     }
@@ -87,7 +93,7 @@ struct Shares {
     most: f64,
 }
 
-/// `None` for a few calls, which may look like anything.
+/// `None` if there are too few calls to tell.
 fn shares_of_gaps(records: &[OpRecord]) -> Option<Shares> {
     let mut calls = Vec::new();
     for (record, duration) in with_durations(records) {
@@ -115,7 +121,7 @@ fn shares_of_gaps(records: &[OpRecord]) -> Option<Shares> {
         let between = if earlier.is_at_start { earlier } else { later };
         shares.push(between.duration / (later.time - earlier.time).max(1e-9));
     }
-    if shares.len() < 8 {
+    if shares.len() < GAPS_MIN {
         return None;
     }
 
