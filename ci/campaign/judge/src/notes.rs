@@ -306,8 +306,7 @@ fn late_fault_note(fault: &FaultReport) -> Option<String> {
     ))
 }
 
-/// Reports that clients were much slower than the requested `--rate` because they waited for
-/// answers. The median ignores the few answers that are late because of faults.
+/// Reports that clients were much slower than the requested `--rate` because they waited for answers.
 fn rate_note(
     plan: &Plan,
     load: &PhaseReport,
@@ -315,8 +314,7 @@ fn rate_note(
     useful_clients: f64,
 ) -> Option<NoteText> {
     let reached = load.counts.total() as f64 / load.seconds;
-    let most = by_f.iter().max_by_key(|it| it.counts.ok)?;
-    let wait = most.latency_ms?.p50 / 1e3;
+    let wait = usual_wait(by_f)?;
     let (clients, rate) = (f64::from(plan.load.concurrency), plan.load.rate);
     // Whoever did not choose the rate only needs to know if few operations meet the faults.
     let is_chosen = rate != DEFAULT_RATE && !plan.series.has_drawn_rate();
@@ -342,6 +340,19 @@ fn rate_note(
         finding,
         format!("try --concurrency {needed}"),
     ))
+}
+
+/// The seconds that a client waits for a response, on average over the kinds of operations: quick reads
+/// must not hide slow writes. Each kind's median ignores the few answers that are late because of faults.
+fn usual_wait(by_f: &[ByOperation]) -> Option<f64> {
+    let (mut total_ms, mut count) = (0.0, 0);
+    for operation in by_f {
+        if let Some(latency) = operation.latency_ms {
+            total_ms += latency.p50 * operation.counts.ok as f64;
+            count += operation.counts.ok;
+        }
+    }
+    (count > 0).then(|| total_ms / count as f64 / 1e3)
 }
 
 /// The most clients that are worth suggesting, if the run kept `busy` of the `cores` busy.
@@ -373,7 +384,33 @@ fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use tribunal_report::counts::{Latencies, OpCounts};
+
     use super::*;
+
+    fn operation(f: &str, ok: u64, median_ms: f64) -> ByOperation {
+        let latencies = Latencies {
+            p50: median_ms,
+            p95: 900.0,
+            p99: 900.0,
+            max: 900.0,
+        };
+        ByOperation {
+            f: f.to_owned(),
+            counts: OpCounts {
+                ok,
+                ..OpCounts::default()
+            },
+            latency_ms: (ok > 0).then_some(latencies),
+        }
+    }
+
+    #[test]
+    fn frequent_quick_reads_do_not_hide_slow_writes() {
+        let mix = [operation("read", 60, 5.0), operation("write", 40, 30.0)];
+        assert_eq!(usual_wait(&mix), Some(0.015));
+        assert_eq!(usual_wait(&[operation("read", 0, 5.0)]), None);
+    }
 
     #[test]
     fn shares_are_shown_only_if_some_node_has_served() {
