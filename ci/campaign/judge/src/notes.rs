@@ -34,6 +34,10 @@ use super::{
 /// More clients than this for each core mostly wait for the processor, and for each other.
 const CLIENTS_PER_CORE: f64 = 64.0;
 
+/// By Little's law, the rate times the wait is the number of busy clients. More clients also wait longer,
+/// so the advice is this many times that number.
+const CLIENTS_HEADROOM: f64 = 2.0;
+
 pub fn collect(
     plan: &Plan,
     folder: &Path,
@@ -332,7 +336,7 @@ fn rate_note(
          waits {} for a response",
         HumanTime::secs(wait)
     );
-    let needed = (rate * wait).ceil();
+    let needed = (CLIENTS_HEADROOM * rate * wait).ceil();
     if needed > useful_clients {
         return Some(NoteText::finding(finding));
     }
