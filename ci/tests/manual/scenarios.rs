@@ -106,6 +106,7 @@ fn layout_of(services: Vec<ServiceLayout>) -> Layout {
 fn service(name: &str, nodes: &[Node]) -> ServiceLayout {
     ServiceLayout {
         name: name.to_owned(),
+        has_own_name: true,
         nodes: nodes.to_vec(),
         kinds: fault_kinds(),
         budget: Budget::default(),

@@ -27,6 +27,8 @@ pub struct Layout {
 #[derive(Clone, Debug)]
 pub struct ServiceLayout {
     pub name: String,
+    /// Whether it is a `[service]` of a manifest, and not a plain cluster.
+    pub has_own_name: bool,
     pub nodes: Vec<Node>,
     /// The kinds of fault that it may get.
     pub kinds: Vec<FaultKind>,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause, PowerLoss};
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
-use tribunal_nemesis::{Cut, FaultOption, Node};
+use tribunal_nemesis::{Cut, FaultOption, Node, Shape};
 
 use super::{Layout, ServiceLayout};
 use crate::outline::Outline;
@@ -94,6 +94,11 @@ fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<Schedul
             own.targets = Targets::Nodes(hit.map(|(number, _)| number).collect());
         }
         _ => return None,
+    }
+
+    // As in `ScheduledFault::within`: the named side is cut off from all other services, however large it is.
+    if service.has_own_name {
+        own.shape = own.shape.filter(|shape| *shape == Shape::Bridge);
     }
 
     // Later steps wait for a trigger point. A later kill would wait in vain for a node that needs the others.

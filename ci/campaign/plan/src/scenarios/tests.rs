@@ -79,7 +79,10 @@ pub fn dry_runs(plan: &Plan) -> Vec<Schedule> {
             for step in &steps {
                 assert_eq!(step.to_string().parse().as_ref(), Ok(step));
             }
-            let outline = plan.check_steps(&steps).unwrap();
+            let outline = plan.check_steps(&steps).unwrap_or_else(|wrong| {
+                let lines = Vec::from_iter(steps.iter().map(Step::to_string));
+                panic!("{wrong:?} in {lines:#?}")
+            });
             let faults = outline.faults.into_iter().map(|(_, it)| it).collect();
             schedules.push(Schedule {
                 faults,
@@ -395,6 +398,25 @@ fn the_nodes_that_are_left_alone_restart_at_a_handover_as_far_as_the_contract_al
         let expected = format!("partition old --cut reset; {expected}");
         assert!(scripts.contains(&expected), "{stands}: {scripts:#?}");
     }
+}
+
+#[test]
+fn no_cut_stands_in_for_a_pause_if_it_takes_too_many_nodes_of_a_service() {
+    let services = "
+        client.services = ['app']
+        service.app = { command = ['true'], ports = [7000], nodes = 3, contract.stands.partition = 'one' }
+        service.db = { command = ['true'], ports = [7000] }";
+    let plan = plan_of(services, json!({ "faults": "partition,clock" }));
+    let layout = plan.layout();
+
+    let mut count = 0;
+    with_names(plan.system.names(), || {
+        for script in crossed_scripts(&layout, 1) {
+            plan.check_script(&script).unwrap();
+            count += 1;
+        }
+    });
+    assert!(count > 0);
 }
 
 #[test]
