@@ -11,7 +11,8 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    # `all` takes nearly two hours on two idle cores.
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v6
         with:
