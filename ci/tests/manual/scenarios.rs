@@ -1,8 +1,9 @@
 //! The scripts in `docs/reference/steps.md`, from the code that writes them for a run.
 
 use tribunal_adapter::CrashKinds;
+use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_nemesis::schedule::{Budget, Targets, stream};
-use tribunal_nemesis::{FaultKind, FileAction, Node, ServiceEdge};
+use tribunal_nemesis::{FaultKind, FileAction, ServiceEdge};
 use tribunal_scripts::scenarios::{
     EdgeLayout, FileCall, LAST_JOBS, Layout, SCRIPTED, SCRIPTED_KINDS, ScriptWriter, ServiceLayout,
 };
@@ -59,21 +60,29 @@ pub fn script_block(name: &str) -> String {
 
 /// Three replicas with a leader, which survive every fault.
 fn cluster() -> Layout {
+    let db = StackService::new("db", Duty::Clients, 3);
     layout_of(vec![ServiceLayout {
         has_clients: true,
         is_cluster: true,
         leader: Some(Targets::LeaderOf("db".to_owned())),
         spare_nodes: 1,
-        ..service("db", &[1, 2, 3])
+        ..service(&db)
     }])
 }
 
 /// A worker that takes its jobs from a queue.
 fn job_queue() -> Layout {
+    let stack = Stack::new(vec![
+        StackService::new("queue", Duty::Clients, 1),
+        StackService::new("worker", Duty::Backend, 1),
+    ]);
+    let stack = stack.expect("two services form a stack");
+    let named = |name| service(stack.service(name).expect("it is in the stack"));
+
     let queue = ServiceLayout {
         has_clients: true,
         callers: vec!["worker".to_owned()],
-        ..service("queue", &[1])
+        ..named("queue")
     };
     let edge = EdgeLayout {
         service: 0,
@@ -86,7 +95,7 @@ fn job_queue() -> Layout {
     Layout {
         edges: vec![edge],
         has_jobs: true,
-        ..layout_of(vec![queue, service("worker", &[2])])
+        ..layout_of(vec![queue, named("worker")])
     }
 }
 
@@ -103,11 +112,11 @@ fn layout_of(services: Vec<ServiceLayout>) -> Layout {
     }
 }
 
-fn service(name: &str, nodes: &[Node]) -> ServiceLayout {
+fn service(in_stack: &StackService) -> ServiceLayout {
     ServiceLayout {
-        name: name.to_owned(),
-        has_own_name: true,
-        nodes: nodes.to_vec(),
+        name: in_stack.name.clone(),
+        in_stack: in_stack.clone(),
+        nodes: in_stack.nodes().collect(),
         kinds: fault_kinds(),
         budget: Budget::default(),
         by_themselves: Vec::new(),

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use tribunal_adapter::CrashKinds;
+use tribunal_adapter::stack::StackService;
 use tribunal_nemesis::schedule::{Budget, Targets};
 use tribunal_nemesis::{FaultKind, LogPattern, Node};
 
@@ -27,8 +28,8 @@ pub struct Layout {
 #[derive(Clone, Debug)]
 pub struct ServiceLayout {
     pub name: String,
-    /// Whether it is a `[service]` of a manifest, and not a plain cluster.
-    pub has_own_name: bool,
+    /// Its place in the stack, which decides how a fault counts against its contract.
+    pub in_stack: StackService,
     pub nodes: Vec<Node>,
     /// The kinds of fault that it may get.
     pub kinds: Vec<FaultKind>,

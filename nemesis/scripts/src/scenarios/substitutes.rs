@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause, PowerLoss};
-use tribunal_nemesis::schedule::{ScheduledFault, Targets};
-use tribunal_nemesis::{Cut, FaultOption, Node, Shape};
+use tribunal_nemesis::schedule::ScheduledFault;
+use tribunal_nemesis::{Cut, FaultOption, Node};
 
 use super::{Layout, ServiceLayout};
 use crate::outline::Outline;
@@ -85,21 +85,7 @@ fn is_healed_later(steps: &[Step], position: usize) -> bool {
 
 /// A fault with only its nodes in this service, and with the time for which it counts there.
 fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<ScheduledFault> {
-    let mut own = fault.clone();
-    match &fault.targets {
-        Targets::All => {}
-        Targets::Nodes(nodes) if nodes.iter().any(|it| service.nodes.contains(it)) => {
-            let numbered = (1..).zip(&service.nodes);
-            let hit = numbered.filter(|(_, node)| nodes.contains(node));
-            own.targets = Targets::Nodes(hit.map(|(number, _)| number).collect());
-        }
-        _ => return None,
-    }
-
-    // As in `ScheduledFault::within`: the named side is cut off from all other services, however large it is.
-    if service.has_own_name {
-        own.shape = own.shape.filter(|shape| *shape == Shape::Bridge);
-    }
+    let mut own = fault.within(&service.in_stack)?;
 
     // Later steps wait for a trigger point. A later kill would wait in vain for a node that needs the others.
     own.after = None;

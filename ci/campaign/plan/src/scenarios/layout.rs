@@ -66,7 +66,7 @@ fn service_layout(
 
     ServiceLayout {
         name: service.name.clone(),
-        has_own_name: service.own_name().is_some(),
+        in_stack: service.clone(),
         has_clients: service.duty == Duty::Clients,
         is_cluster: nodes.len() > 1 && works_together,
         is_unreplicated: alone.info.conventions.is_main_protocol && leader.is_none(),
