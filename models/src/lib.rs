@@ -135,7 +135,9 @@ pub use check::{CheckError, CheckOptions, check};
 pub use cluster::Cluster;
 pub use registry::System;
 pub use report::Report;
-pub use results::nondeterminism::{contrast as differently, report_flaw as flawed};
+pub use results::nondeterminism::{
+    contrast as differently, report_flaw, report_system_flaw as flawed,
+};
 pub use results::profiles::NEVER_REACHED;
 pub use simulate::{Seeds, SimulateOptions};
 pub use state::size::content_size;

@@ -36,7 +36,7 @@ use crate::reductions::unlimited::{NeedsNumbers, TRIAL_REPEATS_MAX, count_repeat
 use crate::results::coverage::{ActionKind, SearchStats};
 use crate::results::growth;
 use crate::results::hints::{find_hint, with_general_hints};
-use crate::results::nondeterminism;
+use crate::results::nondeterminism::FlawWatch;
 use crate::results::path::{ReplayPath, StatePath};
 use crate::results::report::{PathStep, PropertyReport, PropertyResult, Report, Verdict};
 use crate::results::script::Script;
@@ -241,12 +241,15 @@ impl<'a> ClusterCheck<'a> {
         let stats = Arc::clone(&model.stats);
         let (system, config) = (self.spec.name, self.run.search_config()?);
         let depth_max = config.depth_max;
-        let mut until_flaw = |now| match nondeterminism::flaw_of(system) {
-            Some(_) => ControlFlow::Break(()),
-            None => progress(now),
+        let watch = FlawWatch::begin((system, self.run.bug));
+        let mut until_flaw = |now| match watch.has_flaw() {
+            true => ControlFlow::Break(()),
+            false => progress(now),
         };
-        let explore = || search(model, config, &mut until_flaw);
-        let (mut end, mut path) = nondeterminism::fail_on_flaw(system, explore)??;
+        let searched = search(model, config, &mut until_flaw);
+        watch.fail_on_flaw()?;
+        let (mut end, mut path) = searched?;
+
         // A violation stands, unless its judgement may have been misled.
         if let Some(why) = stats.needs_numbers()
             && (path.is_none() || why == NeedsNumbers::JudgementCounts)

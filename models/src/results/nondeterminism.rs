@@ -2,13 +2,14 @@
 //! then reported instead.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use tribunal_machine::{Machine, NodeId};
 
 use crate::checking::check::{CheckError, CheckResult};
+use crate::checking::handlers::Version;
 use crate::results::growth::truncate;
 use crate::state::node::{Host, Node, NodeEffects, Stimulus};
 
@@ -18,17 +19,38 @@ const REPEAT_EVERY: u64 = 64;
 
 const CHARS_MAX: usize = 160;
 
-static FLAWS: Mutex<BTreeMap<&'static str, String>> = Mutex::new(BTreeMap::new());
+/// The searches and simulations that are running. Tests have several at once, so the flaw of a
+/// seeded bug must neither end a search of another version nor be cleared by one.
+static WATCHES: Mutex<Vec<Weak<FlawWatch>>> = Mutex::new(Vec::new());
 
-/// Does some work with a system, and fails if a flaw is noted meanwhile.
-pub(crate) fn fail_on_flaw<T>(system: &'static str, work: impl FnOnce() -> T) -> CheckResult<T> {
-    FLAWS.lock().remove(system);
-    let result = work();
-    flaw_of(system).map_or(Ok(result), |flaw| Err(CheckError::Flaw { system, flaw }))
+/// Receives the first flaw that is noted of one version, for as long as it lives.
+pub(crate) struct FlawWatch {
+    version: Version,
+    flaw: OnceLock<String>,
 }
 
-pub(crate) fn flaw_of(system: &str) -> Option<String> {
-    FLAWS.lock().get(system).cloned()
+impl FlawWatch {
+    pub(crate) fn begin(version: Version) -> Arc<FlawWatch> {
+        let flaw = OnceLock::new();
+        let watch = Arc::new(FlawWatch { version, flaw });
+
+        let mut watches = WATCHES.lock();
+        watches.retain(|other| other.strong_count() > 0);
+        watches.push(Arc::downgrade(&watch));
+        watch
+    }
+
+    pub(crate) fn has_flaw(&self) -> bool {
+        self.flaw.get().is_some()
+    }
+
+    pub(crate) fn fail_on_flaw(&self) -> CheckResult<()> {
+        let (system, _) = self.version;
+        match self.flaw.get().cloned() {
+            Some(flaw) => Err(CheckError::Flaw { system, flaw }),
+            None => Ok(()),
+        }
+    }
 }
 
 /// Whether the next reaction of this thread is one to repeat.
@@ -43,7 +65,7 @@ pub(crate) fn is_repeat_due() -> bool {
 
 /// Repeats a reaction and notes a difference: a machine must be a function of its inputs.
 pub(crate) fn repeat_reaction<M: Machine>(
-    system: &'static str,
+    version: Version,
     (id, node): (NodeId, &Node<M>),
     stimulus: &Stimulus<M>,
     host: Host<'_, M>,
@@ -62,7 +84,7 @@ pub(crate) fn repeat_reaction<M: Machine>(
         Stimulus::Input(input) => format!("{input:?}"),
         other => format!("{other:?}"),
     };
-    report_flaw(system, || {
+    report_flaw(version, || {
         format!(
             "{id} is not deterministic. Given {}, it once {two_ways}. A state machine must always react \
              to the same input in the same way: use no clock, no random numbers, and no HashMap or \
@@ -72,9 +94,28 @@ pub(crate) fn repeat_reaction<M: Machine>(
     });
 }
 
-/// Notes a flaw, which ends the search. Only the first one is reported.
-pub fn report_flaw(system: &'static str, flaw: impl FnOnce() -> String) {
-    FLAWS.lock().entry(system).or_insert_with(flaw);
+/// Notes a flaw of a system with this seeded bug, or with none. That ends its searches. Only the
+/// first flaw is reported.
+pub fn report_flaw(version: (&'static str, Option<&'static str>), flaw: impl FnOnce() -> String) {
+    tell_watches(|watched| watched == version, flaw);
+}
+
+/// Notes a flaw that ends the searches of a system, whichever seeded bug they have.
+pub fn report_system_flaw(system: &'static str, flaw: impl FnOnce() -> String) {
+    tell_watches(|(watched, _)| watched == system, flaw);
+}
+
+fn tell_watches(is_concerned: impl Fn(Version) -> bool, flaw: impl FnOnce() -> String) {
+    let mut watches = Vec::from_iter(WATCHES.lock().iter().filter_map(Weak::upgrade));
+    watches.retain(|watch| is_concerned(watch.version) && !watch.has_flaw());
+    if watches.is_empty() {
+        return;
+    }
+
+    let flaw = flaw();
+    for watch in watches {
+        watch.flaw.get_or_init(|| flaw.clone());
+    }
 }
 
 /// Describes two different reactions, beginning shortly before their difference.
@@ -90,4 +131,34 @@ pub fn contrast(verb: &str, one: &impl Debug, other: &impl Debug) -> String {
         format!("{before}{}", truncate(&rest, CHARS_MAX))
     };
     format!("{verb} {}, and another time {}", from(&one), from(&other))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flaw_reaches_the_searches_of_its_version_that_were_running() {
+        let wrong = ("flawed", Some("bug"));
+        let [running, correct, other] =
+            [wrong, ("flawed", None), ("flawless", Some("bug"))].map(FlawWatch::begin);
+
+        report_flaw(wrong, || "the first".to_owned());
+        report_flaw(wrong, || "the second".to_owned());
+        let later = FlawWatch::begin(wrong);
+
+        let error = running.fail_on_flaw().unwrap_err();
+        assert_eq!(error.to_string(), "flawed cannot be checked: the first");
+        assert!(!correct.has_flaw() && !other.has_flaw() && !later.has_flaw());
+    }
+
+    #[test]
+    fn a_flaw_of_no_particular_version_reaches_all_of_its_system() {
+        let [wrong, correct, other] =
+            [("broken", Some("bug")), ("broken", None), ("whole", None)].map(FlawWatch::begin);
+
+        report_system_flaw("broken", || "a flaw".to_owned());
+
+        assert!(wrong.has_flaw() && correct.has_flaw() && !other.has_flaw());
+    }
 }

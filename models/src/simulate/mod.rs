@@ -60,7 +60,7 @@ use crate::checking::check::{CheckError, CheckResult};
 use crate::checking::panics::catch_panic;
 use crate::definition::system::{ModelSystem, Violation, WorkloadOp};
 use crate::erased::dyn_system::SystemSpec;
-use crate::results::nondeterminism;
+use crate::results::nondeterminism::FlawWatch;
 
 /// Options of a simulation.
 #[derive(Clone, Debug)]
@@ -201,8 +201,11 @@ pub(crate) fn simulate_any(
     let begin = Instant::now();
     let deadline = options.timeout.and_then(|it| begin.checked_add(it));
     let threads = options.threads.max(1);
-    let run = || seeds::run_all(setup, options.seeds, threads, deadline, progress);
-    let totals = nondeterminism::fail_on_flaw(spec.name, run)?.map_err(CheckError::Search)?;
+    let watch = FlawWatch::begin((spec.name, setup.bug));
+    let totals = seeds::run_all(setup, options.seeds, threads, deadline, progress);
+    watch.fail_on_flaw()?;
+    let totals = totals.map_err(CheckError::Search)?;
+
     let time = begin.elapsed();
     let finding = match totals.failing {
         Some(seed) => {

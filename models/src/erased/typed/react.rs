@@ -189,7 +189,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         };
         let describe = || self.describe_input(id, input, timer.as_ref().map(|it| it as &dyn Debug));
 
-        run_watched((S::NAME, self.bug), &describe, || {
+        let version = (S::NAME, self.bug);
+        run_watched(version, &describe, || {
             if !nondeterminism::is_repeat_due() {
                 return node.react_in_place(stimulus, host, effects);
             }
@@ -197,7 +198,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             let before = node.clone();
             node.react_in_place(stimulus.clone(), host, effects);
             let first = (&*node, &*effects);
-            nondeterminism::repeat_reaction(S::NAME, (id, &before), &stimulus, host, first);
+            nondeterminism::repeat_reaction(version, (id, &before), &stimulus, host, first);
         });
     }
 

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::{Mutex, PoisonError};
 
-use tribunal_search::{differently, flawed};
+use tribunal_search::{differently, report_flaw};
 
 use super::node::NodeInput;
 use super::{Call, HostedNode, Library};
@@ -84,7 +84,7 @@ fn compare_answers<L: Library>(
         text.collect::<Vec<_>>().join("; ")
     });
     if first != second {
-        flawed(L::NAME, || {
+        report_flaw((L::NAME, one.setup().bug), || {
             let text = match &input {
                 NodeInput::Message(from, bytes) => {
                     format!("{} from {from}", L::show(&L::read(bytes)))
