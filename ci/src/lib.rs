@@ -137,10 +137,10 @@ fn run_main(systems: impl IntoIterator<Item = Registration>, is_alone: bool) -> 
 /// `run` does not work in tests: it starts nodes as processes of the running program, which must
 /// begin with [`main_with`].
 pub fn typed(systems: impl IntoIterator<Item = Registration>, words: &str) -> u8 {
-    registered::add(systems.into_iter().collect(), false);
     output::capture_in_tests();
+    let systems = Vec::from_iter(systems);
     let words = std::iter::once("tribunal").chain(words.split_whitespace());
-    exit_code(words.map(OsString::from).collect())
+    registered::run_with(&systems, || exit_code(words.map(OsString::from).collect()))
 }
 
 fn exit_code(words: Vec<OsString>) -> u8 {

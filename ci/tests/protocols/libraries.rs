@@ -1,9 +1,9 @@
 //! Libraries as protocols: the one that a new crate begins with, and one with an incomplete
 //! fingerprint.
 
-use tribunal::library;
 use tribunal::protocol::objects::{Register, RegisterCall};
 use tribunal::protocol::{Command, Library, NodeId, Output, Setup};
+use tribunal::{library, system};
 
 #[path = "../../../impls/support/own/templates/library.rs"]
 mod stand_in;
@@ -14,6 +14,16 @@ fn a_new_library_is_right_and_its_wrong_version_is_not() {
     assert_eq!(typed("check mine --operations 1 --reads 1 --crashes 1"), 0);
     assert_eq!(typed("check mine --bug not-saved"), 1);
     assert_eq!(typed("simulate mine --seeds 1..20"), 0);
+}
+
+#[test]
+fn a_command_gets_its_own_protocol_if_another_test_has_one_of_the_same_name() {
+    // Only libraries have this search.
+    let words = "check mine --profile pair --operations 1 --reads 1";
+    for _ in 0..2 {
+        assert_eq!(tribunal::typed([library::<stand_in::Mine>()], words), 0);
+        assert_eq!(tribunal::typed([system::<crate::mine::Mine>()], words), 254);
+    }
 }
 
 /// Tells others at every fifth tick only.

@@ -1,3 +1,5 @@
+use std::any::TypeId;
+
 use tribunal_checker::Spec;
 use tribunal_histories::Value;
 use tribunal_runtime::systems::BuiltIn;
@@ -20,6 +22,7 @@ pub struct Registration {
     pub server: &'static BuiltIn,
     /// The operations of clients.
     pub asks: ClientCalls,
+    protocol: TypeId,
 }
 
 /// The operations of clients on an object, in the format of histories.
@@ -55,7 +58,13 @@ impl Registration {
                 has_transactions: P::Object::HAS_TRANSACTIONS,
                 specification: P::Object::specification(P::NAME, P::ABOUT),
             },
+            protocol: TypeId::of::<P>(),
         }
+    }
+
+    /// Whether the other one is a different protocol with the same name.
+    pub fn is_namesake_of(&self, other: &Registration) -> bool {
+        self.name == other.name && self.protocol != other.protocol
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tribunal_own::Registration;
 use tribunal_runtime::systems::BuiltIn;
 
@@ -16,21 +16,56 @@ static PROGRAM: RwLock<ProgramSystems> = RwLock::new(ProgramSystems {
     is_alone: false,
 });
 
+/// Shared by the commands that run in tests. Whoever has it alone may replace a protocol.
+static TEST_COMMANDS: RwLock<()> = RwLock::new(());
+
 struct ProgramSystems {
     added: Vec<Registration>,
     /// Whether the built-in systems are left out.
     is_alone: bool,
 }
 
-/// Adds the protocols of the program. For duplicate names, the first one wins.
-pub fn add(added: Vec<Registration>, is_alone: bool) {
-    let mut now = PROGRAM.write();
-    now.is_alone = is_alone;
-    for system in added {
-        if !now.added.iter().any(|known| known.name == system.name) {
-            now.added.push(system);
+impl ProgramSystems {
+    fn add(&mut self, added: &[Registration], is_alone: bool) {
+        self.is_alone = is_alone;
+        for system in added {
+            if !self.added.iter().any(|known| known.name == system.name) {
+                self.added.push(*system);
+            }
         }
     }
+}
+
+/// Adds the protocols of the program. For duplicate names, the first one wins.
+pub fn add(added: Vec<Registration>, is_alone: bool) {
+    PROGRAM.write().add(&added, is_alone);
+}
+
+/// Runs a command of a test with these protocols.
+///
+/// The tests of a program share its list of systems, and two may use one name for different
+/// protocols. Then the later one waits for the commands that are running, and takes the name over.
+pub fn run_with<T>(added: &[Registration], command: impl FnOnce() -> T) -> T {
+    let _running = claim_names(added);
+    command()
+}
+
+fn claim_names(added: &[Registration]) -> RwLockReadGuard<'static, ()> {
+    let is_in_the_way = |known: &Registration| added.iter().any(|it| it.is_namesake_of(known));
+
+    let shared = TEST_COMMANDS.read();
+    let mut program = PROGRAM.write();
+    if !program.added.iter().any(is_in_the_way) {
+        program.add(added, false);
+        return shared;
+    }
+    drop((program, shared));
+
+    let alone = TEST_COMMANDS.write();
+    let mut program = PROGRAM.write();
+    program.added.retain(|known| !is_in_the_way(known));
+    program.add(added, false);
+    RwLockWriteGuard::downgrade(alone)
 }
 
 fn with_program<T>(what: impl FnOnce(&ProgramSystems) -> T) -> T {
