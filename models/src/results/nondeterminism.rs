@@ -101,6 +101,9 @@ pub fn report_flaw(version: (&'static str, Option<&'static str>), flaw: impl FnO
 }
 
 /// Notes a flaw that ends the searches of a system, whichever seeded bug they have.
+///
+/// This stays for programs of earlier releases. Prefer [`report_flaw`], which leaves the searches
+/// of other versions alone.
 pub fn report_system_flaw(system: &'static str, flaw: impl FnOnce() -> String) {
     tell_watches(|(watched, _)| watched == system, flaw);
 }
