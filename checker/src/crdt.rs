@@ -340,6 +340,30 @@ mod tests {
     }
 
     #[test]
+    fn a_loss_is_shown_with_acknowledged_adds_if_any_is_missing() {
+        let added = "0 add 1 info null; 1 add 2 info null; 2 read null ok [1,2]; 3 add 3 ok null";
+        let acknowledged = "added successfully, but missing from a final read:";
+        for (text, expected) in [
+            ("2000 read null ok []", format!("{acknowledged} 3")),
+            (
+                "2000 read null ok [3]; 2001 read null ok [1,2]",
+                format!("{acknowledged} 3"),
+            ),
+            (
+                "4 add 2 ok null; 2000 read null ok [3]",
+                format!("{acknowledged} 2"),
+            ),
+            (
+                "2000 read null ok [3]",
+                "returned by another read, but missing from a final read: 1, 2".to_owned(),
+            ),
+        ] {
+            let told = judged(CrdtKind::Set, &format!("{added}; {text}"));
+            assert!(told.contains(&expected), "{text}: {told}");
+        }
+    }
+
+    #[test]
     fn a_counter_comes_to_its_total() {
         let added =
             "0 add 5 ok null; 1 increment null ok null; 2 add 3 info null; 3 read null ok 0";

@@ -30,12 +30,32 @@ struct ElementOps<'a> {
 }
 
 impl<'a> ElementOps<'a> {
-    /// The first add that certainly took effect, and began after all removes had ended.
+    /// The first add that certainly took effect, and began after all removes had ended. An acknowledged
+    /// one is preferred.
     fn lasting_add(&self) -> Option<&'a Operation> {
-        self.added.iter().copied().find(|add| {
+        let lasting = self.added.iter().copied().filter(|add| {
             let is_certain = self.was_seen || matches!(add.outcome, Outcome::Ok(_));
             is_certain && self.removed.iter().all(|remove| is_before(remove, add))
-        })
+        });
+        lasting.min_by_key(|add| Proof::of(Some(add)))
+    }
+}
+
+/// The reason why a set must have an element. The stronger one comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Proof {
+    /// Its add has succeeded, or it is an initial element.
+    Acknowledged,
+    /// The outcome of its add is unknown, but a read has returned it.
+    Seen,
+}
+
+impl Proof {
+    fn of(add: Option<&Operation>) -> Proof {
+        match add.map(|add| &add.outcome) {
+            Some(Outcome::Info) => Proof::Seen,
+            _ => Proof::Acknowledged,
+        }
     }
 }
 
@@ -63,11 +83,15 @@ impl Crdt for Set {
         let initial: FxHashSet<Value> = self.initial().into_iter().collect();
         let set = SetHistory::new(&initial, ops, finals);
 
-        ops.iter().filter_map(SetRead::parse).find_map(|read| {
+        let reads = || ops.iter().filter_map(SetRead::parse);
+        let strongest = reads().find_map(|read| {
             set.find_unexpected(&read)
                 .or_else(|| set.find_undone(&read))
-                .or_else(|| set.find_lost(&read))
-        })
+                .or_else(|| set.find_lost(&read, Proof::Acknowledged))
+        });
+
+        // Adds with unknown outcomes convince nobody while an acknowledged one is missing too.
+        strongest.or_else(|| reads().find_map(|read| set.find_lost(&read, Proof::Seen)))
     }
 }
 
@@ -168,8 +192,8 @@ impl<'a, 'v> SetHistory<'a, 'v> {
         Some(Breach::new("undone", why, vec![remove, read.op]))
     }
 
-    /// Lost: a final read misses an element that was certainly added, and not removed since.
-    fn find_lost(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
+    /// Lost: a final read misses an element that was added by this proof, and not removed since.
+    fn find_lost(&self, read: &SetRead<'a, '_>, proof: Proof) -> Option<Breach<'a>> {
         if !self.finals.contains(&read.op.invoked) {
             return None;
         }
@@ -179,14 +203,14 @@ impl<'a, 'v> SetHistory<'a, 'v> {
             Some(asked) => Vec::from_iter(self.kept.get_key_value(asked)),
             None => Vec::from_iter(&self.kept),
         };
-        lost.retain(|(element, _)| !seen.contains(*element));
+        lost.retain(|(element, add)| !seen.contains(*element) && Proof::of(**add) == proof);
         lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
-        let (first, first_add) = lost.first()?;
+        let (first, _) = lost.first()?;
 
         let listed = list_values(lost.iter().map(|(element, _)| **element));
-        let how = match first_add.map(|add| &add.outcome) {
-            Some(Outcome::Info) => "returned by another read",
-            _ => "added successfully",
+        let how = match proof {
+            Proof::Acknowledged => "added successfully",
+            Proof::Seen => "returned by another read",
         };
         let mut why = format!("{how}, but missing from a final read: {listed}");
         let nodes = self.nodes_without(first).join(", ");
