@@ -76,6 +76,7 @@ pub mod contract;
 pub mod did_you_mean;
 pub mod driver;
 pub mod fd_exhaustion;
+mod go_dump;
 mod http;
 pub mod log_files;
 pub mod log_index;

@@ -5,9 +5,15 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use crate::rust_panic;
+use crate::{go_dump, rust_panic};
 
 const TAIL_BYTES: u64 = 1 << 20;
+
+/// Go prints about a kilobyte for each goroutine, and a busy server has tens of thousands.
+const GO_DUMP_BYTES: u64 = 32 << 20;
+
+/// Go adds a few lines about a signal to its message, and the value of a panic may have several.
+const GO_MESSAGE_LINES: usize = 10;
 
 /// All lines of another program's output. Unlike [`BufRead::lines`], it goes on after bytes that are
 /// not UTF-8.
@@ -22,18 +28,24 @@ pub fn lossy_lines(output: impl Read) -> impl Iterator<Item = io::Result<String>
 
 /// The complete lines at the end of a log, from byte `start` on. Empty if the log cannot be read.
 pub fn lines_from(log: &Path, start: u64) -> Vec<String> {
-    let read = || -> io::Result<Vec<String>> {
-        let mut file = File::open(log)?;
-        let from = file.metadata()?.len().saturating_sub(TAIL_BYTES).max(start);
-        file.seek(SeekFrom::Start(from))?;
-        let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes)?;
-        let text = String::from_utf8_lossy(&bytes);
-        // The first line may be incomplete unless the part begins there.
-        let lines = text.lines().skip(usize::from(from > start));
-        Ok(lines.map(str::to_owned).collect())
-    };
-    read().unwrap_or_default()
+    let tail = read_tail(log, start, TAIL_BYTES).unwrap_or_default();
+    if go_dump::begins_in_stacks(&tail) {
+        return read_tail(log, start, GO_DUMP_BYTES).unwrap_or(tail);
+    }
+    tail
+}
+
+fn read_tail(log: &Path, start: u64, bytes_max: u64) -> io::Result<Vec<String>> {
+    let mut file = File::open(log)?;
+    let from = file.metadata()?.len().saturating_sub(bytes_max).max(start);
+    file.seek(SeekFrom::Start(from))?;
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+
+    // The first line may be incomplete unless the part begins there.
+    let text = String::from_utf8_lossy(&bytes);
+    let lines = text.lines().skip(usize::from(from > start));
+    Ok(lines.map(str::to_owned).collect())
 }
 
 /// Words with which programs say why they end.
@@ -42,6 +54,9 @@ const ERROR_WORDS: [&str; 5] = ["ERROR", "FATAL", "Error:", "panic", "Cannot fin
 /// How many earlier lines with these words are kept.
 const ERRORS_MAX: usize = 3;
 
+/// Stands for the lines that [`log_tail`] leaves out.
+const GAP: &str = "…";
+
 /// The last `most` lines that are not blank. An earlier cause is added at the top, or the last lines
 /// that say why.
 pub fn log_tail(mut lines: Vec<String>, most: usize) -> Vec<String> {
@@ -49,19 +64,29 @@ pub fn log_tail(mut lines: Vec<String>, most: usize) -> Vec<String> {
     let cause = find_cause(&lines);
     let from = lines.len().saturating_sub(most);
     let last = lines.split_off(from);
-    let mut kept: Vec<String> = match cause {
-        Some((what, place)) if place < from => vec![lines[what].clone(), lines[place].clone()],
-        Some(_) => Vec::new(),
-        None => {
-            lines.retain(|line| ERROR_WORDS.iter().any(|word| line.contains(word)));
-            lines.split_off(lines.len().saturating_sub(ERRORS_MAX))
+
+    let mut kept = match cause {
+        Some((first, second)) if second < from => {
+            vec![lines[first].clone(), lines[second].clone(), GAP.to_owned()]
         }
+        // The last lines begin within the cause, so a gap would tear it apart.
+        Some((first, _)) if first + 1 == from => vec![lines[first].clone()],
+        Some((first, _)) if first < from => vec![lines[first].clone(), GAP.to_owned()],
+        Some(_) => Vec::new(),
+        None => last_errors(lines),
     };
-    if !kept.is_empty() {
-        kept.push("…".to_owned());
-    }
     kept.extend(last);
     kept
+}
+
+/// The last lines with a word of an error, and a gap after them.
+fn last_errors(mut lines: Vec<String>) -> Vec<String> {
+    lines.retain(|line| ERROR_WORDS.iter().any(|word| line.contains(word)));
+    let mut errors = lines.split_off(lines.len().saturating_sub(ERRORS_MAX));
+    if !errors.is_empty() {
+        errors.push(GAP.to_owned());
+    }
+    errors
 }
 
 /// The cause in one line, with its position in the program:
@@ -69,10 +94,14 @@ pub fn log_tail(mut lines: Vec<String>, most: usize) -> Vec<String> {
 pub fn cause_in(lines: &[String]) -> Option<String> {
     let (first, last) = find_cause(lines)?;
     let first = lines[first].trim().trim_end_matches(':');
+    if go_dump::is_header(&lines[last]) {
+        return Some(first.to_owned());
+    }
     Some(format!("{first}: {}", lines[last].trim()))
 }
 
-/// The two lines with the last cause and its position in the program.
+/// The two lines with the last cause and its position in the program. If a Go program has logged the
+/// cause itself, the second line is the header of its stacks, whose first frames are only the logger's.
 fn find_cause(lines: &[String]) -> Option<(usize, usize)> {
     let after = |at: usize, fits: fn(&str) -> bool| {
         let found = lines[at + 1..].iter().position(|line| fits(line))?;
@@ -82,18 +111,33 @@ fn find_cause(lines: &[String]) -> Option<(usize, usize)> {
         // Rust writes the message below the position.
         rust if rust_panic::find_report(rust).is_some() => after(at, |_| true),
         python if python.starts_with("  File \"") => after(at, |line| !line.starts_with(' ')),
-        // A server of net/http survives the panic of a handler.
-        go if go.contains("panic: ")
-            || go.contains("panic serving")
-            || go.starts_with("fatal error: ") =>
-        {
-            after(at, |line| line.contains(".go:"))
+        go if go_dump::is_runtime_message(go) => {
+            Some((at, at + 1 + go_dump::find_frame(&lines[at + 1..])?))
         }
+        _ if is_logged_above_go_stacks(lines, at) => after(at, go_dump::is_header),
         // Java, JavaScript and C#. With several causes, the original one comes last.
         frame if frame.starts_with([' ', '\t']) => None,
         _ => after(at, |_| true).filter(|(_, next)| lines[*next].trim_start().starts_with("at ")),
     };
     (0..lines.len()).rev().find_map(begins)
+}
+
+/// Whether this line is the last one before the stacks of a Go program, and no message of the runtime
+/// has begun above it.
+fn is_logged_above_go_stacks(lines: &[String], at: usize) -> bool {
+    let line = &lines[at];
+    if line == GAP || go_dump::is_in_stack(line) || go_dump::is_header(line) {
+        return false;
+    }
+    let next = lines[at + 1..].iter().find(|it| !it.is_empty());
+    if !next.is_some_and(|it| go_dump::is_header(it)) {
+        return false;
+    }
+
+    // A message above an earlier stack belongs to that one.
+    let above = lines[..at].iter().rev().take(GO_MESSAGE_LINES);
+    let mut message = above.take_while(|it| !it.starts_with('\t') || !it.contains(".go:"));
+    !message.any(|it| go_dump::is_runtime_message(it))
 }
 
 #[doc(hidden)] // former names
@@ -140,5 +184,57 @@ mod tests {
             log_tail(log.to_vec(), 1),
             ["[FATAL] no disk", "…", "stopped"]
         );
+    }
+
+    /// The stacks of a Go program whose first goroutine has failed.
+    fn go_stacks(others: usize) -> String {
+        let failed = "goroutine 1 gp=0xc0 m=0 [running]:\nruntime.throw({0x1, 0x2})\n\t\
+                      /go/src/runtime/panic.go:1047 +0x5d\nmain.(*Store).put(...)\n\t/x/store.go:12\n";
+        let other = "\ngoroutine 7 [select, 2 minutes]:\nmain.serve()\n\t/x/main.go:3 +0x1\n\
+                     created by main.main in goroutine 1\n\t/x/main.go:2 +0x1\n";
+        failed.to_owned() + &other.repeat(others)
+    }
+
+    #[test]
+    fn the_message_above_the_stacks_of_go_is_the_cause_wherever_the_tail_begins() {
+        for (message, cause) in [
+            (
+                "F0102 15:04:05.000 store.go:12] cannot open the volume",
+                "F0102 15:04:05.000 store.go:12] cannot open the volume",
+            ),
+            ("out of luck\n", "out of luck"),
+            (
+                "fatal error: concurrent map writes\n",
+                "fatal error: concurrent map writes: /x/store.go:12",
+            ),
+            (
+                "panic: nil map\n[signal SIGSEGV: segmentation violation code=0x1]\n",
+                "panic: nil map: /x/store.go:12",
+            ),
+            (
+                "SIGABRT: abort\nPC=0x7f m=0 sigcode=6\n",
+                "SIGABRT: abort: /x/store.go:12",
+            ),
+        ] {
+            let log = format!("up\n{message}\n{}", go_stacks(3));
+            let log = Vec::from_iter(log.lines().map(str::to_owned));
+            assert_eq!(cause_in(&log).as_deref(), Some(cause));
+
+            for most in 1..log.len() {
+                let tail = log_tail(log.clone(), most);
+                assert_eq!(cause_in(&tail).as_deref(), Some(cause), "{tail:#?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_message_is_found_above_megabytes_of_stacks() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let text = format!("up\nfatal error: out of memory\n\n{}", go_stacks(10_000));
+        assert!(text.len() as u64 > TAIL_BYTES);
+        std::fs::write(&log, text).unwrap();
+
+        let tail = log_tail(lines_from(log.path(), 0), 5);
+        assert_eq!(tail[0], "fatal error: out of memory");
     }
 }
