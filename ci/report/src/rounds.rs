@@ -76,9 +76,17 @@ pub struct FailedRound {
     /// The number of rounds from the last right response until the wrong one, if a history shows them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spans: Option<usize>,
+    /// Whether the evidence also fits another round, or a fault outside of all rounds.
+    #[serde(rename = "guess", skip_serializing_if = "std::ops::Not::not")]
+    pub is_guess: bool,
 }
 
 impl RoundReport {
+    /// `failover #3`.
+    pub fn label(&self) -> String {
+        format!("{} #{}", self.scenario, self.round)
+    }
+
     pub fn is_met(&self) -> bool {
         self.missed_step.is_none() && !self.cut_short
     }
@@ -105,18 +113,15 @@ impl FailedRound {
             step,
             suspects,
             spans: None,
+            is_guess: false,
         })
     }
 
-    /// Adds the rounds that the evidence leaves open.
-    pub fn add_span(&mut self, rounds: &[RoundReport]) {
-        self.spans = Some(rounds.len());
-        if let [first, .., last] = rounds {
-            let [first, last] = [first, last].map(|it| format!("{} #{}", it.scenario, it.round));
-            self.says += &format!(
-                "; the evidence spans {} rounds, from {first} to {last}",
-                rounds.len()
-            );
+    /// Adds the reasons why another round may have caused the violation, if there are any.
+    pub fn add_doubts(&mut self, doubts: &[String]) {
+        if !doubts.is_empty() {
+            self.is_guess = true;
+            self.says += &format!("; this is a guess: {}", doubts.join(", and "));
         }
     }
 }

@@ -1,14 +1,19 @@
 //! The rounds that may have caused a violation: those since its keys were last read back right.
 //!
-//! If that leaves several, the ranking of their faults chooses, which is a lead and no proof.
+//! If that leaves several, the ranking of their faults chooses, which is a lead and no proof. The report
+//! then calls its choice a guess.
 
 use std::time::Duration;
 
 use tribunal_histories::Value;
+use tribunal_nemesis::FaultReport;
 use tribunal_record::course::Course;
+use tribunal_record::fault_times::fault_before;
 use tribunal_report::circumstances::Circumstances;
-use tribunal_report::rounds::FailedRound;
+use tribunal_report::rounds::{FailedRound, RoundReport};
 use tribunal_report::trail::{TimedFault, Trail};
+
+use super::circumstances;
 
 /// Further faults have usually only been close in time.
 const LIKELY_FAULTS: usize = 3;
@@ -70,10 +75,9 @@ pub fn find_failed_round(
 
     let proven_ms = leads.map(|it| it.until_ms.max(0) as u64);
     let first_seen_ms = course.violation_seen.map(|at| at.as_millis() as u64);
-    let broken_ms = course.breakdown.as_ref();
-    let broken_ms = broken_ms.map(|it| it.time.start.as_millis() as u64);
-    // Later phases only confirm a breakdown.
-    let at_ms = [proven_ms, broken_ms].into_iter().flatten().min();
+    // The phases after the load only confirm a breakdown that has ended it.
+    let at_ms = [proven_ms, final_breakdown_ms(course)];
+    let at_ms = at_ms.into_iter().flatten().min();
     let at_ms = at_ms.or(first_seen_ms)?;
 
     let last = round_at(at_ms)?;
@@ -104,27 +108,76 @@ pub fn find_failed_round(
 
     let mut failed = FailedRound::at(at_ms, suspects, rounds)?;
     if is_in_history {
-        failed.add_span(&rounds[first..=last]);
+        failed.spans = Some(last - first + 1);
     }
+
+    let mut doubts = Vec::new();
+    if let Some(fault) = fault_after_round(course, &rounds[last], at_ms) {
+        let fault = circumstances::describe(fault);
+        doubts.push(format!(
+            "the violation showed after {fault}, which is part of no round"
+        ));
+    } else if likeliest != last {
+        doubts.push(format!("the violation showed in {}", rounds[last].label()));
+    }
+    if is_in_history && first < last {
+        let (from, until) = (rounds[first].label(), rounds[last].label());
+        let count = last - first + 1;
+        doubts.push(format!(
+            "the evidence spans {count} rounds, from {from} to {until}"
+        ));
+    }
+    failed.add_doubts(&doubts);
     Some(failed)
+}
+
+/// The beginning of a breakdown that no round has followed. A load goes on after a missed failover, and
+/// a later violation may have nothing to do with it.
+fn final_breakdown_ms(course: &Course) -> Option<u64> {
+    let began_ms = course.breakdown.as_ref()?.time.start.as_millis() as u64;
+    if course.rounds.last()?.from_ms > began_ms {
+        return None;
+    }
+    Some(began_ms)
+}
+
+/// The last fault between a round and this time. The `minority-down` that a run adds to a campaign file's
+/// scripts has no round.
+fn fault_after_round<'a>(
+    course: &'a Course,
+    round: &RoundReport,
+    until_ms: u64,
+) -> Option<&'a FaultReport> {
+    let fault = fault_before(&course.faults, Duration::from_millis(until_ms))?;
+    if fault.id < round.faults.end {
+        return None;
+    }
+    Some(fault)
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::{from_value, json};
+    use tribunal_record::course::{Breakdown, Symptom};
+    use tribunal_record::testing;
 
     use super::*;
 
-    /// Three rounds begin at 1 s, 2 s and 3 s. Each has one fault.
     fn find(
         time_ms: std::ops::Range<u64>,
         faults: &[u64],
         seen_ms: Option<u64>,
     ) -> Option<FailedRound> {
-        let mut course = Course {
-            violation_seen: seen_ms.map(std::time::Duration::from_millis),
-            ..Course::default()
+        let course = Course {
+            violation_seen: seen_ms.map(Duration::from_millis),
+            ..three_rounds()
         };
+        find_in(&course, time_ms, faults)
+    }
+
+    /// They begin at 1 s, 2 s and 3 s. Each has one fault.
+    fn three_rounds() -> Course {
+        let mut course = Course::default();
         for round in 1..=3 {
             let ms = 1000 * round;
             let played = json!({
@@ -134,12 +187,20 @@ mod tests {
             });
             course.rounds.push(from_value(played).unwrap());
         }
+        course
+    }
+
+    fn find_in(
+        course: &Course,
+        time_ms: std::ops::Range<u64>,
+        faults: &[u64],
+    ) -> Option<FailedRound> {
         let faults = Vec::from_iter(faults.iter().map(|id| json!({ "id": id })));
         let leads = from_value(
             json!({ "from_ms": time_ms.start, "until_ms": time_ms.end, "faults": faults }),
         )
         .unwrap();
-        find_failed_round(&course, Some(&leads), true)
+        find_failed_round(course, Some(&leads), true)
     }
 
     #[test]
@@ -155,12 +216,49 @@ mod tests {
         let late = find(2100..3100, &[1, 2], None).unwrap();
         assert_eq!(
             late.says,
-            "scenario mine, round 2, after step 2 (`heal`); the evidence spans 2 rounds, from mine #2 to mine #3"
+            "scenario mine, round 2, after step 2 (`heal`); this is a guess: the violation showed in mine #3, \
+             and the evidence spans 2 rounds, from mine #2 to mine #3"
         );
         assert_eq!(late.suspects, [1, 2, 0]);
+        assert!(late.is_guess);
 
         let prompt = find(3000..3100, &[], None).unwrap();
         assert_eq!(prompt.says, "scenario mine, round 3, step 1 (`kill n1`)");
         assert_eq!(find(0..900, &[], None), None);
+    }
+
+    #[test]
+    fn a_missed_failover_is_not_blamed_for_the_violation_of_a_later_round() {
+        let missed_at = |ms| Course {
+            breakdown: Some(Breakdown {
+                after: None,
+                symptom: Symptom::NoFailover,
+                time: Duration::from_millis(ms)..Duration::from_millis(ms + 300),
+            }),
+            ..three_rounds()
+        };
+
+        let later = find_in(&missed_at(1100), 3050..3100, &[2]).unwrap();
+        assert_eq!((later.round, later.is_guess), (3, false));
+
+        let confirmed = find_in(&missed_at(3100), 9000..9100, &[]).unwrap();
+        assert_eq!(confirmed.says, "scenario mine, round 3, step 1 (`kill n1`)");
+    }
+
+    #[test]
+    fn the_last_round_is_only_a_guess_after_a_fault_outside_of_all_rounds() {
+        let mut fault = testing::report(3, "kill");
+        fault.times.began_ns = 5_000_000_000;
+        let course = Course {
+            faults: vec![fault],
+            ..three_rounds()
+        };
+
+        assert_eq!(
+            find_in(&course, 5100..5200, &[3]).unwrap().says,
+            "scenario mine, round 3, after step 2 (`heal`); this is a guess: the violation showed after \
+             the kill of n2 at 5.0 s, which is part of no round"
+        );
+        assert!(!find_in(&course, 3600..4000, &[2]).unwrap().is_guess);
     }
 }

@@ -201,7 +201,7 @@ function drawLeaders() {
   }
 }
 
-// The round of the violation has a frame, and one that missed a wait is pale.
+// The round of the violation has a frame, which is dashed for a guess. One that missed a wait is pale.
 function drawRounds() {
   const top = 2;
   const failed = rounds[verdict.failed_in?.suspects[0]];
@@ -214,7 +214,9 @@ function drawRounds() {
     paint.fillRect(left, top, Math.max(wide, 1), BAR);
     if (round === failed) {
       paint.strokeStyle = colours.ink;
+      paint.setLineDash(verdict.failed_in.guess ? [3, 3] : []);
       paint.strokeRect(left, top, wide, BAR);
+      paint.setLineDash([]);
     }
   }
 

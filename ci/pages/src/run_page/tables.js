@@ -146,7 +146,8 @@ if (idle.length > 0) {
 }
 
 const failedRound = rounds[verdict.failed_in?.suspects[0]];
-table(byId('faults'), 'The round of the violation', ['step', 'at', 'does'], (failedRound?.steps ?? []).map(({ says, from_ms: from }, position) => ({
+const roundHeading = verdict.failed_in?.guess ? 'The likeliest round, which is a guess' : 'The round of the violation';
+table(byId('faults'), roundHeading, ['step', 'at', 'does'], (failedRound?.steps ?? []).map(({ says, from_ms: from }, position) => ({
   cells: [String(position + 1), from === null ? 'not reached' : lengthOf(from), says],
   from: failedRound.from_ms,
   until: failedRound.until_ms,
