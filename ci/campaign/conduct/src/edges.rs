@@ -1,16 +1,22 @@
-//! Sees who connects to whom before the first fault, and draws the schedule for these edges.
+//! Sees who connects to whom before the first fault, and draws the schedule for these edges. Also
+//! samples how often each edge is used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tribunal_adapter::NodePlan;
+use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::workers::{LoadPace, Workers};
 use tribunal_containers::notes::Note;
 use tribunal_nemesis::Node;
 use tribunal_plan::edges::ObservedStart;
+use tribunal_record::CallTimes;
 use tribunal_terminal::output::joined;
 
 use super::Conductor;
@@ -18,6 +24,42 @@ use super::Conductor;
 /// Many programs connect only when a request needs it. So without a phase of pressure, clients work
 /// for this time first.
 const WARM_UP: Duration = Duration::from_secs(1);
+
+/// The judge cares about pauses of seconds.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Samples the times at which nodes call each other. Only its usual pauses tell a caller that has lost its
+/// connection from one that sends a heartbeat now and then.
+#[derive(Default)]
+pub struct CallWatch {
+    times: Arc<Mutex<CallTimes>>,
+    sampling: JoinSet<()>,
+}
+
+impl CallWatch {
+    pub fn start(&mut self, live: &Arc<LiveCluster>) {
+        let sampling = sample_calls(Arc::clone(live), Arc::clone(&self.times));
+        self.sampling.spawn(sampling);
+    }
+
+    pub async fn finish(mut self) -> CallTimes {
+        self.sampling.shutdown().await;
+        std::mem::take(&mut self.times.lock())
+    }
+}
+
+async fn sample_calls(live: Arc<LiveCluster>, times: Arc<Mutex<CallTimes>>) {
+    loop {
+        for calls in live.links.observed_calls() {
+            let mut times = times.lock();
+            let of_link = times.entry((calls.link.from, calls.link.to)).or_default();
+            if calls.last_data.as_ref() > of_link.last() {
+                of_link.extend(calls.last_data);
+            }
+        }
+        sleep(SAMPLE_INTERVAL).await;
+    }
+}
 
 impl Conductor<'_> {
     /// Does nothing for a schedule from a file.

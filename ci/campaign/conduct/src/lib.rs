@@ -76,6 +76,7 @@ use tribunal_record::live_check::LiveCheck;
 use tribunal_record::{NodeRecord, RunRecord};
 use tribunal_terminal::interrupt::Interrupt;
 
+use self::edges::CallWatch;
 use self::jobs::JobWatch;
 use self::leaders::RoleLog;
 use self::machine::MachineWatch;
@@ -95,6 +96,7 @@ pub struct Conductor<'a> {
     in_doubt: Option<NodePoller<DoubtTracker>>,
     leaders: Option<NodePoller<RoleLog>>,
     shares: Option<SharePoller>,
+    calls: CallWatch,
     machine: MachineWatch,
     recovery_watch: JoinSet<()>,
     /// It comes last, so that it is dropped after everything that uses the nodes.
@@ -128,6 +130,7 @@ impl<'a> Conductor<'a> {
             in_doubt: None,
             leaders: None,
             shares: None,
+            calls: CallWatch::default(),
             machine: MachineWatch::start(),
             running,
         })
@@ -142,6 +145,9 @@ impl<'a> Conductor<'a> {
             () = interrupt.wait() => false,
         };
         if serves {
+            if self.plan.system.info.stack().is_some() {
+                self.calls.start(&self.running.live);
+            }
             // A cluster may need far longer to serve than its nodes need to be ready.
             if !self.plan.system.info.is_composed() {
                 let start = self.running.began.elapsed();
@@ -203,6 +209,7 @@ impl<'a> Conductor<'a> {
         let program =
             tested_program::find(&self.plan.system.info, &*run.system, &run.plans[0]).await;
         // Nodes talk to each other while they shut down.
+        let call_times = self.calls.finish().await;
         let calls = live.links.observed_calls();
         if !keeps_running {
             self.running.stop().await;
@@ -218,6 +225,7 @@ impl<'a> Conductor<'a> {
         let nodes = NodeRecord {
             program,
             calls,
+            call_times,
             detects: run.system.detects(self.plan.system.nodes),
             leaders,
             roles,

@@ -17,8 +17,7 @@ use tribunal_report::stack::{EdgeReport, ServiceReport};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
 
-/// A program that is asked all the time does not rest for this long.
-const LONG_SILENCE: Duration = Duration::from_secs(2);
+use super::silence::has_broken_off;
 
 /// The edges of a run, from each node.
 #[derive(Default)]
@@ -29,8 +28,8 @@ struct NodeEdge {
     edge: ServiceEdge,
     /// The time of its last data, if that was during the load and not after the heal.
     silent_since: Option<Duration>,
-    /// Whether it was silent for the whole end of the load, too.
-    is_long_silent: bool,
+    /// Whether that silence began at a fault, and its habits do not explain it.
+    has_broken_off: bool,
     /// A standby refuses its clients, and may have no more use for another service either.
     may_stand_by: bool,
 }
@@ -41,32 +40,31 @@ impl NodeEdges {
             return NodeEdges::default();
         };
 
-        let mut last_data: BTreeMap<(Node, ServiceEdge), Option<Instant>> = BTreeMap::new();
+        let mut data_times: BTreeMap<(Node, ServiceEdge), BTreeSet<Instant>> = BTreeMap::new();
         for (caller, callee, calls) in between_services(stack, &record.nodes.calls) {
             if caller.duty != Duty::Once {
-                let edge = ServiceEdge::new(&caller.name, &callee.name);
-                let last = last_data.entry((calls.link.from, edge)).or_default();
-                *last = calls.last_data.max(*last);
+                let (link, edge) = (calls.link, ServiceEdge::new(&caller.name, &callee.name));
+                let sampled = record.nodes.call_times.get(&(link.from, link.to));
+                let times = data_times.entry((link.from, edge)).or_default();
+                times.extend(sampled.into_iter().flatten().chain(&calls.last_data));
             }
         }
 
         let start_of = |phase| record.timeline.phases().find(|(it, _)| *it == phase);
-        let load_end = start_of(Phase::Load).map(|(_, load)| load.end);
         let under_faults = start_of(Phase::Load).zip(start_of(Phase::Recovery));
         let under_faults =
             under_faults.map(|((_, load), (_, recovery))| load.start..recovery.start);
 
-        let edges = last_data.into_iter().map(|((node, edge), last)| {
-            let is_silent = |at: &Instant| under_faults.as_ref().is_some_and(|it| it.contains(at));
+        let edges = data_times.into_iter().map(|((node, edge), times)| {
+            let is_silent = |at: &&Instant| under_faults.as_ref().is_some_and(|it| it.contains(at));
+            let silent_since = times.last().filter(is_silent);
             let service = manifest.says.service_of(node);
             NodeEdge {
                 node,
                 edge,
-                is_long_silent: last
-                    .zip(load_end)
-                    .is_some_and(|(at, end)| at + LONG_SILENCE < end),
+                has_broken_off: has_broken_off(&times, record),
                 may_stand_by: service.has_standbys || service.leader.is_some(),
-                silent_since: last.filter(is_silent).map(|at| at - record.timeline.origin),
+                silent_since: silent_since.map(|at| *at - record.timeline.origin),
             }
         });
         NodeEdges(edges.collect())
@@ -112,7 +110,7 @@ impl NodeEdges {
         let silent = self
             .0
             .iter()
-            .filter(|it| it.is_long_silent && !it.may_stand_by);
+            .filter(|it| it.has_broken_off && !it.may_stand_by);
         let silent = silent.filter_map(NodeEdge::describe);
         silent
             .map(|it| format!("{it}: it may have failed to connect again"))

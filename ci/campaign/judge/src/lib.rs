@@ -58,6 +58,8 @@ mod replicas;
 mod round_check;
 #[cfg(unix)]
 pub mod rules;
+#[cfg(unix)]
+mod silence;
 pub mod streamed;
 #[cfg(unix)]
 mod summary;

@@ -2,6 +2,7 @@
 
 mod builder;
 mod overload;
+mod silence;
 mod thin;
 mod verdict;
 mod wording;

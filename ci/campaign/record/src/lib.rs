@@ -48,7 +48,7 @@ pub mod untested;
 pub mod uptime;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tribunal_adapter::DetectionBound;
 use tribunal_nemesis::Node;
@@ -93,12 +93,17 @@ pub struct ClientRecord {
     pub unreadable_answer: Option<String>,
 }
 
+/// By the calling node and the called one. The times are in order.
+pub type CallTimes = BTreeMap<(Node, Node), Vec<Instant>>;
+
 /// The nodes of a run, as they and their adapter have described them.
 #[derive(Default)]
 pub struct NodeRecord {
     pub program: TestedProgram,
     /// Who has connected to whom, if a switch has seen that.
     pub calls: Vec<ObservedCalls>,
+    /// Samples of the times at which each caller has sent data, from the first service on.
+    pub call_times: CallTimes,
     /// How soon they promise to suspect a failed node, if they are failure detectors.
     pub detects: Option<DetectionBound>,
     /// Which node led when, if the nodes report it.
