@@ -12,6 +12,7 @@ use tribunal_record::digests::Digests;
 use tribunal_report::diagnosis::CATCH_UP_TIME;
 use tribunal_report::phase::Phase;
 
+use super::extra_time::ExtraTime;
 use super::jobs::JobWatch;
 use super::settling::Settling;
 use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states, recovery};
@@ -29,7 +30,7 @@ impl Conductor<'_> {
         live.run.enter_phase(Phase::Recovery);
         self.await_recovery().await;
         live.run.recovery().note_all_healed();
-        let agreement = convergence::await_agreement(&live.run, self.plan.deadlines).await;
+        let agreement = self.await_agreement().await;
 
         live.run.enter_phase(Phase::FinalReads);
         self.read_everything().await?;
@@ -47,6 +48,16 @@ impl Conductor<'_> {
             None => digests::compare(&live, self.catch_up_limit()).await,
         };
         Ok(())
+    }
+
+    async fn await_agreement(&mut self) -> Option<Digests> {
+        let (run, deadlines) = (&self.running.live.run, self.plan.deadlines);
+        let mut extra = ExtraTime::new(&self.machine.log, deadlines);
+        let agreement = convergence::await_agreement(run, deadlines, &mut extra).await;
+        if extra.is_made_up {
+            self.course.made_up_waits.push(Phase::Agreement);
+        }
+        agreement
     }
 
     async fn compare_printed_states(&self) -> Digests {
@@ -186,10 +197,14 @@ impl Conductor<'_> {
             silence,
             is_well: self.course.is_well(),
         };
+        let mut extra = ExtraTime::new(&self.machine.log, self.plan.deadlines);
         self.course.settlement = match of_jobs {
             Some(settlement) => settlement,
-            None => settling.await_right(&mut unanswered).await?,
+            None => settling.await_right(&mut unanswered, &mut extra).await?,
         };
+        if extra.is_made_up {
+            self.course.made_up_waits.push(Phase::FinalReads);
+        }
         self.course.unanswered = Some(unanswered);
         Ok(())
     }

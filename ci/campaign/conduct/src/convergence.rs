@@ -15,10 +15,15 @@ use tribunal_report::phase::Phase;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::{REST_AFTER_FAILURE, SETTLE_TIME};
 
+use crate::extra_time::ExtraTime;
 use crate::settling::poll_interval;
 
 /// Compares what the replicas hold in the end. `None` if the workload needs no time to agree.
-pub async fn await_agreement(run: &RunState, deadlines: Deadlines) -> Option<Digests> {
+pub async fn await_agreement(
+    run: &RunState,
+    deadlines: Deadlines,
+    extra: &mut ExtraTime<'_>,
+) -> Option<Digests> {
     let awaited = run.workload().awaited_reads();
     let is_empty = |it: &Value| *it == Value::Null || *it == Value::List(Vec::new());
     let until = Instant::now() + deadlines.log_catch_up();
@@ -34,13 +39,20 @@ pub async fn await_agreement(run: &RunState, deadlines: Deadlines) -> Option<Dig
     let (began, probe) = (Instant::now(), run.workload().probe());
     // The last round may end before every node has answered.
     let mut seen = Digests::NothingToCompare;
+    let mut held_before = Vec::new();
+    let mut deadline = began + settles;
     loop {
-        let Round { held, is_at_rest } = read_all_nodes(run, &probe, began + settles).await;
+        let asked = Instant::now();
+        let Round { held, is_at_rest } = read_all_nodes(run, &probe, deadline).await;
+        let has_all_nodes = held.len() == run.client_plans().len();
+        extra.note_look(asked.elapsed(), has_all_nodes && held == held_before);
+
         let other = held.iter().find(|(_, value)| *value != held[0].1);
-        let is_even = held.len() == run.client_plans().len() && other.is_none();
+        let is_even = has_all_nodes && other.is_none();
         if let Some((node, value)) = other {
             let [first, second] = [&held[0].1, value].map(describe_value);
-            let (time, one) = (HumanTime(settles), &held[0].0);
+            let waited = began.elapsed().clamp(settles, deadline - began);
+            let (time, one) = (HumanTime(waited), &held[0].0);
             seen = Digests::Disagree(format!(
                 "{time} after the last update, {one} has {first}, and {node} has {second}"
             ));
@@ -50,12 +62,21 @@ pub async fn await_agreement(run: &RunState, deadlines: Deadlines) -> Option<Dig
 
         // With updates of unknown outcome, nobody knows what they should agree on.
         let may_end = is_at_rest || began.elapsed() >= settles / 4;
-        if is_even && may_end || began.elapsed() >= settles {
-            sleep_until(began + SETTLE_TIME).await;
-            return Some(seen);
+        if is_even && may_end {
+            break;
         }
+        if began.elapsed() >= settles {
+            if !matches!(seen, Digests::Disagree(_)) || !extra.extends(began..began + settles) {
+                break;
+            }
+            deadline = Instant::now() + run.options.timeout;
+        }
+        held_before = held;
         sleep(REST_AFTER_FAILURE).await;
     }
+
+    sleep_until(began + SETTLE_TIME).await;
+    Some(seen)
 }
 
 /// Waits between two rounds until all replicas have every update. A checker would take recorded reads
@@ -122,5 +143,58 @@ fn describe_value(value: &Value) -> String {
     match value {
         Value::List(all) => format!("{} elements", all.len()),
         other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+    use crate::testing::{busy_host, fake_run_of};
+
+    /// The other nodes have 100 elements, and n3 has `count` at each second. The limit is 180 s. Returns
+    /// whether they agree in the end, whether the wait was made up for, and its whole seconds.
+    async fn wait(withheld_ms: u64, count: fn(u64) -> u64) -> (bool, bool, u64) {
+        let plan = resolved(json!({ "system": "raft", "workload": "g-set", "seed": 1 })).unwrap();
+        let (mut run, _folder) = fake_run_of(
+            &plan,
+            Arc::new(move |node, _, time| {
+                let count = if node == 3 {
+                    count(time.as_secs())
+                } else {
+                    100
+                };
+                Completion::Ok(Value::List((0..count as i64).map(Value::Int).collect()))
+            }),
+        );
+        run.promised_settle = Duration::from_secs(180);
+
+        let (began, host) = (Instant::now(), busy_host(withheld_ms));
+        let mut extra = ExtraTime::new(&host, plan.deadlines);
+        let seen = await_agreement(&run, plan.deadlines, &mut extra).await;
+        let do_agree = matches!(seen, Some(Digests::Agree(_)));
+        (do_agree, extra.is_made_up, began.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_host_does_not_explain_replicas_that_stand_still() {
+        assert_eq!(wait(600, |_| 61).await, (false, true, 205));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replicas_that_are_only_slow_on_a_busy_host_are_not_blamed() {
+        let late = |second| if second < 200 { 61 } else { 100 };
+        assert_eq!(wait(600, late).await, (true, false, 200));
+        assert_eq!(wait(600, |second| second / 10).await, (false, false, 360));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_extra_time_is_spent_if_it_cannot_change_the_verdict() {
+        assert_eq!(wait(0, |_| 61).await, (false, false, 180));
+        assert_eq!(wait(990, |_| 61).await, (false, false, 180));
     }
 }

@@ -15,7 +15,7 @@
 //! |---|---|
 //! | [`pressure`], [`edges`], [`load`], [`rounds`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
 //! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
-//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
+//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`] | the phases after that |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
 //! | [`recovery`], [`idle_followers`], [`leaders`], [`shares`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
@@ -31,6 +31,7 @@ mod control;
 mod convergence;
 mod digests;
 mod edges;
+mod extra_time;
 mod final_reads;
 mod flood;
 mod idle_followers;

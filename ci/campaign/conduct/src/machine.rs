@@ -27,30 +27,30 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Samples the machine until it is finished or dropped.
 pub struct MachineWatch {
-    samples: Arc<Mutex<Vec<MachineSample>>>,
+    pub(crate) log: Arc<Mutex<MachineLog>>,
     _sampling: JoinSet<()>,
 }
 
 impl MachineWatch {
     pub fn start() -> MachineWatch {
-        let samples = Arc::default();
+        let log = Arc::new(Mutex::new(MachineLog {
+            samples: Vec::new(),
+            cores: thread::available_parallelism().map_or(1, usize::from),
+        }));
         let mut sampling = JoinSet::new();
-        sampling.spawn(sample_forever(Arc::clone(&samples)));
+        sampling.spawn(sample_forever(Arc::clone(&log)));
         MachineWatch {
-            samples,
+            log,
             _sampling: sampling,
         }
     }
 
     pub fn finish(self) -> MachineLog {
-        MachineLog {
-            samples: std::mem::take(&mut self.samples.lock()),
-            cores: thread::available_parallelism().map_or(1, usize::from),
-        }
+        std::mem::take(&mut self.log.lock())
     }
 }
 
-async fn sample_forever(samples: Arc<Mutex<Vec<MachineSample>>>) {
+async fn sample_forever(log: Arc<Mutex<MachineLog>>) {
     let mut counters = SchedulerCounters::default();
     let mut since = None;
     let mut stalled = Duration::ZERO;
@@ -66,7 +66,7 @@ async fn sample_forever(samples: Arc<Mutex<Vec<MachineSample>>>) {
         // The first reading has all that happened before the run.
         let now = Instant::now();
         if let Some(since) = since.replace(now) {
-            samples.lock().push(MachineSample {
+            log.lock().samples.push(MachineSample {
                 time: since..now,
                 stalled,
                 threads,

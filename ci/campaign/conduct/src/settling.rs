@@ -18,6 +18,7 @@ use tribunal_cluster::run_state::RunState;
 use tribunal_record::course::{MissedReads, Settlement};
 use tribunal_record::live_check::{Backlog, LiveCheck};
 
+use super::extra_time::ExtraTime;
 use super::final_reads::{read_at_answering_nodes, read_between_rounds};
 
 /// Most reads are right within moments. One that stays wrong must not fill the history.
@@ -48,7 +49,11 @@ pub fn poll_interval(waited: Duration) -> Duration {
 
 impl Settling<'_> {
     /// Nodes that have `missed` reads are left out, and others may join them.
-    pub async fn await_right(&self, missed: &mut Vec<MissedReads>) -> anyhow::Result<Settlement> {
+    pub async fn await_right(
+        &self,
+        missed: &mut Vec<MissedReads>,
+        extra: &mut ExtraTime<'_>,
+    ) -> anyhow::Result<Settlement> {
         let (run, silence) = (self.run, self.silence);
         let mut reads = Vec::new();
         if self.is_well {
@@ -61,18 +66,26 @@ impl Settling<'_> {
         let mut deadline = began + self.limit;
         let mut backlog = self.live_check.find_backlog(None).await?;
         while !backlog.keys.is_empty() {
-            sleep_until(deadline.min(Instant::now() + poll_interval(began.elapsed()))).await;
+            let mut next_look = Instant::now() + poll_interval(began.elapsed());
+            if Instant::now() < deadline {
+                next_look = next_look.min(deadline);
+            }
+            sleep_until(next_look).await;
             reads.retain(|read| backlog.keys.contains(&read.key));
 
             // A slow check must not use up the time of the nodes: the last reads begin after it.
-            if Instant::now() >= deadline {
+            if Instant::now() >= deadline && !extra.extends(deadline - self.limit..deadline) {
                 run.set_settle_time_up(true);
                 read_at_answering_nodes(run, &reads, silence, missed).await?;
                 return Ok(Settlement::Stalled);
             }
 
+            let asked = Instant::now();
             read_at_answering_nodes(run, &reads, silence, missed).await?;
+            let took = asked.elapsed();
             let has_shrunk = self.update(&mut backlog).await?;
+            extra.note_look(took, !has_shrunk && missed.iter().all(|it| it.refused));
+
             if has_shrunk && !backlog.keys.is_empty() {
                 if began.elapsed() >= BACKLOG_FACTOR * self.limit {
                     return Ok(Settlement::Shrinking {
@@ -141,10 +154,11 @@ mod tests {
 
     use tribunal_adapter::{BoxFuture, Completion};
     use tribunal_histories::{Header, Recorder, Value};
+    use tribunal_plan::testing::planned;
     use tribunal_record::live_check::RoundFinding;
 
     use super::*;
-    use crate::testing::fake_run;
+    use crate::testing::{busy_host, fake_run};
 
     /// Does one job every ten seconds, but never the lost ones.
     struct SlowWorker {
@@ -180,6 +194,16 @@ mod tests {
     }
 
     async fn settle(jobs: i64, keys: i64, lost: i64) -> Settlement {
+        settle_on_host(0, jobs, keys, lost).await.0
+    }
+
+    /// Also returns whether the wait was made up for.
+    async fn settle_on_host(
+        withheld_ms: u64,
+        jobs: i64,
+        keys: i64,
+        lost: i64,
+    ) -> (Settlement, bool) {
         let (run, _folder) = fake_run(|_, _| Completion::Ok(Value::Null));
         let settling = Settling {
             run: &Arc::new(run),
@@ -193,7 +217,22 @@ mod tests {
             silence: Duration::from_secs(30),
             is_well: true,
         };
-        settling.await_right(&mut Vec::new()).await.unwrap()
+        let host = busy_host(withheld_ms);
+        let mut extra = ExtraTime::new(&host, planned("raft", 1).deadlines);
+        let settlement = settling.await_right(&mut Vec::new(), &mut extra).await;
+        (settlement.unwrap(), extra.is_made_up)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_host_explains_a_stall_only_if_it_leaves_too_little_time() {
+        assert_eq!(
+            settle_on_host(550, 8, 8, 1).await,
+            (Settlement::Stalled, true)
+        );
+        assert_eq!(
+            settle_on_host(900, 8, 8, 1).await,
+            (Settlement::Stalled, false)
+        );
     }
 
     #[tokio::test(start_paused = true)]

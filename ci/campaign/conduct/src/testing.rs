@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 use tribunal_adapter::{
@@ -20,6 +21,7 @@ use tribunal_nemesis::Node;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::testing::resolved;
+use tribunal_record::machine::{MachineLog, MachineSample, ThreadTimes};
 
 /// The response of a node, at a time since the start.
 pub type Responder = fn(Node, Duration) -> Completion;
@@ -71,6 +73,29 @@ pub fn fake_run_of(plan: &Plan, respond: Arc<RespondTo>) -> (RunState, TempDir) 
         began.into_std(),
     );
     (run.unwrap(), out)
+}
+
+/// A host on which a thread waits so long for a processor in each of the next thousand seconds.
+pub fn busy_host(withheld_ms: u64) -> Mutex<MachineLog> {
+    let (began, queued) = (
+        Instant::now().into_std(),
+        Duration::from_millis(withheld_ms),
+    );
+    let sample = |second| MachineSample {
+        time: began + Duration::from_secs(second)..began + Duration::from_secs(second + 1),
+        stalled: Duration::ZERO,
+        threads: ThreadTimes {
+            running: Duration::from_millis(300),
+            queued,
+            queued_process_max: queued,
+            queued_thread_max: queued,
+            ..ThreadTimes::default()
+        },
+    };
+    Mutex::new(MachineLog {
+        samples: (0..1000).map(sample).collect(),
+        cores: 2,
+    })
 }
 
 #[derive(Clone)]

@@ -1,7 +1,8 @@
 //! Violations that only say that something did not happen in time.
 //!
 //! They prove nothing if the machine did not give the nodes and the harness that time. Their verdict
-//! is then unknown, and their evidence stays. A wrong answer is a violation on any machine.
+//! is then unknown, and their evidence stays. A wrong answer is a violation on any machine, and so are
+//! reads that stayed wrong when the run had made up for the lost time.
 //!
 //! `Check::invalid` asks every violation for the time that it waited, so no checker can bypass this rule.
 
@@ -21,6 +22,12 @@ const REMEDY: &str = "repeat the run when the host is less busy";
 
 /// `None` unless the check has missed a deadline while the machine withheld time.
 pub fn excuse(check: &Check, record: &RunRecord) -> Option<Failure> {
+    if let Waited::During(phase) = &check.waited
+        && record.course.made_up_waits.contains(phase)
+    {
+        return None;
+    }
+
     let waits = [
         time_waited(check, record),
         time_waited_in_load(check, record),

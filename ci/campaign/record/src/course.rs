@@ -8,6 +8,7 @@ use tribunal_histories::Value;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::LastFault;
 use tribunal_nemesis::{FaultReport, Healing, node_name};
+use tribunal_report::phase::Phase;
 use tribunal_report::rounds::RoundReport;
 use tribunal_report::scenarios::ScenarioReport;
 use tribunal_runtime::adapter::NodeNumber;
@@ -76,6 +77,8 @@ pub struct Course {
     pub unanswered: Option<Vec<MissedReads>>,
     pub settlement: Settlement,
     pub digests: Digests,
+    /// The phases whose wait for reads got extra time on an overloaded host, in which nothing changed.
+    pub made_up_waits: Vec<Phase>,
 
     // The control, if a verdict depends on one.
     pub control: Option<(Experiment, ControlOutcome)>,

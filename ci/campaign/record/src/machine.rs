@@ -104,9 +104,24 @@ impl MachineLog {
         }
         None
     }
+
+    /// The time between these instants that even the unluckiest thread had, as far as whole samples
+    /// show it.
+    pub fn time_given(&self, time: &Range<Instant>) -> Duration {
+        let is_within =
+            |it: &&MachineSample| time.start <= it.time.start && it.time.end <= time.end;
+        let samples = self.samples.iter().filter(is_within);
+        samples.map(MachineSample::time_given).sum()
+    }
 }
 
 impl MachineSample {
+    fn time_given(&self) -> Duration {
+        let threads = &self.threads;
+        let withheld = self.stalled + threads.queued_thread_max + threads.stolen;
+        self.length().saturating_sub(withheld + self.time_at_disk())
+    }
+
     fn length(&self) -> Duration {
         self.time.end - self.time.start
     }

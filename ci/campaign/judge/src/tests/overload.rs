@@ -120,6 +120,16 @@ fn a_read_that_only_lags_is_excused_but_no_value_that_nobody_wrote() {
 }
 
 #[test]
+fn a_wait_that_was_made_up_for_has_no_excuse() {
+    let made_up = |phase| move || disagreeing().course(|it| it.made_up_waits.push(phase));
+    assert_eq!(excusing_phases(made_up(Phase::Agreement)), []);
+    assert_eq!(
+        excusing_phases(made_up(Phase::FinalReads)),
+        [Phase::Agreement]
+    );
+}
+
+#[test]
 fn the_reason_names_the_shortage() {
     let stalled = || stuck().stalled_in(Phase::Recovery);
     let robbed = stalled().with(|run| {
