@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use tokio::time::{Instant, sleep_until, timeout_at};
+use tribunal_cluster::lifecycle::STOP_GRACE;
 use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::purpose::Purpose;
 use tribunal_cluster::start::ClusterStart;
 use tribunal_conduct::Conductor;
+use tribunal_judge::control::can_change_verdict;
 use tribunal_judge::live::LiveChecker;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
@@ -13,6 +16,7 @@ use tribunal_record::RunRecord;
 use tribunal_record::control::{ControlOutcome, Experiment, FOLDER};
 use tribunal_report::phase::Phase;
 use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::units::HumanTime;
 
 pub struct Control<'a> {
     pub plan: &'a Plan,
@@ -31,6 +35,10 @@ impl Control<'_> {
         interrupt: &mut Interrupt,
     ) -> Option<(Experiment, ControlOutcome)> {
         let experiment = Experiment::for_run(self.plan, self.record)?;
+        if !can_change_verdict(experiment, self.plan, self.record) {
+            return None;
+        }
+
         let outcome = if self.plan.system.info.is_remote() {
             ControlOutcome::Incomplete("the nodes run elsewhere".to_owned())
         } else if self.is_left_running {
@@ -48,14 +56,19 @@ impl Control<'_> {
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<ControlOutcome> {
         let Control { plan, progress, .. } = *self;
-        progress.print_line(match experiment {
+        let limit = experiment.time_limit(plan, self.record);
+        let end = Instant::now() + limit;
+        let purpose = match experiment {
             Experiment::Suite(_) => {
                 "the suite keeps failing; trying it on a fresh system without faults"
             }
             Experiment::Load(_) => {
                 "requests keep failing; trying the load on a fresh system without faults"
             }
-        });
+        };
+        let with_stop = HumanTime(limit + STOP_GRACE);
+        progress.print_line(&format!("{purpose}, for at most {with_stop}"));
+        let overdue = ControlOutcome::Incomplete(format!("it took more than {}", HumanTime(limit)));
         progress.set_phase(Phase::Start);
 
         let path = self.folder.shown().join(FOLDER);
@@ -71,21 +84,23 @@ impl Control<'_> {
             folder: &folder,
             progress,
         };
-        let running = start
-            .run(tribunal_cluster::open_adapter(plan)?, interrupt)
-            .await?;
+        let starting = start.run(tribunal_cluster::open_adapter(plan)?, interrupt);
+        let Ok(running) = timeout_at(end, starting).await else {
+            return Ok(overdue);
+        };
         let checker = LiveChecker::new(&plan.checks, plan.load.workload, folder.history());
         let mut conductor = Conductor::new(
             plan.clone(),
             schedule.clone(),
             plan.find_tests()?,
-            running,
+            running?,
             &folder,
             &checker,
         )?;
 
         let outcome = tokio::select! {
-            outcome = conductor.run_control(experiment) => outcome,
+            outcome = conductor.run_control(experiment, end) => outcome,
+            () = sleep_until(end) => Ok(overdue),
             () = interrupt.wait() => Ok(ControlOutcome::Incomplete("it was cut short".to_owned())),
         };
         conductor.finish(false).await;

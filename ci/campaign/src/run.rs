@@ -166,6 +166,13 @@ async fn run_once(
             }
             None => conductor.run_phases(&mut interrupt).await?,
         }
+
+        if !leave_running && !plan.system.info.is_remote() && !interrupt.is_set() {
+            tokio::select! {
+                () = conductor.watch_faultless_hang() => {}
+                () = interrupt.wait() => {}
+            }
+        }
         Ok(conductor)
     };
     let conductor = watch_resources(conducting, &folder).await;
@@ -182,7 +189,9 @@ async fn run_once(
         progress: &progress,
         is_left_running: leave_running,
     };
-    record.course.control = Box::pin(control.run_if_needed(&mut interrupt)).await;
+    if record.course.control.is_none() {
+        record.course.control = Box::pin(control.run_if_needed(&mut interrupt)).await;
+    }
     progress.set_phase(Phase::Check);
     let _deadline = CheckerDeadline::start(&interrupt);
     let judgement = judge_run(plan, &record, live_checker.result().as_ref(), &folder).await;

@@ -1,5 +1,7 @@
-//! Repeats the load or the suite of a failed run on a fresh system, without faults.
+//! Repeats the load or the suite of a failed run on a fresh system, without faults. A run that had no fault
+//! needs no fresh system.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +10,8 @@ use tribunal_cluster::lifecycle::side_services;
 use tribunal_cluster::probes;
 use tribunal_cluster::run_state::RunState;
 use tribunal_nemesis::schedule::Schedule;
-use tribunal_record::control::{ControlOutcome, Experiment, LoadCourse};
+use tribunal_plan::Plan;
+use tribunal_record::control::{ControlOutcome, Experiment, LoadCourse, find_faultless_hang};
 use tribunal_record::course::{Course, Symptom};
 use tribunal_report::phase::Phase;
 use tribunal_terminal::units::{HumanTime, plural};
@@ -25,8 +28,38 @@ const ROUND_TIME: Duration = Duration::from_secs(1);
 /// Probes and failed requests use up a quota too, so the control goes on for this part more.
 const MARGIN_DIVISOR: u64 = 4;
 
+/// The pause before the last probe may reach beyond its deadline.
+const LAST_PROBE_TIME: Duration = Duration::from_secs(1);
+
 impl Conductor<'_> {
-    pub async fn run_control(&mut self, experiment: Experiment) -> anyhow::Result<ControlOutcome> {
+    /// Lets a run without faults be its own control, if all its nodes hang. The only open question is
+    /// whether they come back without clients.
+    pub async fn watch_faultless_hang(&mut self) {
+        let run = &self.running.live.run;
+        let load = LoadCourse::before_outage(&self.plan, &self.course, &run.meter());
+        let (Some(load), Some(lapse)) = (load, find_faultless_hang(&self.plan, &self.course))
+        else {
+            return;
+        };
+
+        let time = time_to_watch(&self.plan, &lapse.time, run.now());
+        run.progress.print_line(&format!(
+            "requests keep hanging; waiting at most {} for the system to come back without clients",
+            HumanTime(time)
+        ));
+        let outcome = match probes::await_answer(run, Instant::now() + time).await {
+            Ok(()) => ControlOutcome::CameBack,
+            Err(_) => ControlOutcome::StayedHung,
+        };
+        self.course.control = Some((Experiment::Load(load), outcome));
+    }
+
+    /// Plans its waits so that they end before `end`. The caller enforces that time.
+    pub async fn run_control(
+        &mut self,
+        experiment: Experiment,
+        end: Instant,
+    ) -> anyhow::Result<ControlOutcome> {
         let run = Arc::clone(&self.running.live.run);
         let _ticker = spawn_ticker(&run);
         if !self.await_service().await? {
@@ -35,7 +68,7 @@ impl Conductor<'_> {
         side_services::await_jobs(&self.running.live).await;
 
         match experiment {
-            Experiment::Load(course) => self.repeat_load(course).await,
+            Experiment::Load(course) => self.repeat_load(course, end).await,
             Experiment::Suite(course) => {
                 run.enter_phase(Phase::Load);
                 let tests = self.tests.as_ref().expect("the run had tests");
@@ -46,7 +79,11 @@ impl Conductor<'_> {
         }
     }
 
-    async fn repeat_load(&self, course: LoadCourse) -> anyhow::Result<ControlOutcome> {
+    async fn repeat_load(
+        &self,
+        course: LoadCourse,
+        end: Instant,
+    ) -> anyhow::Result<ControlOutcome> {
         let run = &self.running.live.run;
         let (nemesis, _errors) = create_nemesis(&self.running.live);
 
@@ -56,7 +93,9 @@ impl Conductor<'_> {
         run.enter_phase(Phase::Load);
         let workers = self.spawn_workers();
 
-        let time = self.plan.deadlines.control();
+        let left = end.saturating_duration_since(Instant::now());
+        let time = left.saturating_sub(self.plan.recovery_limit());
+        let time = time.min(self.plan.deadlines.control());
         let mut stage = LiveStage::new(self.running_load(&nemesis), Schedule::default());
         let mut supply = CalmRounds {
             run,
@@ -84,11 +123,9 @@ impl Conductor<'_> {
 
         // A server that is swamped comes back without clients, and one with a deadlock does not.
         drop(workers);
-        if course.has_hung
-            && probes::await_answer(run, Instant::now() + time)
-                .await
-                .is_err()
-        {
+        let watch_end = Instant::now() + time_to_watch(&self.plan, &breakdown.time, run.now());
+        let can_tell = course.has_hung && watch_end + LAST_PROBE_TIME <= end;
+        if can_tell && probes::await_answer(run, watch_end).await.is_err() {
             return Ok(ControlOutcome::Deadlocked);
         }
         let count = plural(run.meter().all.ok, "operation");
@@ -97,6 +134,14 @@ impl Conductor<'_> {
             breakdown.describe()
         )))
     }
+}
+
+/// The rest of the time in which a system without clients may still end a hang. The window of a rate limit
+/// has begun before the hang, and a queue shrinks only after the clients have stopped.
+fn time_to_watch(plan: &Plan, hang: &Range<Duration>, now: Duration) -> Duration {
+    let window_end = hang.start + plan.deadlines.hang();
+    let queue_end = hang.end + plan.recovery_limit();
+    window_end.max(queue_end).saturating_sub(now)
 }
 
 /// Rounds without faults, until the fresh system has done more than that of the run.
@@ -130,5 +175,25 @@ impl<S> Supply<S> for CalmRounds<'_> {
 
     fn has_more_faults(&self, _: &S) -> bool {
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+
+    #[test]
+    fn a_hang_is_watched_for_a_minute_from_its_start_and_for_the_recovery_limit() {
+        let plan = resolved(json!({ "system": "etcd", "seed": 1 })).unwrap();
+        for (from, until, now, expected) in [(1, 16, 16, 50), (1, 31, 40, 26), (0, 60, 60, 30)] {
+            let [from, until, now] = [from, until, now].map(Duration::from_secs);
+            assert_eq!(
+                time_to_watch(&plan, &(from..until), now).as_secs(),
+                expected
+            );
+        }
     }
 }

@@ -1,11 +1,26 @@
 //! A missed recovery is a violation only if the run's own clients cannot cause it without faults.
 
+use tribunal_plan::Plan;
+use tribunal_record::RunRecord;
 use tribunal_record::control::{ControlOutcome, Experiment, FOLDER};
 use tribunal_record::course::Course;
 use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_report::run::{Check, LIVENESS, TESTS};
+use tribunal_terminal::exit::Conclusion;
 
+use super::liveness;
 use super::own_tests::RESET_ADVICE;
+use super::rules::Case;
+
+/// Whether a control can change the verdict. That of a load can only excuse an outage, which is needless
+/// if another rule has done so.
+pub fn can_change_verdict(experiment: Experiment, plan: &Plan, record: &RunRecord) -> bool {
+    if let Experiment::Suite(_) = experiment {
+        return true;
+    }
+    let outage = liveness::check(plan, record).map(|it| Case::new(plan, record).decide(it));
+    outage.is_some_and(|it| it.verdict == Conclusion::Invalid)
+}
 
 /// `None` unless a control has left the cause of this violation open.
 pub fn excuse(check: &Check, course: &Course) -> Option<Failure> {
@@ -13,7 +28,9 @@ pub fn excuse(check: &Check, course: &Course) -> Option<Failure> {
     let kind = match (experiment, check.checker, outcome) {
         // A suite shows nothing without its control. An outage is past its limit all the same.
         (Experiment::Suite(_), TESTS, _) => FailureKind::SuiteLeftover,
-        (Experiment::Load(_), LIVENESS, ControlOutcome::Failed(_)) => FailureKind::OwnLoad,
+        (Experiment::Load(_), LIVENESS, ControlOutcome::Failed(_) | ControlOutcome::CameBack) => {
+            FailureKind::OwnLoad
+        }
         _ => return None,
     };
     let seen = check.says.as_deref().unwrap_or_default().trim_end();
@@ -30,8 +47,9 @@ pub fn describe_for_outage(course: &Course) -> Option<String> {
         ControlOutcome::Deadlocked => {
             "A fresh system without faults hung too, and stayed so without clients"
         }
+        ControlOutcome::StayedHung => "The system also hung when the clients had stopped",
         ControlOutcome::Incomplete(_) => &name_both_causes(experiment, outcome)?,
-        ControlOutcome::Failed(_) => return None,
+        ControlOutcome::Failed(_) | ControlOutcome::CameBack => return None,
     };
     Some(format!(" {text}."))
 }
@@ -43,7 +61,10 @@ fn name_both_causes(experiment: &Experiment, outcome: &ControlOutcome) -> Option
             format!("On a fresh system without faults, {how}; see `{FOLDER}` in the run's folder")
         }
         ControlOutcome::Incomplete(why) => format!("No fresh system could tell, because {why}"),
-        ControlOutcome::Healthy | ControlOutcome::Deadlocked => return None,
+        ControlOutcome::CameBack => "It came back when the clients had stopped".to_owned(),
+        ControlOutcome::Healthy | ControlOutcome::Deadlocked | ControlOutcome::StayedHung => {
+            return None;
+        }
     };
     let (cause, advice) = match experiment {
         Experiment::Suite(_) => ("The suite itself may be the cause", RESET_ADVICE),

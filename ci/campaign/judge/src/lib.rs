@@ -20,7 +20,7 @@ mod containers;
 #[cfg(unix)]
 mod contract;
 #[cfg(unix)]
-mod control;
+pub mod control;
 #[cfg(unix)]
 mod coverage;
 pub mod detection;

@@ -1,6 +1,7 @@
 //! The rules of the verdict, each on a record that differs from a valid one in as little as possible.
 
 mod builder;
+mod control;
 mod overload;
 mod silence;
 mod thin;

@@ -41,6 +41,11 @@ impl Deadlines {
         4 * self.0
     }
 
+    /// A hang that lasts longer is no rate limit: it has outlasted the minute by which most of them count.
+    pub fn hang(self) -> Duration {
+        2 * self.0 + self.usual_recovery()
+    }
+
     /// How much longer the load may last, if a kind of fault or of operation has not taken effect.
     pub fn overtime(self) -> Duration {
         self.0 / 3

@@ -10,10 +10,18 @@ use super::RunRecord;
 use super::course::Course;
 use super::executions::{TestEnd, TestOutcome};
 use super::fault_times::{began, faults_during};
+use super::meter::LoadMeter;
+use super::recovery::Lapse;
 use super::test_record::TestRecord;
 
 /// The folder of the control, within that of its run.
 pub const FOLDER: &str = "control";
+
+/// A control may be this many times slower than its run before it is given up.
+const SLOWDOWN_MAX: u32 = 2;
+
+/// A control has one more pass than its run, and at least four interruptions with a pass after each.
+const FURTHER_EXECUTIONS: u32 = 9;
 
 /// The part of a run that a control repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +58,10 @@ pub enum ControlOutcome {
     Failed(String),
     /// It hung too, and stayed so without any client. No load excuses that.
     Deadlocked,
+    /// The run had no fault, and so was its own control. Its system hung, and stayed so without clients.
+    StayedHung,
+    /// The same, but its system came back without clients.
+    CameBack,
     /// It could not be tried to its end, for this reason.
     Incomplete(String),
 }
@@ -65,19 +77,65 @@ impl Experiment {
             return Some(Experiment::Suite(course));
         }
 
+        LoadCourse::before_outage(plan, &record.course, &record.clients.meter).map(Experiment::Load)
+    }
+
+    /// The longest time from the preparation of the fresh system until its outcome.
+    pub fn time_limit(self, plan: &Plan, record: &RunRecord) -> Duration {
+        let start = record.timeline.time_of(Phase::Start..=Phase::Start);
+        let start = start.map_or(Duration::ZERO, |it| it.end - it.start);
+        let work = match (self, &record.tests) {
+            (Experiment::Suite(course), Some(tests)) => course.time_of_executions(tests),
+            _ => plan.load.pressure.0,
+        };
+
+        // A failure that begins at the end of the load needs the recovery limit to show.
+        SLOWDOWN_MAX * (start + work) + plan.deadlines.control() + plan.recovery_limit()
+    }
+}
+
+impl LoadCourse {
+    /// `None` unless the load may have caused an outage that decides the verdict.
+    pub fn before_outage(plan: &Plan, course: &Course, meter: &LoadMeter) -> Option<LoadCourse> {
         // A wrong response has decided the verdict anyway.
-        let is_open = record.course.violation_seen.is_none() && record.course.is_healed();
+        let is_open = course.violation_seen.is_none() && course.is_healed();
         let may_have_limit =
             !plan.system.info.is_built_in() && !plan.load.workload.has_only_tests();
-        if is_open && may_have_limit && ends_in_outage(&record.course) {
-            return Some(Experiment::Load(LoadCourse {
-                successes: record.clients.meter.phase(Phase::Load).counts.ok,
-                writes: record.clients.meter.load_writes,
-                has_hung: record.course.unanswered.iter().flatten().any(|it| it.slow),
-            }));
+        if !is_open || !may_have_limit || !ends_in_outage(course) {
+            return None;
         }
-        None
+
+        Some(LoadCourse {
+            successes: meter.phase(Phase::Load).counts.ok,
+            writes: meter.load_writes,
+            has_hung: course.unanswered.iter().flatten().any(|it| it.slow),
+        })
     }
+}
+
+impl SuiteCourse {
+    /// The time in which the executions of a control would pass at the pace of the run.
+    fn time_of_executions(self, tests: &TestRecord) -> Duration {
+        let passes = tests
+            .executions
+            .iter()
+            .filter(|it| it.end == TestEnd::Passed);
+        let total: Duration = passes.map(|it| it.ended - it.began).sum();
+        let count = self.passes as u32;
+        self.first_pass + total / count.max(1) * (count + FURTHER_EXECUTIONS)
+    }
+}
+
+/// The lapse of a run in which all nodes have hung without any fault or command. A control could only
+/// repeat such a run.
+pub fn find_faultless_hang<'a>(plan: &Plan, course: &'a Course) -> Option<&'a Lapse> {
+    let hung_nodes = course.unanswered.iter().flatten().filter(|it| it.slow);
+    let has_all_hung = hung_nodes.count() == usize::from(plan.system.client_nodes());
+    let is_untouched = course.faults.is_empty() && course.rounds.is_empty();
+    if !has_all_hung || !is_untouched || course.stuck.is_none() {
+        return None;
+    }
+    course.lapse()
 }
 
 fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse> {
