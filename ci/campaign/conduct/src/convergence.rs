@@ -156,10 +156,19 @@ mod tests {
     use super::*;
     use crate::testing::{busy_host, fake_run_of};
 
+    const MANIFEST: &str = "
+        version = 1
+        name = 'mine'
+        operations = ['add', 'read']
+        node = { command = ['true'], ports = [7000] }
+        client = { command = ['true'], workloads = ['g-set'] }";
+
     /// The other nodes have 100 elements, and n3 has `count` at each second. The limit is 180 s. Returns
     /// whether they agree in the end, whether the wait was made up for, and its whole seconds.
     async fn wait(withheld_ms: u64, count: fn(u64) -> u64) -> (bool, bool, u64) {
-        let plan = resolved(json!({ "system": "raft", "workload": "g-set", "seed": 1 })).unwrap();
+        let system = tempfile::tempdir().unwrap();
+        std::fs::write(system.path().join("system.toml"), MANIFEST).unwrap();
+        let plan = resolved(json!({ "system": system.path(), "seed": 1 })).unwrap();
         let (mut run, _folder) = fake_run_of(
             &plan,
             Arc::new(move |node, _, time| {
