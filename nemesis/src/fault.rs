@@ -121,7 +121,7 @@ pub(crate) trait KindOptions: Sized {
 /// The defaults of built-in faults, and the definition of those from a system's description.
 pub(crate) const BASE: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Own(OwnFault("")),
+        fault: FaultKind::Own(OwnFault("", None)),
         about: "",
         install: "",
         evidence: "",
@@ -171,9 +171,19 @@ impl FaultKind {
         self.has(option.name())
     }
 
+    /// Whether it comes from a system's description, and is not built in.
+    pub fn is_own(self) -> bool {
+        matches!(self, FaultKind::Own(OwnFault(_, None)))
+    }
+
     /// Whether it is a fault on packets, which needs a switch.
     pub fn is_on_packets(self) -> bool {
         self.info().strikes == FaultScope::Packets
+    }
+
+    /// Whether it changes the traffic on links that stay open.
+    pub fn treats_traffic(self) -> bool {
+        self.is_on_packets() || self == FaultKind::HELD_LINKS
     }
 
     /// Whether it is a fault between clients and nodes, which needs a switch.

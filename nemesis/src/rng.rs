@@ -1,5 +1,8 @@
 //! Random numbers that do not change with the version of a library.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -14,6 +17,14 @@ pub fn stream(seed: u64, component: &str) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(number);
     rng
+}
+
+/// A random time whose logarithm is spread evenly, so that each order of magnitude is equally likely. The
+/// range must not begin at zero.
+pub fn log_uniform(rng: &mut ChaCha8Rng, range: Range<Duration>) -> Duration {
+    let share = f64::from(rng.next_u32()) / f64::from(u32::MAX);
+    let ratio = range.end.div_duration_f64(range.start);
+    range.start.mul_f64(ratio.powf(share))
 }
 
 pub(crate) struct FaultRng(pub ChaCha8Rng);

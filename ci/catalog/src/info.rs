@@ -599,7 +599,7 @@ impl SystemInfo {
     /// Whether its manifest has the command for a fault, if one is needed.
     pub fn has_command_for(&self, fault: FaultKind) -> bool {
         match (fault, self.client_service().map(|it| it.placement)) {
-            (FaultKind::Own(_), _) => self.own_fault(fault).is_some(),
+            _ if fault.is_own() => self.own_fault(fault).is_some(),
             (FaultKind::Terminate | FaultKind::Upgrade, Some(Placement::Remote(remote))) => {
                 remote.commands.stop.is_some() && remote.commands.start.is_some()
             }

@@ -1,19 +1,31 @@
 //! Turns the list of faults into `FaultKind`, `Fault`, and the matches that connect them.
 
 macro_rules! fault_list {
-    ($($(#[$doc:meta])* $variant:ident $(($options:ty))? = $name:literal => $def:path,)+) => {
+    (
+        $($(#[$doc:meta])* $variant:ident $(($options:ty))? = $name:literal => $def:path,)+
+        ; later {
+            $($(#[$later_doc:meta])* $constant:ident: $later:ident($later_options:ty) = $later_name:literal => $later_def:path,)+
+        }
+    ) => {
         words! {
             /// A kind of fault.
             FaultKind, "a fault", { $($(#[$doc])* $variant = $name,)+ }
             and
-            /// A fault from the system's own description.
-            Own(OwnFault)
+            /// A fault from the system's own description, or a newer built-in one.
+            Own(OwnFault) with [$($constant),+]
+        }
+
+        /// The built-in faults that are newer than the variants of [`FaultKind`].
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub(crate) enum LaterFault {
+            $($later,)+
         }
 
         /// A fault with all of its own options, and no others.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub(crate) enum Fault {
             $($variant $(($options))?,)+
+            $($later($later_options),)+
             Own(OwnFault),
         }
 
@@ -24,12 +36,19 @@ macro_rules! fault_list {
                     $(FaultKind::$variant => {
                         Fault::$variant $((<$options>::read(written, nodes)?))?
                     })+
+                    $(FaultKind::$constant => Fault::$later(<$later_options>::read(written, nodes)?),)+
                     FaultKind::Own(fault) => Fault::Own(fault),
                 })
             }
         }
 
         impl FaultKind {
+            $(
+                $(#[$later_doc])*
+                pub const $constant: FaultKind =
+                    FaultKind::Own(OwnFault($later_name, Some(LaterFault::$later)));
+            )+
+
             pub(crate) const fn def(self) -> &'static FaultDef {
                 match self {
                     $(FaultKind::$variant => &FaultDef {
@@ -40,7 +59,15 @@ macro_rules! fault_list {
                         },
                         ..$def
                     },)+
-                    FaultKind::Own(_) => &BASE,
+                    $(FaultKind::Own(OwnFault(_, Some(LaterFault::$later))) => &FaultDef {
+                        info: FaultInfo {
+                            fault: FaultKind::$constant,
+                            options: <$later_options>::NAMES,
+                            ..$later_def.info
+                        },
+                        ..$later_def
+                    },)+
+                    FaultKind::Own(OwnFault(_, None)) => &BASE,
                 }
             }
         }
@@ -50,6 +77,7 @@ macro_rules! fault_list {
             pub(crate) fn draw_options(&mut self, rng: &mut FaultRng, options: &ScheduleOptions) {
                 match self.fault {
                     $(FaultKind::$variant => { $(<$options>::draw(self, rng, options))? })+
+                    $(FaultKind::$constant => <$later_options>::draw(self, rng, options),)+
                     FaultKind::Own(_) => {}
                 }
             }

@@ -42,8 +42,9 @@ mod partition;
 mod processes;
 mod strength;
 
-// A row is `Variant(type of its options) = "name" => definition`. Add new rows at the end, because
-// schedules are drawn in this order.
+// A row is `Variant(type of its options) = "name" => definition`. A new variant of `FaultKind` would break
+// its users, so a row under `later` names a constant first. Add new rows at the end, because schedules are
+// drawn in this order.
 fault_list! {
     /// SIGKILL, and a later restart with the same data.
     Kill(KillOptions) = "kill" => processes::KILL,
@@ -99,6 +100,11 @@ fault_list! {
     LateAnswers(AnswerOptions) = "late-answers" => clients::LATE_ANSWERS,
     /// Connections are reset in place of an answer.
     LostAnswers(AnswerOptions) = "lost-answers" => clients::LOST_ANSWERS,
+
+    ; later {
+        /// Each direction of each connection is held now and then, while other traffic overtakes it.
+        HELD_LINKS: HeldLinks(Strength) = "held-links" => packets::HELD_LINKS,
+    }
 }
 
 impl FaultKind {
@@ -203,7 +209,8 @@ pub(crate) mod injection {
             | Fault::Duplicate(strength)
             | Fault::Reorder(strength)
             | Fault::Rate(strength)
-            | Fault::Corrupt(strength) => Box::pin(packets::inject(it, nodes, strength)),
+            | Fault::Corrupt(strength)
+            | Fault::HeldLinks(strength) => Box::pin(packets::inject(it, nodes, strength)),
             Fault::Damage(damage) => Box::pin(damage::inject(it, nodes[0], damage)),
             Fault::Terminate => Box::pin(signals::terminate(it, nodes)),
             Fault::Clock(change) => Box::pin(clock::inject(it, nodes, change)),
@@ -232,6 +239,7 @@ pub(crate) mod injection {
             FewFiles => Some(fd_exhaustion::heal_again(it, nodes).await),
             // Its commands have been repeated until their time was up.
             Membership if it.cluster().member_changes().is_some() => Some(false),
+            FaultKind::HELD_LINKS => None,
             Own(fault) => Some(custom::heal(it, nodes, fault, it.core.limits.settle).await),
             Kill | Pause | CrashAt | Membership | Transfer | Compact | Delay | Loss | Duplicate
             | Reorder | Rate | Corrupt | Damage | Terminate | Clock | PowerLoss | DiskError

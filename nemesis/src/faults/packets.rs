@@ -1,5 +1,5 @@
 //! Faults on the packets between some nodes and all others: they are delayed, lost, duplicated,
-//! reordered, slowed down or corrupted.
+//! reordered, slowed down, corrupted or held.
 
 use super::*;
 
@@ -47,6 +47,27 @@ pub(super) const CORRUPT: FaultDef = packet_fault(
     "one bit is flipped in 5 to 30% of the TCP packets with data (or the share in --strength); the \
         receiver's kernel drops them because of the checksum, and TCP sends them again",
 );
+
+/// Proxies can hold a stream without seeing its packets, so it counts as a fault on links.
+pub(super) const HELD_LINKS: FaultDef = FaultDef {
+    info: FaultInfo {
+        strikes: FaultScope::Links,
+        strengths: Some((Strength::Late(500), Strength::Late(1500))),
+        nodes_min: 2,
+        takes_nodes_away: false,
+        about: summary!(
+            "holds connections between the targets and all other nodes now and then, so that other \
+                messages overtake theirs"
+        ),
+        install: "each direction of each connection is held for a third of the time: mostly for \
+            milliseconds, and at most for 0.5 to 1.5 s (or the time in --strength). Its data waits, \
+            keeps its order, and is not lost",
+        evidence: "the number of packets that had to wait",
+        heal: "held data is delivered at once, verified by a probe through each link",
+        ..BASE.info
+    },
+    ..BASE
+};
 
 const fn packet_fault(
     strengths: (Strength, Strength),

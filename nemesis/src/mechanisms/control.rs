@@ -154,8 +154,8 @@ pub trait Network: Send + Sync {
     /// that sees packets can do that.
     fn set_power(&self, _node: Node, _is_on: bool) {}
 
-    /// Begins or ends a fault on the packets of a link. Returns an error if the network does not
-    /// see packets.
+    /// Begins or ends a fault on the packets of a link, or [`FaultKind::HELD_LINKS`]. Returns an error if
+    /// the fault needs packets, and the network does not see them.
     fn treat(&self, link: Link, _: FaultKind, _level: Option<Strength>) -> Result<(), LinkError> {
         Err(LinkError::NotPossible { link })
     }
@@ -209,6 +209,11 @@ pub trait Network: Send + Sync {
     /// Who has connected to whom so far, if the network sees packets. Clients are left out.
     fn observed_calls(&self) -> Vec<ObservedCalls> {
         Vec::new()
+    }
+
+    /// The time at which a node last sent data to another node over an open link, if it has.
+    fn last_sent(&self, _node: Node) -> Option<Instant> {
+        None
     }
 
     /// The present cut of a link, if there is one; `reset` outranks `hold`.

@@ -19,6 +19,8 @@ pub mod disk;
 #[cfg(unix)]
 pub mod hangup;
 #[cfg(unix)]
+mod holds;
+#[cfg(unix)]
 #[cfg_attr(target_os = "linux", path = "host_names/linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "host_names/unsupported.rs")]
 pub mod host_names;

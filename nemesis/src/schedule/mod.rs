@@ -60,6 +60,8 @@ mod overlap;
 mod read;
 pub(crate) mod services;
 
+#[doc(hidden)] // for the program
+pub use crate::rng::log_uniform;
 pub use crate::rng::stream;
 pub use budget::Budget;
 #[cfg(unix)]

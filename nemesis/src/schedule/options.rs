@@ -249,7 +249,7 @@ impl FaultPace {
         // They must not overlap, since they would hide each other.
         let on_links = options.faults.iter().filter(|kind| kind.is_on_links());
         let lasts = match on_links.count() as u64 {
-            several @ 3.. if kind.is_on_packets() && given_lasts.is_none() => {
+            several @ 3.. if kind.treats_traffic() && given_lasts.is_none() => {
                 lasts.min((end - start) / (2 * several))
             }
             _ => lasts,

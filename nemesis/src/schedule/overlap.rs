@@ -78,12 +78,12 @@ fn treated_links(fault: &ScheduledFault, nodes: Node) -> Vec<(Node, Node)> {
                 |(from, to): &(Node, Node)| callees.contains(from) && callers.contains(to);
             pairs.filter(is_answer).collect()
         }
-        Targets::Nodes(hit) if fault.fault.is_on_packets() => {
+        Targets::Nodes(hit) if fault.fault.treats_traffic() => {
             let is_hit = |(from, to): &(Node, Node)| hit.contains(from) || hit.contains(to);
             pairs.filter(is_hit).collect()
         }
         // Any node may have the role.
-        _ if fault.fault.is_on_packets() => pairs.collect(),
+        _ if fault.fault.treats_traffic() => pairs.collect(),
         _ => Vec::new(),
     }
 }

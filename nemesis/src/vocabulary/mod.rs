@@ -66,11 +66,12 @@ macro_rules! as_typed {
     )+ };
 }
 
-/// Declares an enum with one word per variant, and after `and` a variant for run-time words.
+/// Declares an enum with one word per variant, and after `and` a variant for run-time words. The constants
+/// after `with` are built-in values of that variant.
 macro_rules! words {
     (
         $(#[$about:meta])* $name:ident, $what:literal, { $($(#[$doc:meta])* $variant:ident = $word:literal,)+ }
-        $(and $(#[$found_doc:meta])* $found_out:ident($inner:ident))?
+        $(and $(#[$found_doc:meta])* $found_out:ident($inner:ident) with [$($later:ident),*])?
     ) => {
         $(#[$about])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -78,7 +79,7 @@ macro_rules! words {
 
         impl $name {
             /// All built-in words, in the order of lists.
-            pub const ALL: &'static [$name] = &[$($name::$variant,)+];
+            pub const ALL: &'static [$name] = &[$($name::$variant,)+ $($($name::$later,)*)?];
 
             /// The word.
             pub const fn name(self) -> &'static str {

@@ -5,11 +5,15 @@ use std::collections::BTreeSet;
 use parking_lot::Mutex;
 
 use super::FaultKind;
+use crate::faults::LaterFault;
 
 /// The name of a fault from a system's description, which has a command to install it and one to
 /// heal it. The name must be declared before it can be parsed.
+///
+/// [`FaultKind`] is exhaustive, so it can get no new variant. A newer built-in fault, such as
+/// [`FaultKind::HELD_LINKS`], is therefore one of these too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct OwnFault(pub(crate) &'static str);
+pub struct OwnFault(pub(crate) &'static str, pub(crate) Option<LaterFault>);
 
 /// All declared names. They are leaked, since there are few and each is stored once.
 static DECLARED: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
@@ -52,7 +56,7 @@ impl OwnFault {
         if !declared.contains(name) {
             declared.insert(name.to_owned().leak());
         }
-        declared.get(name).copied().map(OwnFault)
+        declared.get(name).map(|name| OwnFault(name, None))
     }
 
     /// The name.
@@ -61,7 +65,7 @@ impl OwnFault {
     }
 
     pub(crate) fn find(name: &str) -> Option<OwnFault> {
-        DECLARED.lock().get(name).copied().map(OwnFault)
+        DECLARED.lock().get(name).map(|name| OwnFault(name, None))
     }
 
     pub(crate) fn names() -> Vec<&'static str> {

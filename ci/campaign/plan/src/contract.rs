@@ -1,6 +1,7 @@
 //! Refuses faults that a system does not claim to survive, unless the user insists. Violations
 //! under such faults prove nothing against the system.
 
+use std::cmp;
 use std::path::Path;
 use std::time::Duration;
 
@@ -35,12 +36,32 @@ impl SystemPlan {
             let most = limit.extent.of(self.nodes.into());
             Some((name.parse().ok()?, most))
         });
-        Budget {
+        let mut budget = Budget {
             all: None,
             with: with.collect(),
             once: self.info.cluster_faults().into_iter().collect(),
             clocks: self.info.contract.clocks_within,
+        };
+
+        let holds = self.promised_extent(FaultKind::HELD_LINKS);
+        if holds != Extent::All {
+            let most = holds.of(self.nodes.into());
+            budget.with.insert(FaultKind::HELD_LINKS, most);
         }
+        budget
+    }
+
+    /// A hold is a short partition to some systems, and a delay to others. So unless the contract names
+    /// `held-links`, the stricter of those two limits applies.
+    fn promised_extent(&self, kind: FaultKind) -> Extent {
+        let contract = &self.info.contract;
+        if kind != FaultKind::HELD_LINKS || contract.limit(kind.name()).is_some() {
+            return contract.stands(kind.name());
+        }
+
+        let [cuts, delays] =
+            [FaultKind::Partition, FaultKind::Delay].map(|it| contract.stands(it.name()));
+        cmp::min_by_key(cuts, delays, |it| it.of(self.nodes.into()))
     }
 
     pub fn kinds_limited_by_themselves(&self) -> Vec<FaultKind> {
@@ -229,7 +250,7 @@ impl SystemPlan {
             .clocks_within
             .filter(|_| kind.has_option(FaultOption::Clock));
 
-        let promise = match (contract.stands(kind.name()), clocks) {
+        let promise = match (self.promised_extent(kind), clocks) {
             (Extent::All, Some(most)) => {
                 let most = Seconds(most);
                 format!("claims to survive clocks that are off by at most {most}")
@@ -365,6 +386,24 @@ stands = { kill = "minority", clock = "none" }
             ("loss", Extent::Minority),
         ] {
             assert_eq!(contract.stands(fault), expected, "{fault}");
+        }
+    }
+
+    #[test]
+    fn held_links_have_the_stricter_limit_of_partitions_and_delays_unless_they_are_named() {
+        let folder = tempfile::tempdir().unwrap();
+        for (stands, expected) in [
+            ("kill = 'none'", usize::MAX),
+            ("partition = 'minority'", 2),
+            ("partition = 'minority', packet = 'none'", 0),
+            ("partition = 'none', held-links = 'one'", 1),
+            ("delay = 'none', held-links = 'all'", usize::MAX),
+        ] {
+            let text = MANIFEST.replace(r#"kill = "minority", clock = "none""#, stands);
+            std::fs::write(folder.path().join("system.toml"), text).unwrap();
+            let (plan, _) = drawn(json!({ "system": folder.path(), "faults": "none" })).unwrap();
+            let most = plan.system.fault_budget().of(FaultKind::HELD_LINKS);
+            assert_eq!(most, expected, "{stands}");
         }
     }
 

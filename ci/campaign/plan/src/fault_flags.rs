@@ -381,7 +381,7 @@ impl TargetArg {
     /// Like [`Self::kinds`], but a name also holds for a system's own faults.
     pub fn applies_to(&self, kind: FaultKind) -> bool {
         let is_for_own = self.fault.is_none() && matches!(self.value, TargetChoice::Named(..));
-        self.kinds().contains(&kind) || is_for_own && matches!(kind, FaultKind::Own(_))
+        self.kinds().contains(&kind) || is_for_own && kind.is_own()
     }
 }
 

@@ -71,7 +71,7 @@ impl Places<'_> {
         }
 
         match kind {
-            FaultKind::Own(_) => info.has_command_for(kind),
+            _ if kind.is_own() => info.has_command_for(kind),
             FaultKind::Damage => info.programs().any(|it| !it.damage.is_empty()),
             _ if kind.is_on_clients() => service.duty == Duty::Clients && self.is_at_clients(kind),
             FaultKind::Clock => !self.without_clock.contains_key(&service.name),

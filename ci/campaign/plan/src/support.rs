@@ -92,9 +92,10 @@ fn check_commands(info: &SystemInfo, faults: &[FaultKind]) -> anyhow::Result<()>
     let mut own = info.own_faults();
     own.retain(|own| !info.faults.contains(own));
     let there_is = List([&info.faults[..], &own].concat());
-    let hint = match kind {
-        FaultKind::Own(_) => String::new(),
-        _ => format!("; to add one, write a pair of commands under [fault.my-{kind}]"),
+    let hint = if kind.is_own() {
+        String::new()
+    } else {
+        format!("; to add one, write a pair of commands under [fault.my-{kind}]")
     };
     refuse!(
         "the description of {name} has no command for the fault {kind}; it has {there_is}{hint}"

@@ -6,27 +6,35 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
+use rand_chacha::ChaCha8Rng;
 use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep_until, timeout};
 
 use super::messages::MessageLink;
-use super::{Counters, DrainResult, Probe};
+use super::{Counters, DrainResult, Link, Probe};
+use crate::mechanisms::holds::{LinkHolds, StreamHold};
 use crate::mechanisms::packet_faults::Netem;
+use crate::rng::stream;
 use crate::vocabulary::Cut;
 
 /// How long a healthy node may take to read its data.
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct LinkGate {
     pub cuts: watch::Sender<CutCounts>,
     pub counters: watch::Sender<Counters>,
     pub probes: Mutex<HashMap<u16, oneshot::Sender<Probe>>>,
     /// If they are known, the link carries messages, and not bytes.
     pub messages: Option<MessageLink>,
+    pub holds: watch::Sender<LinkHolds>,
+    hold_rng: Mutex<ChaCha8Rng>,
+    /// When data last came from the node that connects, and from the one that accepts.
+    pub last_request: Mutex<Option<Instant>>,
+    pub last_response: Mutex<Option<Instant>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -76,6 +84,46 @@ impl CutCounts {
 }
 
 impl LinkGate {
+    pub fn new(link: Link, messages: Option<MessageLink>) -> LinkGate {
+        LinkGate {
+            cuts: watch::Sender::default(),
+            counters: watch::Sender::default(),
+            probes: Mutex::default(),
+            messages,
+            holds: watch::Sender::default(),
+            hold_rng: Mutex::new(stream(0, &link.to_string())),
+            last_request: Mutex::default(),
+            last_response: Mutex::default(),
+        }
+    }
+
+    /// Notes that a node has sent data, in one of the two fields for that. Data for a cut link does not count.
+    pub fn note_sent(&self, last_sent: &Mutex<Option<Instant>>) {
+        if self.cut().is_none() {
+            *last_sent.lock() = Some(Instant::now());
+        }
+    }
+
+    /// Returns the time until which the next data of a stream must wait, if the link holds it.
+    pub fn decide_hold(&self, stream: &mut StreamHold) -> Option<Instant> {
+        let mut end = None;
+        self.holds.send_if_modified(|holds| {
+            end = holds.decide(stream, Instant::now(), &mut self.hold_rng.lock());
+            // Streams wait only for the heal.
+            false
+        });
+        end
+    }
+
+    /// Waits until a hold ends, or its fault is healed.
+    pub async fn await_release(&self, end: Instant) {
+        let mut holds = self.holds.subscribe();
+        tokio::select! {
+            () = sleep_until(end.into()) => {}
+            _ = holds.wait_for(|holds| !holds.is_on()) => {}
+        }
+    }
+
     /// The faults on single messages, if these are known.
     pub fn netem(&self) -> Option<MutexGuard<'_, Netem>> {
         Some(self.messages.as_ref()?.netem.lock())

@@ -23,6 +23,7 @@ use tokio::time::{sleep_until, timeout};
 
 use super::Link;
 use super::gate::{HeldBytes, LinkGate};
+use crate::mechanisms::holds::StreamHold;
 use crate::mechanisms::packet_faults::Netem;
 use crate::vocabulary::Cut;
 
@@ -119,6 +120,8 @@ impl MessageLink {
         let mut is_open = true;
         let mut ledger = HeldBytes::new(gate);
         let mut server = None;
+        let mut hold = StreamHold::default();
+        let mut held_until = None;
 
         while is_open || !waiting.is_empty() {
             // In a flood, the next message is always ready, and clients would never get their turn.
@@ -133,6 +136,9 @@ impl MessageLink {
                 // The timer would add a millisecond to what is due already.
                 if let Some(due) = due.filter(|due| *due > Instant::now()) {
                     sleep_until(due.into()).await;
+                }
+                if let Some(end) = held_until.filter(|end| *end > Instant::now()) {
+                    gate.await_release(end).await;
                 }
             };
 
@@ -158,6 +164,8 @@ impl MessageLink {
                     is_open = read.is_ok() && line.ends_with(b"\n");
                     let bytes = std::mem::take(&mut line);
                     if is_open {
+                        gate.note_sent(&gate.last_request);
+                        held_until = held_until.max(gate.decide_hold(&mut hold));
                         self.enqueue(bytes, &mut number, &mut waiting);
                     }
                 }

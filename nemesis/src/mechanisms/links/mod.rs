@@ -24,7 +24,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -244,10 +244,7 @@ impl Links {
             let listener = TcpListener::bind(route.listen).await.map_err(failed)?;
             let address = listener.local_addr().map_err(failed)?;
             let messages = journal.as_ref().map(|log| MessageLink::new(link, log));
-            let gate = Arc::new(LinkGate {
-                messages,
-                ..LinkGate::default()
-            });
+            let gate = Arc::new(LinkGate::new(link, messages));
             let proxy = proxies.entry(link).or_insert(LinkProxy { address, gate });
             let serve = proxy::serve(listener, route.target, Arc::clone(&proxy.gate));
             tasks.spawn(Box::pin(serve) as BoxFuture<'static, ()>);
@@ -300,6 +297,7 @@ impl Network for Links {
     fn heal_all(&self) {
         for proxy in self.proxies.values() {
             proxy.gate.cuts.send_modify(CutCounts::heal_all);
+            proxy.gate.holds.send_modify(|holds| holds.set(None));
             if let Some(mut netem) = proxy.gate.netem() {
                 netem.heal();
             }
@@ -307,7 +305,13 @@ impl Network for Links {
     }
 
     fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
-        match self.gate(link)?.netem() {
+        let gate = self.gate(link)?;
+        if how == FaultKind::HELD_LINKS {
+            gate.holds.send_modify(|holds| holds.set(level));
+            return Ok(());
+        }
+
+        match gate.netem() {
             Some(mut netem) if how != FaultKind::Corrupt => {
                 netem.set(how, level);
                 Ok(())
@@ -317,9 +321,24 @@ impl Network for Links {
     }
 
     fn treated(&self, link: Link) -> u64 {
-        let gate = self.gate(link).ok();
-        let netem = gate.and_then(|gate| gate.netem());
-        netem.map_or(0, |netem| netem.affected)
+        let Ok(gate) = self.gate(link) else {
+            return 0;
+        };
+        let held = gate.holds.borrow().affected;
+        held + gate.netem().map_or(0, |netem| netem.affected)
+    }
+
+    fn last_sent(&self, node: Node) -> Option<Instant> {
+        let times = self.proxies.iter().filter_map(|(link, proxy)| {
+            if link.from == node {
+                *proxy.gate.last_request.lock()
+            } else if link.to == node {
+                *proxy.gate.last_response.lock()
+            } else {
+                None
+            }
+        });
+        times.max()
     }
 
     fn cut_of(&self, link: Link) -> Option<Cut> {

@@ -11,8 +11,9 @@ use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -22,6 +23,7 @@ use tribunal_adapter::fd_exhaustion::track_fds;
 use super::gate::{CutCounts, HeldBytes, LinkGate};
 use super::probe;
 use crate::mechanisms::BoxFuture;
+use crate::mechanisms::holds::StreamHold;
 use crate::vocabulary::Cut;
 
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -88,8 +90,14 @@ async fn connect_and_pump(
     let (client_out, client_in) = client.split();
     let (server_out, server_in) = server.split();
     let pumped = tokio::try_join!(
-        pump(client_out, server_in, early, gate),
-        pump(server_out, client_in, PumpBuffer::new(gate), gate),
+        pump(client_out, server_in, early, gate, &gate.last_request),
+        pump(
+            server_out,
+            client_in,
+            PumpBuffer::new(gate),
+            gate,
+            &gate.last_response
+        ),
     );
     if pumped.is_err() {
         // The end of a connection is information too, and must not cross a cut.
@@ -128,12 +136,20 @@ async fn pump(
     mut to: WriteHalf<'_>,
     mut buffer: PumpBuffer,
     gate: &LinkGate,
+    last_sent: &Mutex<Option<Instant>>,
 ) -> io::Result<()> {
+    let mut hold = StreamHold::default();
     loop {
         if buffer.filled().is_empty() {
             (buffer.start, buffer.end) = (0, from.read(&mut buffer.bytes).await?);
             if buffer.end == 0 {
                 break;
+            }
+
+            // Later data waits in the kernel meanwhile, and so keeps its order.
+            gate.note_sent(last_sent);
+            if let Some(end) = gate.decide_hold(&mut hold) {
+                gate.await_release(end).await;
             }
         }
 

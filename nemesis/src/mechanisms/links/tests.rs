@@ -414,3 +414,33 @@ async fn single_messages_are_lost_repeated_or_held_and_all_are_kept() {
     stream.read_exact(&mut arrived[..5]).await.unwrap();
     assert_eq!(&arrived[..5], b"four\n");
 }
+
+#[tokio::test]
+async fn a_held_connection_is_overtaken_by_others_and_delivers_at_the_heal() {
+    let pair = pair().await;
+    let hold = |strength| {
+        pair.links
+            .treat(OUT, FaultKind::HELD_LINKS, strength)
+            .unwrap()
+    };
+    hold(Some(Strength::Late(3_600_000)));
+    assert_eq!(pair.links.last_sent(1), None);
+
+    // Each direction of a new connection is held with a chance of one in three, and then for seconds.
+    let (mut held, mut has_overtaken) = (Vec::new(), false);
+    while !has_overtaken {
+        let before = pair.links.treated(OUT);
+        let mut stream = pair.dial(OUT).await;
+        stream.write_all(b"x").await.unwrap();
+        tokio::select! {
+            echo = read(&mut stream, 1) => has_overtaken = echo.unwrap() == "x" && !held.is_empty(),
+            () = pair.counted(OUT, |_| pair.links.treated(OUT) > before) => held.push(stream),
+        }
+    }
+    assert!(pair.links.last_sent(1).is_some() && pair.links.last_sent(2).is_some());
+
+    hold(None);
+    for stream in &mut held {
+        assert_eq!(read(stream, 1).await.unwrap(), "x");
+    }
+}

@@ -78,6 +78,13 @@ impl FabricState {
         calls
     }
 
+    /// Responses to clients do not count.
+    pub fn last_sent(&self, node: Node) -> Option<Instant> {
+        let links = self.links.iter();
+        let to_peers = links.filter(|(link, _)| link.from == node && link.to != HARNESS);
+        to_peers.filter_map(|(_, rules)| rules.last_sent).max()
+    }
+
     /// `None` if there is no such link.
     fn decide(
         &mut self,
@@ -294,27 +301,34 @@ impl SwitchFabric {
         }
     }
 
-    /// Delivers packets whose delay is over, unless the link was cut in the meantime.
+    /// Delivers packets whose delay is over. If their link was cut in the meantime, the cut stops them.
     fn deliver_due(&self, queue: &mut DelayQueue) {
         while let Some(next) = queue.waiting.peek_mut()
             && next.0.0 <= Instant::now()
         {
             let Reverse((_, _, link, packet)) = PeekMut::pop(next);
-            if let Ok(None) = self.with_rules(link, |rules| rules.cuts.strongest()) {
-                self.write(link.to, &packet);
-            }
+            let _ = self.with_rules(link, |rules| match rules.cuts.strongest() {
+                None => self.write(link.to, &packet),
+                Some(Cut::Reset) => {}
+                Some(_) => rules.stop(&packet),
+            });
         }
     }
 
-    /// Delivers the delayed packets of a link now and in their order, unless all are due soon.
+    /// Like [`SwitchFabric::deliver_backlog`], unless all packets are due soon.
     pub fn release_backlog(&self, link: Link) {
+        let soon = Instant::now() + BACKLOG_AT_HEAL_MAX;
+        let is_late = |Reverse((due, _, on, _)): &DelayedPacket| *on == link && *due > soon;
+        let has_late_packet = self.queue.lock().waiting.iter().any(is_late);
+        if has_late_packet {
+            self.deliver_backlog(link);
+        }
+    }
+
+    /// Delivers the delayed packets of a link now, and in their order.
+    pub fn deliver_backlog(&self, link: Link) {
         let mut queue = self.queue.lock();
         let now = Instant::now();
-        let mut waiting = queue.waiting.iter();
-        if !waiting.any(|Reverse((due, _, on, _))| *on == link && *due > now + BACKLOG_AT_HEAL_MAX)
-        {
-            return;
-        }
 
         let mut packets = std::mem::take(&mut queue.waiting).into_vec();
         for Reverse((due, _, on, _)) in &mut packets {

@@ -305,16 +305,20 @@ impl Network for Switch {
         }
 
         self.fabric
-            .with_rules(link, |rules| rules.netem.set(how, level))?;
+            .with_rules(link, |rules| rules.treat(how, level))?;
         self.fabric.pass_segments(link.from);
-        if how == FaultKind::Delay && level.is_none() {
-            self.fabric.release_backlog(link);
+        match (how, level) {
+            (FaultKind::Delay, None) => self.fabric.release_backlog(link),
+            (FaultKind::HELD_LINKS, None) => self.fabric.deliver_backlog(link),
+            _ => {}
         }
         Ok(())
     }
 
     fn treated(&self, link: Link) -> u64 {
-        let treated = self.fabric.with_rules(link, |rules| rules.netem.affected);
+        let treated = self
+            .fabric
+            .with_rules(link, |rules| rules.netem.affected + rules.holds.affected);
         treated.unwrap_or_default() + self.treated_answers(link, FaultKind::LostAnswers)
     }
 
@@ -356,6 +360,10 @@ impl Network for Switch {
 
     fn observed_calls(&self) -> Vec<ObservedCalls> {
         self.fabric.lock().observed_calls()
+    }
+
+    fn last_sent(&self, node: Node) -> Option<std::time::Instant> {
+        self.fabric.lock().last_sent(node)
     }
 
     fn cut_of(&self, link: Link) -> Option<Cut> {

@@ -7,21 +7,27 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
 use super::PROBE_PORT;
-use super::packet::{PortPair, TcpSegment, datagram};
+use super::packet::{PortPair, TcpSegment, datagram, destination_port};
+use crate::mechanisms::holds::{LinkHolds, StreamHold};
 use crate::mechanisms::links::Counters;
 use crate::mechanisms::links::gate::CutCounts;
 use crate::mechanisms::packet_faults::Netem;
-use crate::vocabulary::{Cut, FaultKind};
+use crate::vocabulary::{Cut, FaultKind, Strength};
 
 #[derive(Default)]
 pub struct LinkRules {
     pub cuts: CutCounts,
     pub netem: Netem,
+    pub holds: LinkHolds,
+    /// The hold of each connection, while that fault lasts.
+    held_streams: BTreeMap<PortPair, StreamHold>,
     pub counters: Counters,
     /// The number of connections that the sender has accepted from the receiver.
     pub accepted: u64,
     /// When TCP data last went over the open link.
     pub last_data: Option<Instant>,
+    /// The same for any data, also that of datagrams.
+    pub last_sent: Option<Instant>,
     /// For each connection stopped by a cut, the first packet that its receiver misses.
     stopped: BTreeMap<PortPair, Vec<u8>>,
     reset: BTreeSet<PortPair>,
@@ -40,6 +46,17 @@ impl LinkRules {
     pub fn heal(&mut self) {
         self.cuts.heal_all();
         self.netem.heal();
+        self.treat(FaultKind::HELD_LINKS, None);
+    }
+
+    /// Begins or ends a fault on the packets.
+    pub fn treat(&mut self, how: FaultKind, strength: Option<Strength>) {
+        if how == FaultKind::HELD_LINKS {
+            self.holds.set(strength);
+            self.held_streams.clear();
+        } else {
+            self.netem.set(how, strength);
+        }
     }
 
     /// Whether it affects single packets, so that segments must have their normal size.
@@ -77,7 +94,24 @@ impl LinkRules {
             // A packet counts once, whatever else was done to it.
             self.netem.affected = before + 1;
         }
-        PacketFate::Passes(times, due)
+        PacketFate::Passes(times, due.max(self.hold(packet, rng)))
+    }
+
+    /// Returns the end of the hold in which a packet arrives, if there is one.
+    fn hold(&mut self, packet: &[u8], rng: &mut ChaCha8Rng) -> Option<Instant> {
+        if !self.holds.is_on() || datagram(packet, PROBE_PORT).is_some() {
+            return None;
+        }
+
+        let ports = match TcpSegment::parse(packet) {
+            // The other direction needs the acknowledgements to go on, and a handshake carries no message.
+            Some(tcp) if !tcp.has_content(packet) || tcp.is_handshake(packet) => return None,
+            Some(tcp) => tcp.connection(packet),
+            // All datagrams for one port count as one connection.
+            None => u32::from(destination_port(packet)?).to_be_bytes(),
+        };
+        let stream = self.held_streams.entry(ports).or_default();
+        self.holds.decide(stream, Instant::now(), rng)
     }
 
     fn observe(&mut self, packet: &[u8]) {
@@ -86,7 +120,10 @@ impl LinkRules {
             self.accepted += u64::from(tcp.accepts_connection(packet));
             if tcp.has_data(packet) {
                 self.last_data = Some(Instant::now());
+                self.last_sent = self.last_data;
             }
+        } else if destination_port(packet).is_some_and(|port| port != PROBE_PORT) {
+            self.last_sent = Some(Instant::now());
         }
     }
 
@@ -116,7 +153,7 @@ impl LinkRules {
     }
 
     /// Counts a stopped packet, and keeps it if it must be delivered at the heal.
-    fn stop(&mut self, packet: &[u8]) {
+    pub fn stop(&mut self, packet: &[u8]) {
         // Nodes have nothing to do with the harness's probes.
         if datagram(packet, PROBE_PORT).is_some() {
             return;
@@ -143,7 +180,6 @@ mod tests {
     use super::super::device::HEADER;
     use super::super::packet::tests::segment;
     use super::*;
-    use crate::vocabulary::Strength;
 
     /// How many of a thousand packets go on, counted twice if they go twice.
     fn passed(rules: &mut LinkRules) -> u32 {
@@ -172,6 +208,37 @@ mod tests {
         assert!((1450..1550).contains(&passed(&mut rules)));
         rules.heal();
         assert_eq!(passed(&mut rules), 1000);
+    }
+
+    #[test]
+    fn held_links_delay_data_and_its_end_but_no_acknowledgement_and_lose_nothing() {
+        const FIN_ACK: u8 = 17;
+        let mut rules = LinkRules::default();
+        rules.treat(FaultKind::HELD_LINKS, Some(Strength::Late(60_000)));
+
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut held = 0;
+        for port in 0..100 {
+            let packets = [
+                segment(16, 5, b"abc"),
+                segment(16, 8, b""),
+                segment(FIN_ACK, 8, b""),
+            ];
+            let [data, ack, end] = packets.map(|mut packet| {
+                packet[HEADER + 20] = port;
+                match rules.decide(&mut packet, &mut rng) {
+                    PacketFate::Passes(1, due) => due,
+                    _ => panic!("a packet was lost"),
+                }
+            });
+            assert_eq!(ack, None);
+            assert!(end >= data.filter(|due| *due > Instant::now()));
+            held += u32::from(data.is_some());
+        }
+        assert!(
+            (10..60).contains(&held),
+            "each connection has its own holds: {held}"
+        );
     }
 
     #[test]

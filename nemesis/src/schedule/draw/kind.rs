@@ -210,7 +210,7 @@ impl<'a> KindDraw<'a> {
             // Moving faults of a given length would make more of them overlap.
             _ if fault.def().is_exclusive || options.has_length(fault) => false,
             FaultScope::Cluster => false,
-            FaultScope::Links => true,
+            FaultScope::Links => fault.has_option(FaultOption::Shape),
             _ => options.faults.iter().filter(|it| it.claims_nodes()).count() <= KINDS_FOR_ALL,
         };
         NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete)
@@ -245,7 +245,7 @@ impl<'a> KindDraw<'a> {
         }
 
         // Too few packets pass in the shortest time.
-        let shorter = match self.fault.is_on_packets() {
+        let shorter = match self.fault.treats_traffic() {
             true => slot.lasts.min(PACKETS_MS_MIN),
             false => LASTS_MS_MIN,
         };

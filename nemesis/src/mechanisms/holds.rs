@@ -1,0 +1,139 @@
+//! Held links: each direction of each connection closes and opens by itself, at random times.
+//!
+//! ```text
+//!   n1 -> n2, requests   ──╢█╟────╢█████████████╟──╢█╟───────
+//!   n2 -> n1, responses  ╢██╟──╢█╟────────╢█╟────────╢████╟──
+//!   n1 -> n3, requests   ─────╢████╟──╢█╟────╢██╟─╢█╟────────
+//! ```
+//!
+//! Data that arrives during a hold waits until its end, and keeps its order. So a message overtakes those
+//! of other connections, but none of its own, as in an asynchronous network of TCP streams.
+//!
+//! The lengths are spread evenly on a logarithmic scale, because nobody knows the timers of the system.
+//! Short holds change who wins a race, and long ones let a response outlive its round or its term.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use rand_chacha::ChaCha8Rng;
+
+use crate::rng::log_uniform;
+use crate::vocabulary::Strength;
+
+/// The longest hold is so many times the shortest. For one second, that is from a round trip on loopback.
+const SPREAD: u32 = 500;
+
+/// A stream is open for so many times as long as it is held. With less, a request that needs four
+/// messages would hardly ever finish within its timeout.
+const OPEN_FACTOR: u32 = 2;
+
+/// The fault on one link.
+#[derive(Debug, Default)]
+pub struct LinkHolds {
+    /// `None` without the fault.
+    longest: Option<Duration>,
+    /// The number of packets or messages that have waited so far.
+    pub affected: u64,
+}
+
+/// The present or the next hold of one direction of a connection.
+#[derive(Debug, Default)]
+pub struct StreamHold(Option<Range<Instant>>);
+
+impl LinkHolds {
+    /// Begins or ends the fault.
+    pub fn set(&mut self, strength: Option<Strength>) {
+        self.longest = strength.map(|it| Duration::from_millis(it.number().into()));
+    }
+
+    pub fn is_on(&self) -> bool {
+        self.longest.is_some()
+    }
+
+    /// Returns the time until which the data that a stream gets `now` must wait, if it must.
+    pub fn decide(
+        &mut self,
+        stream: &mut StreamHold,
+        now: Instant,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<Instant> {
+        let longest = self.longest?;
+
+        // A new or idle stream joins its cycle midway, so that its first message can be held too.
+        let cycle_max = longest * (OPEN_FACTOR + 1);
+        let earliest = now.checked_sub(cycle_max).unwrap_or(now);
+        let recent = stream.0.take().filter(|hold| hold.end >= earliest);
+        let mut hold = recent.unwrap_or(earliest..earliest);
+
+        while hold.end <= now {
+            let start = hold.end + OPEN_FACTOR * log_uniform(rng, longest / SPREAD..longest);
+            hold = start..start + log_uniform(rng, longest / SPREAD..longest);
+        }
+
+        let hold = stream.0.insert(hold);
+        if !hold.contains(&now) {
+            return None;
+        }
+        self.affected += 1;
+        Some(hold.end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rng::stream;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn holds_of_a_second() -> LinkHolds {
+        let mut holds = LinkHolds::default();
+        holds.set(Some(Strength::Late(1000)));
+        holds
+    }
+
+    /// The times at which a message is sent and arrives, for one message in each millisecond.
+    fn send_for_five_minutes() -> Vec<(Instant, Instant)> {
+        let (mut holds, mut hold) = (holds_of_a_second(), StreamHold::default());
+        let (began, mut rng) = (Instant::now() + 60 * SECOND, stream(1, "test"));
+        let sent = (0..300_000).map(|ms| began + Duration::from_millis(ms));
+        sent.map(|at| (at, holds.decide(&mut hold, at, &mut rng).unwrap_or(at)))
+            .collect()
+    }
+
+    #[test]
+    fn a_stream_keeps_its_order_and_waits_a_third_of_the_time() {
+        let messages = send_for_five_minutes();
+        assert!(messages.is_sorted_by_key(|(_, arrived)| *arrived));
+
+        let held = messages.iter().filter(|(sent, arrived)| arrived > sent);
+        let share = held.count() as f64 / messages.len() as f64;
+        assert!((0.28..0.39).contains(&share), "{share}");
+    }
+
+    #[test]
+    fn most_holds_take_milliseconds_and_some_nearly_their_strength() {
+        let messages = send_for_five_minutes();
+        let holds = messages.chunk_by(|one, next| one.1 == next.1);
+        let mut lengths = Vec::from_iter(holds.map(|hold| hold[0].1 - hold[0].0));
+        lengths.retain(|length| !length.is_zero());
+        lengths.sort();
+
+        assert!(lengths[lengths.len() / 2] < SECOND / 10);
+        assert!((SECOND * 9 / 10..=SECOND).contains(&lengths[lengths.len() - 1]));
+    }
+
+    #[test]
+    fn the_first_message_of_a_connection_is_held_as_often_as_any_other() {
+        let (mut holds, mut rng) = (holds_of_a_second(), stream(1, "test"));
+        let now = Instant::now() + 60 * SECOND;
+        for _ in 0..1000 {
+            holds.decide(&mut StreamHold::default(), now, &mut rng);
+        }
+        assert!((280..390).contains(&holds.affected), "{}", holds.affected);
+
+        holds.set(None);
+        let mut later = (0..100).map(|_| holds.decide(&mut StreamHold::default(), now, &mut rng));
+        assert!(later.all(|due| due.is_none()));
+    }
+}
