@@ -13,7 +13,7 @@ use tribunal_own::{ClientCalls, EncodedCall, Registration};
 use tribunal_runtime::adapter::Invocation;
 use tribunal_systems::registered;
 
-use super::{Judge, LoadParams, Workload, WorkloadInfo};
+use super::{Contest, Judge, LoadParams, Workload, WorkloadInfo};
 
 /// How many calls are looked at to learn what they are called.
 const SAMPLED_CALLS: u64 = 64;
@@ -149,6 +149,19 @@ impl Workload for CustomWorkload {
         let (key, _) = self.new_key();
         let calls = [(self.calls.change)(0), read];
         Some(calls.map(|call| op_on(call, Value::Int(key))))
+    }
+
+    fn contest(&mut self, changes: usize) -> Option<Contest> {
+        let read = (self.calls.read)().filter(|_| self.calls.has_keys)?;
+        let key = Value::Int(self.new_key().0);
+
+        let numbers = self.changes..self.changes + changes as u64;
+        self.changes = numbers.end;
+        let calls = numbers.map(self.calls.change);
+        Some(Contest {
+            changes: calls.map(|call| op_on(call, key.clone())).collect(),
+            read: op_on(read, key),
+        })
     }
 
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {

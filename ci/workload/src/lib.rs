@@ -138,6 +138,13 @@ pub enum ReadProgress {
     Behind,
 }
 
+/// All operations that a key gets before it is read back. No later write hides who has won.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Contest {
+    pub changes: Vec<Invocation>,
+    pub read: Invocation,
+}
+
 pub trait Workload: Send {
     fn next(&mut self, worker: usize) -> Invocation;
 
@@ -171,6 +178,12 @@ pub trait Workload: Send {
     /// A write to a key that has no other operations, and the read of that key. What a system loses
     /// there, no later write hides.
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        None
+    }
+
+    /// So many changes of a new key, which are meant to race. `None` if it cannot choose its keys.
+    fn contest(&mut self, changes: usize) -> Option<Contest> {
+        let _ = changes;
         None
     }
 

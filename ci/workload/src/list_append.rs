@@ -10,7 +10,7 @@ use tribunal_runtime::adapter::Invocation;
 
 use super::keys::KeyPool;
 use super::transactions::{Distribution, first_key, micro, probe, read, txn};
-use super::{LoadParams, Workload};
+use super::{Contest, LoadParams, Workload};
 
 /// The number of new keys that a bulk write has.
 const BULK_KEYS: usize = 32;
@@ -88,6 +88,19 @@ impl Workload for ListAppend {
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
         let key = self.keys.allocate();
         Some([self.write_to(key), txn(vec![read(key)])])
+    }
+
+    /// Each transaction reads first, so that two which have missed each other form a cycle.
+    fn contest(&mut self, changes: usize) -> Option<Contest> {
+        let key = self.keys.allocate();
+        let changes = (0..changes).map(|_| match self.params.txns.keys {
+            ..=1 => self.write_to(key),
+            _ => txn(vec![read(key), self.write(key)]),
+        });
+        Some(Contest {
+            changes: changes.collect(),
+            read: txn(vec![read(key)]),
+        })
     }
 
     fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {

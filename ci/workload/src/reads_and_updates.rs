@@ -15,7 +15,7 @@ use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
 use super::keys::KeyPool;
-use super::{INCREMENT, LoadParams, Workload, op, read};
+use super::{Contest, INCREMENT, LoadParams, Workload, op, read};
 
 pub struct ReadsAndUpdates {
     worker_streams: Vec<ChaCha8Rng>,
@@ -77,6 +77,14 @@ impl Workload for ReadsAndUpdates {
         let key = self.keys.allocate();
         let read = op(self.operations[0], key, Value::Null);
         Some([self.update(key), read])
+    }
+
+    fn contest(&mut self, changes: usize) -> Option<Contest> {
+        let key = self.keys.allocate();
+        Some(Contest {
+            changes: (0..changes).map(|_| self.update(key)).collect(),
+            read: op(self.operations[0], key, Value::Null),
+        })
     }
 
     fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {

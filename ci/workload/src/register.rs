@@ -15,13 +15,16 @@ use tribunal_runtime::adapter::{Completion, Invocation};
 use tribunal_terminal::units::Share;
 
 use super::keys::KeyPool;
-use super::{CAS_FROM_NIL, LoadParams, Workload, op, read, value_after};
+use super::{CAS_FROM_NIL, Contest, LoadParams, Workload, op, read, value_after};
 
 /// The number of values that a key with a small domain takes.
 const DOMAIN: i64 = 5;
 
 /// The number of lately seen values that a key remembers for its next cas.
 const REMEMBERED: usize = 4;
+
+/// One of this many contests has writes, which a store may treat differently. The others have cas.
+const WRITE_CONTEST_PERIOD: u64 = 4;
 
 pub struct RegisterWorkload {
     nodes: usize,
@@ -36,6 +39,7 @@ pub struct RegisterWorkload {
     unread: BTreeSet<i64>,
     worker_streams: Vec<ChaCha8Rng>,
     next_value: i64,
+    contests: u64,
 }
 
 impl RegisterWorkload {
@@ -51,6 +55,7 @@ impl RegisterWorkload {
             unread: BTreeSet::new(),
             worker_streams: params.worker_streams(),
             next_value: DOMAIN,
+            contests: 0,
         }
     }
 
@@ -129,6 +134,25 @@ impl Workload for RegisterWorkload {
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
         let key = self.keys.allocate();
         Some([self.write_to(key), read(key)])
+    }
+
+    /// Two cas that both replace the empty value are a violation by themselves.
+    fn contest(&mut self, changes: usize) -> Option<Contest> {
+        let key = self.keys.allocate();
+        self.contests += 1;
+        let is_duel = self.has_cas
+            && self.empty == Value::Null
+            && !self.contests.is_multiple_of(WRITE_CONTEST_PERIOD);
+
+        let mut changes = Vec::from_iter((0..changes).map(|_| self.write_to(key)));
+        for change in changes.iter_mut().filter(|_| is_duel) {
+            let values = vec![Value::Null, change.value.clone()];
+            *change = op("cas", key, Value::List(values));
+        }
+        Some(Contest {
+            changes,
+            read: read(key),
+        })
     }
 
     fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {
@@ -272,6 +296,32 @@ mod tests {
 
         workload.observe(0, &read(1), &Completion::Ok(Value::Null));
         assert!((0..50).any(|_| workload.next(0).f == "write"));
+    }
+
+    #[test]
+    fn a_contest_has_a_new_key_and_distinct_values_and_uses_cas_where_that_can_succeed() {
+        let names = |unsupported: &[&'static str]| {
+            let mut register = RegisterWorkload::new(LoadParams {
+                unsupported: unsupported.to_vec(),
+                ..test_params(1)
+            });
+            let mut names = Vec::new();
+            for _ in 0..WRITE_CONTEST_PERIOD {
+                let earlier = register.final_reads();
+                let Contest { changes, read } = register.contest(3).unwrap();
+                assert!(!earlier.contains(&read) && register.final_reads().contains(&read));
+                assert!(changes.iter().all(|it| it.key == read.key));
+                assert_eq!(
+                    BTreeSet::from_iter(changes.iter().map(|it| &it.value)).len(),
+                    3
+                );
+                names.push(changes[0].f.clone());
+            }
+            names
+        };
+        assert_eq!(names(&[]), ["cas", "cas", "cas", "write"]);
+        assert_eq!(names(&["cas"]), ["write"; 4]);
+        assert_eq!(names(&[CAS_FROM_NIL]), ["write"; 4]);
     }
 
     #[test]
