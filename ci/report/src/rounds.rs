@@ -34,6 +34,9 @@ pub struct StepReport {
     pub says: String,
     /// `None` if the round ended before it.
     pub from_ms: Option<u64>,
+    /// Whether its fault was left out, because its nodes were not free or the contract had no room.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skipped: bool,
 }
 
 /// The command of a step at one node, from its first try until its last.

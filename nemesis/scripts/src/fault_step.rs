@@ -22,8 +22,9 @@ pub struct FaultStep {
     pub at: Option<Duration>,
     #[arg(long, value_parser = parse_trigger)]
     pub after: Option<TriggerEvent>,
-    /// The time for which it waits for its trigger point.
-    #[arg(long, value_parser = parse_time, requires = "after")]
+    /// The time for which it waits for its trigger point. Without one, it is skipped unless its nodes are
+    /// free and the contract has room for it within this time.
+    #[arg(long, value_parser = parse_time)]
     pub within: Option<Duration>,
     /// Whether the rarest files stand in for a `--file` that has never had its call, as after a fix that
     /// adds a temporary file.
@@ -48,6 +49,11 @@ impl FaultStep {
     pub(crate) fn parse(words: &[&str]) -> Result<FaultStep, String> {
         let step: FaultStep = parse_flags(words)?;
         parse_kind(step.order.kind.as_deref().unwrap_or_default())?;
+        if step.may_be_skipped() && (!step.order.is_optional || step.at.is_some()) {
+            return Err(
+                "expected --within only with --after, or with --optional and no --at".into(),
+            );
+        }
         Ok(step)
     }
 
@@ -92,6 +98,10 @@ impl FaultStep {
 
     pub fn is_held(&self) -> bool {
         self.order.lasts.is_none()
+    }
+
+    pub fn may_be_skipped(&self) -> bool {
+        self.within.is_some() && self.after.is_none()
     }
 
     /// A target that is no end of a link would never be touched.

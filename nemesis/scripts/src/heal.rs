@@ -20,6 +20,7 @@ pub struct FaultFilter {
 }
 
 /// A fault that waits for its heal.
+#[derive(Clone)]
 pub(crate) struct HeldPart<'a> {
     /// Its place among the faults of the round.
     pub index: usize,

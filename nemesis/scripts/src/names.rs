@@ -11,14 +11,16 @@ pub(crate) use self::round_names::RoundNames;
 use crate::fault_order::{parse_nodes, parse_targets};
 use crate::step::write_option;
 
-const EXPECTED: &str = "expected `leader`, `follower`, `any`, `any 2`, `all` or nodes after `=`, and then at most \
-                        `of SERVICE` and `except a,b`";
+const EXPECTED: &str = "expected `leader`, `follower`, `leader or any`, `any`, `any 2`, `all` or nodes after `=`, \
+                        and then at most `of SERVICE` and `except a,b`";
 
 /// `stale = any 2 of db except old`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Naming {
     pub name: String,
     pub choice: NodeChoice,
+    /// Whether any node will do if none has the role at this moment.
+    pub or_any: bool,
     pub among: Option<String>,
     pub except: Option<String>,
 }
@@ -71,6 +73,8 @@ impl Naming {
         let (words, except) = split_clause(words, "except");
         let (words, mut among) = split_clause(words, "of");
         let choice = match words {
+            ["leader", "or", "any"] => NodeChoice::Leader,
+            ["follower", "or", "any"] => NodeChoice::Follower,
             [word] if let Some(choice) = NodeChoice::of_word(word) => choice,
             ["all"] => NodeChoice::All,
             ["any", count] => NodeChoice::Any(count.parse().map(NonZero::get).or(Err(EXPECTED))?),
@@ -83,6 +87,7 @@ impl Naming {
         Ok(Naming {
             name: name.to_owned(),
             choice,
+            or_any: words.ends_with(&["or", "any"]),
             among,
             except,
         })
@@ -93,6 +98,7 @@ impl Naming {
         Naming {
             name: String::new(),
             choice: NodeChoice::Leader,
+            or_any: false,
             among: nodes.map(str::to_owned),
             except: None,
         }
@@ -107,6 +113,7 @@ impl Naming {
         Some(Naming {
             name: word.to_owned(),
             choice: NodeChoice::of_word(role.unwrap_or(word))?,
+            or_any: false,
             among: among.map(str::to_owned),
             except: None,
         })
@@ -125,6 +132,9 @@ impl fmt::Display for Naming {
             NodeChoice::Followers => f.write_str("followers"),
             NodeChoice::Listed => f.write_str(self.among.as_deref().unwrap_or_default()),
         }?;
+        if self.or_any {
+            f.write_str(" or any")?;
+        }
         if self.choice != NodeChoice::Listed {
             write_option(f, "of", &self.among)?;
         }

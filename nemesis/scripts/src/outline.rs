@@ -20,6 +20,9 @@ use crate::{Script, Step};
 /// The length of every step. Only the order matters.
 const STEP_TIME: Duration = Duration::from_millis(1);
 
+const MAY_BE_SKIPPED: &str =
+    "this needs a fault that may be skipped; remove the --within of that one";
+
 /// Each entry of a list begins with the position of its step.
 #[derive(Debug, Default)]
 pub struct Outline {
@@ -122,7 +125,7 @@ impl<'a> DryRun<'a> {
             Step::Start(step) => self.start_nodes(position, step),
             Step::LoadOff => self.switch_load(false),
             Step::LoadOn => self.switch_load(true),
-            Step::Sleep(_) => Ok(()),
+            Step::Contention(_) | Step::Sleep(_) => Ok(()),
             Step::SleepShare(_, filter) => self.find_latest(position, filter).map(drop),
             Step::Hold(_) => self
                 .find_latest(position, &FaultFilter::default())
@@ -158,10 +161,16 @@ impl<'a> DryRun<'a> {
             leader = known.or_else(|| self.names.pick(nodes.clone(), 1, 0).pop());
             self.leader = leader;
             self.outline.leaders.push((position, nodes[0]));
-            self.note_needed_wait();
+            if !naming.or_any {
+                self.note_needed_wait();
+            }
         }
 
-        let nodes = self.names.choose(naming.choice, nodes, leader, 0);
+        let nodes = if naming.or_any && naming.choice == NodeChoice::Follower && nodes.len() == 1 {
+            nodes
+        } else {
+            self.names.choose(naming.choice, nodes, leader, 0)
+        };
         if nodes.is_empty() {
             return Err("no follower is left; heal some nodes, or add --nodes".to_owned());
         }
@@ -179,7 +188,7 @@ impl<'a> DryRun<'a> {
 
         // A later step may free the nodes of a timed fault. Slow links or a wrong clock leave a node free.
         let is_in_the_way = |(_, other): &&(usize, ScheduledFault)| {
-            let leaves_node_free = other.fault.is_on_packets() || other.fault == FaultKind::Clock;
+            let leaves_node_free = other.fault.treats_traffic() || other.fault == FaultKind::Clock;
             let are_upgrades = [fault.fault, other.fault] == [FaultKind::Upgrade; 2];
             step.at.is_none()
                 && !(leaves_node_free && fault.fault.info().takes_nodes_away)
@@ -265,7 +274,7 @@ impl<'a> DryRun<'a> {
             }
             (_, None) => return Ok(()),
             // These need no clients.
-            (Condition::WriteTraffic | Condition::CatchUp, Some(at)) => {
+            (Condition::WriteTraffic | Condition::Send | Condition::CatchUp, Some(at)) => {
                 return self.names.nodes(at).map(drop);
             }
             (Condition::Writes(_), Some(at)) => {
@@ -305,9 +314,12 @@ impl<'a> DryRun<'a> {
         if wait.condition == Condition::Survivors {
             let has_timed = self.steps[..position].iter().any(Step::is_timed);
             self.require_started(&self.unstarted)?;
-            let ([HeldPart { index, .. }], false) = (&self.held[..], has_timed) else {
+            let ([HeldPart { index, step, .. }], false) = (&self.held[..], has_timed) else {
                 return Err("expected exactly one fault in place, and none with --at".to_owned());
             };
+            if step.may_be_skipped() {
+                return Err(MAY_BE_SKIPPED.to_owned());
+            }
             let (_, fault) = self.outline.faults[*index].clone();
             self.outline.survived.push((position, fault));
         }
@@ -317,6 +329,9 @@ impl<'a> DryRun<'a> {
     fn find_latest(&self, position: usize, filter: &FaultFilter) -> Result<&FaultStep, String> {
         let mut earlier = self.steps[..position].iter().filter_map(Step::fault);
         let latest = earlier.rfind(|step| filter.selects(step));
+        if latest.is_some_and(FaultStep::may_be_skipped) {
+            return Err(MAY_BE_SKIPPED.to_owned());
+        }
         let begun = latest.filter(|step| step.at.is_none());
         begun.ok_or_else(|| "expected its fault in an earlier step, without --at".to_owned())
     }
@@ -392,6 +407,12 @@ mod tests {
             ("load on", 0, "in turn"),
             ("load off; kill n1; await failover", 2, "`load on`"),
             ("hold 1s", 0, "earlier step"),
+            ("kill n1 --within 0s --optional; hold 1s", 1, "skipped"),
+            (
+                "kill n1 --within 0s --optional; await survivors",
+                1,
+                "skipped",
+            ),
             ("a = all; await 1 request at a", 1, "one node"),
             ("kill n1; await effect --escalate 5%", 1, "strength"),
             ("await survivors", 0, "one fault"),

@@ -29,7 +29,7 @@ use tribunal_nemesis::Node;
 use self::faults::StartedFault;
 use self::operator::BackgroundCommand;
 pub use self::stage::{CommandEnd, CommandOutcome, Miss, Operator, Stage, UnmetExpectation};
-use crate::heal::FaultFilter;
+use crate::heal::{FaultFilter, HeldPart};
 use crate::names::{Naming, NodeChoice, RoundNames};
 use crate::wait::Condition;
 use crate::{Script, Step};
@@ -57,6 +57,7 @@ struct Round<'a, S: Stage> {
     order: &'a NodeOrder,
     names: RoundNames,
     faults: Vec<StartedFault<'a>>,
+    skipped: Vec<HeldPart<'a>>,
     background: Vec<BackgroundCommand>,
     unstarted: Vec<Node>,
     /// The last leader that a step has found before the latest action, and since.
@@ -79,6 +80,7 @@ pub async fn play(
         order,
         names: RoundNames::new(&script.steps, order.nodes.len() as Node),
         faults: Vec::new(),
+        skipped: Vec::new(),
         background: Vec::new(),
         unstarted: script.down.clone(),
         former_leader: None,
@@ -209,6 +211,7 @@ impl<'a, S: Stage> Round<'a, S> {
             Step::Start(step) => self.start_nodes(step).await?,
             Step::LoadOff => self.load_pause = Some(self.stage.pause_load().await?),
             Step::LoadOn => self.load_pause = None,
+            Step::Contention(gap) => self.stage.begin_contention(*gap),
             Step::Sleep(time) => sleep(*time).await,
             Step::SleepShare(percent, filter) => {
                 let age = self.latest(filter).began.elapsed();
@@ -236,9 +239,11 @@ impl<'a, S: Stage> Round<'a, S> {
         self.leader = leader.or(self.leader);
 
         nodes.sort_by_key(|node| self.order.nodes.iter().position(|it| it == node));
-        let nodes = self
-            .names
-            .choose(naming.choice, nodes, leader, self.order.turn);
+        let choice = match leader {
+            None if naming.or_any => NodeChoice::Any(1),
+            _ => naming.choice,
+        };
+        let nodes = self.names.choose(choice, nodes, leader, self.order.turn);
         self.names.bind(&naming.name, nodes).map_err(Miss::Goal)
     }
 
@@ -250,8 +255,16 @@ impl<'a, S: Stage> Round<'a, S> {
             return Ok((nodes, None));
         }
 
+        match self.find_leader_for(naming, &nodes).await {
+            Ok(leader) => Ok((nodes, Some(leader))),
+            Err(_) if naming.or_any => Ok((nodes, None)),
+            Err(why) => Err(why.to_owned()),
+        }
+    }
+
+    async fn find_leader_for(&self, naming: &Naming, nodes: &[Node]) -> Result<Node, &'static str> {
         // `follower except old` must still find the leader if that is `old`.
-        let mut asked = nodes.clone();
+        let mut asked = nodes.to_vec();
         if naming.choice != NodeChoice::Leader {
             asked = self.present_peers_of(nodes[0]);
         }
@@ -261,9 +274,9 @@ impl<'a, S: Stage> Round<'a, S> {
             .await
             .ok_or("no node reported that it leads")?;
         if naming.choice != NodeChoice::Leader && nodes == [leader] {
-            return Err("no follower is left".to_owned());
+            return Err("no follower is left");
         }
-        Ok((nodes, Some(leader)))
+        Ok(leader)
     }
 
     fn present_peers_of(&self, node: Node) -> Vec<Node> {

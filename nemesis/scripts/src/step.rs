@@ -49,6 +49,8 @@ pub enum Step {
     /// Holds the clients back until [`Step::LoadOn`], or the end of the round.
     LoadOff,
     LoadOn,
+    /// For the rest of the steps, more clients change new keys through every node, about so far apart.
+    Contention(Duration),
 }
 
 impl Step {
@@ -155,8 +157,11 @@ impl FromStr for Step {
             [verb @ ("hold" | "sleep"), ..] => Err(format!("expected a time, as in `{verb} 2s`")),
             ["load", "off"] => Ok(Step::LoadOff),
             ["load", "on"] => Ok(Step::LoadOn),
+            ["load", "contention", gap] if parse_kind("load").is_err() => {
+                parse_time(gap).map(Step::Contention)
+            }
             ["load", ..] if parse_kind("load").is_err() => {
-                Err("expected `load off` or `load on`".to_owned())
+                Err("expected `load off`, `load on` or `load contention 30ms`".to_owned())
             }
             [verb @ ("run" | "expect" | "maintenance"), command @ ..]
                 if parse_kind(verb).is_err() || command.contains(&"--") =>
@@ -209,6 +214,7 @@ impl fmt::Display for Step {
             Step::Hold(time) => write!(f, "hold {}", Seconds(*time)),
             Step::LoadOff => f.write_str("load off"),
             Step::LoadOn => f.write_str("load on"),
+            Step::Contention(gap) => write!(f, "load contention {}", Seconds(*gap)),
         }
     }
 }
@@ -287,6 +293,10 @@ mod tests {
             "kill n1 --after write:3 --file kind:wal/* --since create:snap/* --within 9s --or-rarest",
             r"kill all --after 'log:it'\''s term (\d+)' --for 0s --at 1.25s",
             "disk-error n1 --file=-odd",
+            "kill old --within 0.05s --optional",
+            "old = leader or any of db except new",
+            "await send at old --within 1s",
+            "load contention 0.03s",
             "crash-at n2 --crash send:vote#3 --lag 0.05s --for 1s",
             "heal",
             "heal partition old",
@@ -323,6 +333,7 @@ mod tests {
             ("partition old --cutt reset", "--cut'"),
             ("kill old --at 1s", "--for"),
             ("kill old --after noon", "write:3"),
+            ("kill old --within 1s", "--optional"),
             ("old = the boss", "`leader`"),
             ("run n1 etcdctl --version", "`run NODES -- COMMAND`"),
             ("run n1 -- get k | grep v", "sh -c"),

@@ -12,7 +12,7 @@ use crate::fault_order::parse_time;
 use crate::step::{parse_flags, quote, write_option};
 
 const EXPECTED: &str = "expected `25 writes [at NODES]`, `3 requests at NODE`, `open-write [at NODE]`, \
-                        `write-traffic at NODES`, `responses`, `success`, `service`, `failover`, \
+                        `write-traffic at NODES`, `send at NODES`, `responses`, `success`, `service`, `failover`, \
                         `survivors`, `5000 keys`, `100 MB`, `catch-up at NODES`, \
                         `effect`, `leader [at NODES]` or `log 'PATTERN' [at NODES]` after `await`";
 
@@ -39,6 +39,8 @@ pub enum Condition {
     Success,
     /// Some nodes get a write from a client, or data from any side while a write is under way.
     WriteTraffic,
+    /// One of some nodes has just sent data to another node.
+    Send,
     /// The nodes that are left have taken over the keys or the role of those that are away, if these had any.
     Service,
     /// The same, and the leader must have changed.
@@ -115,7 +117,11 @@ impl Condition {
     pub(crate) fn needs_load(self) -> bool {
         !matches!(
             self,
-            Condition::Ballast(_) | Condition::Effect | Condition::Leader | Condition::Log(_)
+            Condition::Ballast(_)
+                | Condition::Send
+                | Condition::Effect
+                | Condition::Leader
+                | Condition::Log(_)
         )
     }
 
@@ -126,6 +132,7 @@ impl Condition {
             ([number, "request" | "requests"], true) => Condition::Requests(count(number)?),
             (["open-write"], _) => Condition::OpenWrite,
             (["write-traffic"], true) => Condition::WriteTraffic,
+            (["send"], true) => Condition::Send,
             (["responses"], false) => Condition::Responses,
             (["success"], false) => Condition::Success,
             (["service"], false) => Condition::Service,
@@ -150,6 +157,7 @@ impl fmt::Display for Wait {
             Condition::Requests(count) => write!(f, "{count} requests"),
             Condition::OpenWrite => f.write_str("open-write"),
             Condition::WriteTraffic => f.write_str("write-traffic"),
+            Condition::Send => f.write_str("send"),
             Condition::Responses => f.write_str("responses"),
             Condition::Success => f.write_str("success"),
             Condition::Service => f.write_str("service"),

@@ -27,6 +27,7 @@
 extern crate tribunal_terminal;
 
 mod after_heal;
+mod contention;
 mod control;
 mod convergence;
 mod digests;

@@ -54,6 +54,7 @@ use self::operator::LiveOperator;
 use self::summary_line::SummaryLine;
 use self::tally::ScenarioTally;
 use self::time_budget::TimeBudget;
+use crate::contention::Contention;
 use crate::digests;
 use crate::idle_followers::find_idle_follower;
 use crate::jobs::JobWatch;
@@ -74,6 +75,7 @@ pub struct LiveStage<'a> {
     is_halfway: bool,
     /// Set if it will never take them. It holds the clients back.
     abandonment: Option<PauseGuard>,
+    contention: Option<Contention>,
     tally: ScenarioTally,
     /// It is printed when another scenario follows, because its last round has been checked by then.
     summary: Option<SummaryLine>,
@@ -116,6 +118,7 @@ impl<'a> LiveStage<'a> {
             deadline: None,
             is_halfway: false,
             abandonment: None,
+            contention: None,
             summary: None,
             survivors: None,
             missed_failovers: Vec::new(),

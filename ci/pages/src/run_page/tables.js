@@ -147,8 +147,8 @@ if (idle.length > 0) {
 
 const failedRound = rounds[verdict.failed_in?.suspects[0]];
 const roundHeading = verdict.failed_in?.guess ? 'The likeliest round, which is a guess' : 'The round of the violation';
-table(byId('faults'), roundHeading, ['step', 'at', 'does'], (failedRound?.steps ?? []).map(({ says, from_ms: from }, position) => ({
-  cells: [String(position + 1), from === null ? 'not reached' : lengthOf(from), says],
+table(byId('faults'), roundHeading, ['step', 'at', 'does'], (failedRound?.steps ?? []).map(({ says, from_ms: from, skipped }, position) => ({
+  cells: [String(position + 1), from === null ? 'not reached' : lengthOf(from), skipped ? `${says} (skipped)` : says],
   from: failedRound.from_ms,
   until: failedRound.until_ms,
 })));

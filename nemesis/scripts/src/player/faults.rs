@@ -13,6 +13,9 @@ use crate::fault_step::FaultStep;
 use crate::heal::{FaultFilter, HeldPart, planned_nodes, split_for_heals};
 use crate::start_step::ENDING_KINDS;
 
+/// The index of a fault that was skipped. A later `heal` still finds it, and does nothing.
+const SKIPPED: usize = usize::MAX;
+
 pub(super) struct StartedFault<'a> {
     pub id: u64,
     pub position: usize,
@@ -30,7 +33,12 @@ impl<'a, S: Stage> Round<'a, S> {
         step: &'a FaultStep,
         fault: ScheduledFault,
     ) -> Result<(), Miss> {
-        self.await_room_for(&fault).await?;
+        if !step.may_be_skipped() {
+            self.await_room_for(&fault).await?;
+        } else if !self.await_turn_of(&fault, step.within).await {
+            self.skip(position, step, fault);
+            return Ok(());
+        }
 
         let first = self.faults.len();
         for part in split_for_heals(fault, self.steps, position, self.node_count()) {
@@ -66,19 +74,38 @@ impl<'a, S: Stage> Round<'a, S> {
         }
     }
 
-    /// A node that is still restarting counts against the contract.
     async fn await_room_for(&self, fault: &ScheduledFault) -> Result<(), Miss> {
-        let deadline = Instant::now() + self.stage.recovery_limit();
-        loop {
-            let open = self.faults.iter().filter(|it| !self.stage.has_ended(it.id));
-            let together = open.map(|it| &it.fault).chain([fault]);
-            if self.stage.allows(together.cloned().collect()) {
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                return Err(Miss::Goal("the contract left no room for it".to_owned()));
-            }
-            sleep(POLL_INTERVAL).await;
+        if await_true(self.stage.recovery_limit(), || self.has_room_for(fault)).await {
+            return Ok(());
+        }
+        Err(Miss::Goal("the contract left no room for it".to_owned()))
+    }
+
+    /// Returns whether a fault that may be skipped can begin in time.
+    async fn await_turn_of(&self, fault: &ScheduledFault, limit: Option<Duration>) -> bool {
+        let mut needed = planned_nodes(fault, self.node_count());
+        needed.retain(|_| fault.fault.claims_nodes());
+
+        let is_free = |node: &Node| self.stage.is_running(*node) && !self.is_returning(*node);
+        let can_begin = || needed.iter().all(is_free) && self.has_room_for(fault);
+        await_true(limit.unwrap_or_default(), can_begin).await
+    }
+
+    /// A node that is still restarting counts against the contract.
+    fn has_room_for(&self, fault: &ScheduledFault) -> bool {
+        let open = self.faults.iter().filter(|it| !self.stage.has_ended(it.id));
+        let together = open.map(|it| &it.fault).chain([fault]);
+        self.stage.allows(together.cloned().collect())
+    }
+
+    fn skip(&mut self, position: usize, step: &'a FaultStep, fault: ScheduledFault) {
+        self.stage.note_skip(position);
+        for part in split_for_heals(fault, self.steps, position, self.node_count()) {
+            self.skipped.push(HeldPart {
+                index: SKIPPED,
+                step,
+                nodes: planned_nodes(&part, self.node_count()),
+            });
         }
     }
 
@@ -121,11 +148,12 @@ impl<'a, S: Stage> Round<'a, S> {
     }
 
     pub(super) fn heal(&mut self, filter: &FaultFilter) -> Result<(), Miss> {
-        let healed = filter
-            .find_healed(&self.held_parts(), &self.names)
-            .map_err(Miss::Goal)?;
-        for index in healed {
-            if self.faults[index].is_held {
+        let mut parts = self.held_parts();
+        parts.extend(self.skipped.iter().cloned());
+
+        let healed = filter.find_healed(&parts, &self.names);
+        for index in healed.map_err(Miss::Goal)? {
+            if index != SKIPPED && self.faults[index].is_held {
                 self.release(index);
             }
         }
@@ -259,6 +287,18 @@ impl<'a, S: Stage> Round<'a, S> {
         let latest = self.faults.iter().rfind(|it| filter.selects(it.step));
         latest.expect("the outline has found one")
     }
+}
+
+/// Returns false if the condition is not met within the limit.
+async fn await_true(limit: Duration, condition: impl Fn() -> bool) -> bool {
+    let deadline = Instant::now() + limit;
+    while !condition() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    true
 }
 
 /// The nemesis leaves out the nodes that another fault still has.

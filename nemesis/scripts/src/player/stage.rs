@@ -44,8 +44,14 @@ pub trait Stage {
     /// Holds the clients back, and waits for their open requests.
     async fn pause_load(&mut self) -> Result<Self::LoadPause, Miss>;
 
+    /// Lets more clients change new keys through every node, about `gap` apart, until no step follows.
+    fn begin_contention(&mut self, gap: Duration);
+
     /// Learns that the step at this position begins.
     fn note_step(&mut self, position: usize);
+
+    /// Learns that the fault of the step at this position is left out.
+    fn note_skip(&mut self, position: usize);
 
     /// Learns that no step follows, and whether none has missed. The heal comes next.
     async fn note_end_of_steps(&mut self, are_met: bool);
@@ -60,6 +66,9 @@ pub trait Stage {
 
     /// The links that a fault cuts now, each from one node to another.
     fn links_cut_by(&self, id: u64) -> Vec<(Node, Node)>;
+
+    /// The time at which a node last sent data to another one, over a link that was not cut.
+    fn last_sent(&self, node: Node) -> Option<Instant>;
 
     /// Whether more faults could only hide what has happened.
     fn is_broken(&self) -> bool;

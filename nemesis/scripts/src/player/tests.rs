@@ -78,6 +78,49 @@ async fn times_count_from_a_fault() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_fault_with_a_limit_is_skipped_without_room_or_while_its_node_starts() {
+    let script = |node| {
+        format!("kill n1; heal n1; kill {node} --within 1s --optional; heal {node}; pause n3")
+    };
+    assert_eq!(
+        played_with(&script("n2"), 0, 1).await,
+        "0s kill n1; 0s heal n1; skipped step 3; 3s pause n3; 3s heal n3"
+    );
+    assert_eq!(
+        played(&script("n1")).await,
+        "0s kill n1; 0s heal n1; skipped step 3; 1s pause n3; 1s heal n3"
+    );
+    assert_eq!(
+        played(&script("n2")).await,
+        "0s kill n1; 0s heal n1; 0s kill n2; 0s heal n2; 0s pause n3; 0s heal n3"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_node_stands_in_for_a_role_only_while_nobody_has_it() {
+    assert_eq!(
+        played("a = leader or any; pause a; b = leader or any; pause b").await,
+        "0s pause n3; 0s pause n2; 0s heal n3; 0s heal n2"
+    );
+    assert_eq!(
+        played("pause n3; sleep 2s; one = follower or any; pause one").await,
+        "0s pause n3; 2s pause n1; 2s heal n3; 2s heal n1"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_new_message_of_the_right_node_ends_the_wait_for_a_send() {
+    assert_eq!(
+        played("sleep 1.5s; await send at n3; kill n3").await,
+        "2s kill n3; 2s heal n3"
+    );
+    assert_eq!(
+        played("await send at n1; kill n1").await,
+        "step 1: n1 sent nothing to another node"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_heal_is_awaited_only_if_the_contract_needs_its_node() {
     let script = "kill n1; heal n1; pause n2 --for 1s";
     for (faults_max, at) in [(2, "0s"), (1, "3s")] {

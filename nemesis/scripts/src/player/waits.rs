@@ -12,6 +12,9 @@ use crate::heal::FaultFilter;
 use crate::observations::Goal;
 use crate::wait::{Condition, Wait};
 
+/// The shortest sleep of tokio. The next step should come before the response does.
+const SEND_POLL_INTERVAL: Duration = Duration::from_millis(1);
+
 impl<S: Stage> Round<'_, S> {
     pub(super) async fn wait(&mut self, wait: &Wait) -> Result<(), Miss> {
         let mut away = self.held_away();
@@ -33,6 +36,7 @@ impl<S: Stage> Round<'_, S> {
                 let limit = wait.within.unwrap_or(request);
                 return self.stage.await_write_traffic(&at, limit).await;
             }
+            Condition::Send => return self.await_send(&at, wait.within.unwrap_or(request)).await,
             Condition::Ballast(ballast) => {
                 let limit = wait.within.unwrap_or(2 * recovery);
                 return self.stage.add_ballast(ballast, &away, limit).await;
@@ -67,6 +71,19 @@ impl<S: Stage> Round<'_, S> {
             }
             _ => goal.describe_miss(&away),
         }))
+    }
+
+    async fn await_send(&self, nodes: &[Node], limit: Duration) -> Result<(), Miss> {
+        let began = Instant::now();
+        let has_sent = |node: &Node| self.stage.last_sent(*node) >= Some(began);
+        while !nodes.iter().any(has_sent) {
+            if began.elapsed() >= limit {
+                let nodes = Targets::Nodes(nodes.to_vec());
+                return Err(Miss::Goal(format!("{nodes} sent nothing to another node")));
+            }
+            sleep(SEND_POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     async fn await_failover(&mut self, wait: &Wait) -> Result<(), Miss> {

@@ -104,6 +104,7 @@ impl FaultJournal {
         let steps = steps.map(|step| StepReport {
             says: step.to_string(),
             from_ms: None,
+            skipped: false,
         });
         self.open_round = Some(RoundReport {
             scenario: script.name.clone(),
@@ -122,6 +123,12 @@ impl FaultJournal {
         if let Some(round) = &mut self.open_round {
             let due_ms = self.step_times[position].unwrap_or_default().as_millis() as u64;
             round.steps[position].from_ms = Some(now_ms.max(round.from_ms + due_ms));
+        }
+    }
+
+    pub fn note_skip(&mut self, position: usize) {
+        if let Some(round) = &mut self.open_round {
+            round.steps[position].skipped = true;
         }
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_nemesis::nemesis::HeldFault;
-use tribunal_nemesis::schedule::{FaultWindow, ScheduledFault, Targets};
-use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome};
+use tribunal_nemesis::schedule::{FaultWindow, ScheduledFault, Targets, stream};
+use tribunal_nemesis::{Cluster, FaultKind, FaultReport, Node, Outcome};
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{Miss, Operator, Stage};
@@ -15,6 +15,7 @@ use tribunal_scripts::scenarios::Evidence;
 use tribunal_scripts::wait::{Ballast, Wait};
 
 use super::LiveStage;
+use crate::contention::{Contention, ContestPace};
 use crate::minority_loss;
 use crate::rounds::RoundStage;
 
@@ -48,12 +49,28 @@ impl Stage for LiveStage<'_> {
         Ok(pause)
     }
 
+    fn begin_contention(&mut self, gap: Duration) {
+        let plan = self.load.plan;
+        let label = format!("contention/{}", self.journal.len());
+        let pace = ContestPace {
+            rng: stream(plan.seed, &label),
+            rate: plan.load.rate,
+            gap,
+        };
+        self.contention = Some(Contention::start(self.load.run(), pace));
+    }
+
     fn note_step(&mut self, position: usize) {
         self.journal.note_step(position);
         self.operator.position = position;
     }
 
+    fn note_skip(&mut self, position: usize) {
+        self.journal.note_skip(position);
+    }
+
     async fn note_end_of_steps(&mut self, are_met: bool) {
+        self.contention = None;
         self.is_halfway &= !are_met || self.has_failed();
         if self.is_halfway && self.must_abandon() {
             self.load.nemesis.keep_nodes_down();
@@ -76,6 +93,10 @@ impl Stage for LiveStage<'_> {
     fn links_cut_by(&self, id: u64) -> Vec<(Node, Node)> {
         let links = self.load.nemesis.links_cut_by(id);
         links.iter().map(|link| (link.from, link.to)).collect()
+    }
+
+    fn last_sent(&self, node: Node) -> Option<Instant> {
+        self.load.live.network().last_sent(node).map(Instant::from)
     }
 
     fn is_broken(&self) -> bool {
@@ -122,7 +143,9 @@ impl Stage for LiveStage<'_> {
             fault.lasts = HeldFault::ENDLESS;
             usual_wait = HeldFault::TARGET_TIMEOUT;
         }
-        let wait = step.within.unwrap_or(usual_wait);
+        // The player has waited already for a fault that may be skipped.
+        let within = step.within.filter(|_| !step.may_be_skipped());
+        let wait = within.unwrap_or(usual_wait);
         let handle = self.load.nemesis.begin(fault, id, wait);
         self.handles.insert(id, handle);
         id

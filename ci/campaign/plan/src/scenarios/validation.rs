@@ -92,10 +92,28 @@ impl Plan {
             return Err(WrongStep { position, why });
         }
 
+        let is_contention = |step: &Step| matches!(step, Step::Contention(_));
+        if let Some(position) = script.steps.iter().position(is_contention)
+            && !self.has_contests()
+        {
+            let name = self.load.workload.name;
+            let why = format!("the workload {name} has no keys to contend for; remove this step");
+            return Err(WrongStep { position, why });
+        }
+
         if !self.faults.is_beyond_contract {
             self.check_promises(script, &outline)?;
         }
         Ok(outline)
+    }
+
+    pub(super) fn has_contests(&self) -> bool {
+        // The generator of a workload of one's own is a program, which must not start for this.
+        if self.load.workload.has_own_operations() {
+            return false;
+        }
+        let mut workload = self.load.make_workload(&self.system, &self.checks, 0);
+        workload.contest(1).is_some()
     }
 
     fn require_local_logs(&self) -> anyhow::Result<()> {

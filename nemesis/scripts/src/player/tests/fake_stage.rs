@@ -25,7 +25,7 @@ const RESTART: Duration = Duration::from_secs(3);
 
 /// Three nodes. n3 leads, and claims that even when it is cut off. n2 follows it after an election.
 /// A majority takes a second for any goal. No trigger point comes, and no weak loss has an effect.
-/// No change of members ends. A command takes a second, and prints the seconds so far: `false` fails,
+/// Only n3 sends, once a second. No change of members ends. A command takes a second, and prints the seconds so far: `false` fails,
 /// `hang` never ends, and `log` logs a line.
 pub struct FakeStage {
     pub began: Instant,
@@ -132,8 +132,16 @@ impl Stage for FakeStage {
         Ok(Rc::clone(&self.load))
     }
 
+    fn begin_contention(&mut self, gap: Duration) {
+        self.events.push(format!("contention {gap:?}"));
+    }
+
     fn note_step(&mut self, _: usize) {
         self.note_moment();
+    }
+
+    fn note_skip(&mut self, position: usize) {
+        self.events.push(format!("skipped step {}", position + 1));
     }
 
     async fn note_end_of_steps(&mut self, _: bool) {
@@ -166,6 +174,11 @@ impl Stage for FakeStage {
         }
         fault.targets = Targets::Nodes(self.nodes_of(id as usize));
         planned_cuts(&fault, 3)
+    }
+
+    fn last_sent(&self, node: Node) -> Option<Instant> {
+        let heartbeat = self.began + self.began.elapsed().as_secs() as u32 * SECOND;
+        (node == 3).then_some(heartbeat)
     }
 
     async fn current_leaders(&self, nodes: &[Node]) -> Vec<Node> {

@@ -19,8 +19,8 @@ const NODES: &str = "(n1|n2|n3|a|b|a,b|n1,n2|a,n3|all|leader|follower|followers|
 
 /// Regular expressions. `N` stands for nodes, and `K` for any kind of fault.
 const FORMS: [&str; 16] = [
-    "[ab] = (leader|follower|any|any 2|all|n2)( except N)?",
-    "(kill|pause|partition) N",
+    "[ab] = (leader|follower|leader or any|follower or any|any|any 2|all|n2)( except N)?",
+    "(kill|pause|partition) N( --within 1s --optional)?",
     "(kill|power-loss) N( --optional| --quiet| --after sync)?",
     "K N( --for 1s| --for 2s --at 3s)?( --optional)?",
     "partition N( N| --link a,n2| --link n1,n2| --shape bridge| --cut mute)",
@@ -28,11 +28,11 @@ const FORMS: [&str; 16] = [
     "heal( kill| pause)?( N)?",
     "start N( --empty)?( --set k=v)?( -- --flag)?",
     "await (failover|survivors|effect|success|responses)( --optional| --within 2s| --escalate 90%)?",
-    "await (5 writes|3 requests|open-write|write-traffic|leader|log x)( at N)?( --optional)?",
+    "await (5 writes|3 requests|open-write|write-traffic|send|leader|log x)( at N)?( --optional)?",
     "run N( --background| --within 3s)?( --optional)? -- (true|true|log|false|hang)",
     "expect N ('[.]'|x)( --not)?( --within 3s)? -- get",
     "maintenance vacuum( N)?",
-    "load (on|off)",
+    "load (on|off|contention 5ms)",
     "(sleep|hold) 2s",
     "sleep 50% of N",
 ];
@@ -146,6 +146,7 @@ impl Audit<'_> {
             Step::Sleep(time) => self.after.at - self.before.at == *time,
             Step::LoadOff => !self.after.is_load_on,
             Step::LoadOn => self.after.is_load_on,
+            Step::Contention(gap) => self.stage.events.contains(&format!("contention {gap:?}")),
             // The steps that use a name test it.
             Step::Name(_) | Step::Hold(_) | Step::SleepShare(..) => {
                 self.before.held == self.after.held
@@ -192,15 +193,17 @@ impl Audit<'_> {
         let Some(list) = &filter.targets else {
             return self.after.held.is_empty();
         };
+        let has_skipped = self.stage.events.iter().any(|it| it.starts_with("skipped"));
+        let has_found_fault = !healed.is_empty() || has_skipped;
         let Some(nodes) = self.nodes(list) else {
-            return !healed.is_empty();
+            return has_found_fault;
         };
 
         // A link has a second end.
         let on_nodes = healed
             .iter()
             .filter(|id| self.stage.faults[***id].0.links.is_empty());
-        !healed.is_empty()
+        has_found_fault
             && on_nodes
                 .flat_map(|id| self.stage.nodes_of(**id))
                 .all(|it| nodes.contains(&it))
@@ -227,6 +230,7 @@ impl Audit<'_> {
                 let mut earlier = self.stage.commands[..self.before.commands].iter();
                 earlier.any(|(node, it)| at.contains(node) && it.words() == ["log"])
             }
+            Condition::Send => at.contains(&3),
             Condition::Effect => self.before.faults > 0,
             _ => self.before.is_load_on,
         }

@@ -196,6 +196,14 @@ impl Stage for FakeStage {
         unreachable!("no script of these tests switches the load")
     }
 
+    fn begin_contention(&mut self, _: Duration) {}
+
+    fn last_sent(&self, _: Node) -> Option<Instant> {
+        None
+    }
+
+    fn note_skip(&mut self, _: usize) {}
+
     fn note_step(&mut self, _: usize) {}
 
     async fn note_end_of_steps(&mut self, _: bool) {}

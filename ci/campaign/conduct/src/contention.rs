@@ -1,0 +1,243 @@
+//! Contention under faults: each new key is changed through every node at once, read, and then left alone.
+//!
+//! ```text
+//!   n2   cas nil→7 ─────────────────── read
+//!   n1      cas nil→8 ── read
+//!   n3            cas nil→9
+//! ```
+//!
+//! The usual clients wait for their responses, so a slow network leaves them few races. These keep their
+//! pace whatever comes back, and no later write hides a wrong result.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tribunal_adapter::{BoxFuture, Client, Completion, Invocation};
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::workers::join_all;
+
+/// The contests add this share to the rate of the load.
+const RATE_SHARE: f64 = 0.4;
+
+/// A node with so many open requests gets no more. The usual clients may open about as many.
+const CLIENTS_PER_NODE: usize = 16;
+
+/// Its clients begin no more operations once it is dropped.
+pub struct Contention {
+    _running: watch::Receiver<()>,
+}
+
+pub struct ContestPace {
+    pub rng: ChaCha8Rng,
+    /// That of the usual clients, in operations a second.
+    pub rate: f64,
+    /// The mean time between two operations on one key.
+    pub gap: Duration,
+}
+
+struct Contestants {
+    run: Arc<RunState>,
+    /// It is closed at the end of the contention.
+    running: watch::Sender<()>,
+    /// For each node with clients.
+    pools: Mutex<Vec<ClientPool>>,
+}
+
+#[derive(Default)]
+struct ClientPool {
+    /// Each with the number of its process.
+    idle: Vec<(u64, Box<dyn Client>)>,
+    busy: usize,
+    created: usize,
+}
+
+impl Contention {
+    pub fn start(run: &Arc<RunState>, pace: ContestPace) -> Contention {
+        let (running, receiver) = watch::channel(());
+        let pools = run.client_plans().iter().map(|_| ClientPool::default());
+        let contestants = Arc::new(Contestants {
+            run: Arc::clone(run),
+            running,
+            pools: Mutex::new(pools.collect()),
+        });
+
+        let holding: BoxFuture<'static, _> = Box::pin(contestants.hold_contests(pace));
+        run.side_clients.lock().spawn(holding);
+        Contention { _running: receiver }
+    }
+}
+
+impl Contestants {
+    /// Returns when the last operation has ended.
+    async fn hold_contests(self: Arc<Self>, mut pace: ContestPace) -> anyhow::Result<()> {
+        let mut operations = JoinSet::new();
+        loop {
+            let contest = self.draw_contest(&mut pace.rng);
+            let interval = contest.len() as f64 / (RATE_SHARE * pace.rate);
+
+            let mut delay = Duration::ZERO;
+            for (index, invocation) in contest {
+                operations.spawn(Arc::clone(&self).perform_after(delay, index, invocation));
+                delay += pace.gap.mul_f64(pace.rng.random_range(0.0..2.0));
+            }
+            while let Some(finished) = operations.try_join_next() {
+                finished??;
+            }
+
+            tokio::select! {
+                biased;
+                () = self.running.closed() => return join_all(&mut operations).await,
+                () = self.await_next_contest(Duration::from_secs_f64(interval)) => {}
+            }
+        }
+    }
+
+    /// No contests pile up while the load is off.
+    async fn await_next_contest(&self, interval: Duration) {
+        sleep(interval).await;
+        self.run.gate.enter(self.run.plans[0].node).await;
+    }
+
+    /// The operations in their order, each with the position of its node. A lone node races with itself.
+    fn draw_contest(&self, rng: &mut ChaCha8Rng) -> Vec<(usize, Invocation)> {
+        let node_count = self.run.client_plans().len();
+        let mut nodes = Vec::from_iter((0..node_count).cycle().take(node_count.max(2)));
+        let contest = self.run.workload().contest(nodes.len());
+        let contest = contest.expect("the plan has checked its workload");
+
+        nodes.shuffle(rng);
+        let mut operations = Vec::from_iter(nodes.iter().copied().zip(contest.changes));
+
+        // A read may come between two changes, where it sees what is not decided yet.
+        nodes.shuffle(rng);
+        for index in nodes.iter().take(rng.random_range(1..=nodes.len())) {
+            let place = rng.random_range(1..=operations.len() + nodes.len());
+            operations.insert(place.min(operations.len()), (*index, contest.read.clone()));
+        }
+        operations
+    }
+
+    async fn perform_after(
+        self: Arc<Self>,
+        delay: Duration,
+        index: usize,
+        invocation: Invocation,
+    ) -> anyhow::Result<()> {
+        let turn = async {
+            sleep(delay).await;
+            self.run.gate.enter(self.run.plans[index].node).await
+        };
+        let _operation = tokio::select! {
+            biased;
+            () = self.running.closed() => return Ok(()),
+            operation = turn => operation,
+        };
+        let Some((process, mut client)) = self.take_client(index) else {
+            return Ok(());
+        };
+
+        let process = self.run.continue_process(process);
+        let done = self.run.perform(process, &mut *client, &invocation).await?;
+
+        let pool = &mut self.pools.lock()[index];
+        pool.busy -= 1;
+        if !matches!(done, Completion::Info(_)) {
+            pool.idle.push((process, client));
+        }
+        Ok(())
+    }
+
+    /// `None` if all clients of the node are waiting.
+    fn take_client(&self, index: usize) -> Option<(u64, Box<dyn Client>)> {
+        let pool = &mut self.pools.lock()[index];
+        if pool.busy == CLIENTS_PER_NODE {
+            return None;
+        }
+
+        pool.busy += 1;
+        Some(pool.idle.pop().unwrap_or_else(|| {
+            // The clients of a node may be of two kinds, which take turns.
+            pool.created += 1;
+            let node_count = self.run.client_plans().len();
+            self.run.client(index + pool.created * node_count)
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use tribunal_histories::{Event, Kind, Value};
+    use tribunal_nemesis::schedule::stream;
+
+    use super::*;
+    use crate::shard_writes::finish;
+    use crate::testing::{Responder, fake_run};
+
+    /// The requests of ten seconds of contention, and of ten more after its end.
+    async fn requests_with(respond: Responder, is_load_off: bool) -> Vec<Event> {
+        let (run, _folder) = fake_run(respond);
+        let run = Arc::new(run);
+        let events = run.recorder.watch();
+
+        let mut pause = None;
+        if is_load_off {
+            pause = Some(run.gate.close(Duration::ZERO).await);
+        }
+        let pace = ContestPace {
+            rng: stream(1, "test"),
+            rate: 500.0,
+            gap: Duration::from_millis(10),
+        };
+        let contention = Contention::start(&run, pace);
+        sleep(Duration::from_secs(10)).await;
+
+        drop((contention, pause));
+        sleep(Duration::from_secs(10)).await;
+        finish(&run).await.unwrap();
+        events
+            .try_iter()
+            .filter(|it| it.kind == Kind::Invoke)
+            .collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn every_key_is_changed_once_through_each_node_at_the_share_of_the_rate() {
+        let requests = requests_with(|_, _| Completion::Ok(Value::Null), false).await;
+        assert!((1900..2100).contains(&requests.len()), "{}", requests.len());
+
+        let mut changed_at: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for request in requests.into_iter().filter(|it| it.f != "read") {
+            changed_at
+                .entry(request.key)
+                .or_default()
+                .push(request.node);
+        }
+
+        // The end cuts the last contests short.
+        let is_whole = |nodes: &&Vec<_>| nodes.len() == 3 && BTreeSet::from_iter(*nodes).len() == 3;
+        assert!(changed_at.values().filter(is_whole).count() >= changed_at.len() - 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_contest_begins_while_the_load_is_off() {
+        let requests = requests_with(|_, _| Completion::Ok(Value::Null), true).await;
+        assert_eq!(requests.len(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_process_goes_on_after_an_unknown_outcome() {
+        let requests = requests_with(|_, _| Completion::Info("lost".to_owned()), false).await;
+        let processes = BTreeSet::from_iter(requests.iter().map(|it| format!("{:?}", it.process)));
+        assert!(requests.len() > 100);
+        assert_eq!(processes.len(), requests.len());
+    }
+}
