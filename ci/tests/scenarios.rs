@@ -35,14 +35,7 @@ mod sweeps {
         assert_eq!(code, 0, "{report}");
 
         let junit = fs::read_to_string(folder.path().join("junit.xml")).unwrap();
-        for name in [
-            "crash",
-            "failover",
-            "stale-node",
-            "deposed-leader",
-            "restart-all",
-            "minority-down",
-        ] {
+        for name in ["crash", "failover", "walk", "restart-all", "minority-down"] {
             assert_eq!(result_of(&report["items"][0], name), "reached", "{report}");
             assert!(junit.contains(name), "{junit}");
         }

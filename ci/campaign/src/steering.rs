@@ -7,15 +7,13 @@
 //! ```
 //!
 //! Before all that, a soak makes the run of `tribunal run`. Unless that has all kinds of fault, it is
-//! repeated while it reaches scenarios that were missing. Later, one run of each round has random scripts,
-//! and two go through the scenarios with a third fault.
-//! A short soak limits the opening, and then has those scripts and the aimed faults first.
+//! repeated while it reaches scenarios that were missing. Later, three runs of each round only walk.
+//! A short soak limits the opening, and then has the walk and the aimed faults first.
 //!
 //! | kind of run | faults |
 //! |---|---|
 //! | blind | random, with the options of a swarm |
-//! | improvised | random scripts: leaders and other nodes go and return between waits, within the contract |
-//! | crossed | the next 16 scenarios with a third fault, in an order from the soak's seed; shards share them out |
+//! | walking | the scenario `walk`, with the usual options and new parameters in each round |
 //! | exploring | one node is unreachable for 1 to 75 s, under up to 10,000 operations a second |
 //! | aimed | repeats what led to rare moments, and injects up to 12 faults there |
 //!
@@ -62,7 +60,7 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tribunal_adapter::node_names::with_names;
-use tribunal_nemesis::schedule::{Schedule, stream};
+use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultKind, FaultScope, netns, parse_node};
 use tribunal_plan::Plan;
 use tribunal_plan::scenarios::OnlyRandom;
@@ -76,8 +74,7 @@ use tribunal_report::moments::{LoadChoice, MomentLead};
 use tribunal_report::run::RunReport;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
 use tribunal_report::summary::system_label;
-use tribunal_scripts::scenarios::{Layout, crossed_scripts, improvise};
-use tribunal_scripts::{Playlist, Script};
+use tribunal_scripts::Playlist;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
@@ -97,9 +94,7 @@ enum Turn {
     Explore,
     Aim,
     /// Becomes a blind turn if the soak has no scripts.
-    Improvise,
-    /// The same.
-    Cross,
+    Walk,
     /// Becomes a usual turn to aim if no such drill waits.
     Drill(DrillKind),
 }
@@ -110,20 +105,20 @@ const ROUND: [Turn; 13] = [
     Turn::Blind,
     Turn::Explore,
     Turn::Aim,
-    Turn::Cross,
+    Turn::Walk,
     Turn::Blind,
     Turn::Aim,
     Turn::Drill(DrillKind::Rollover),
-    Turn::Improvise,
+    Turn::Walk,
     Turn::Blind,
     Turn::Drill(DrillKind::CatchUp),
     Turn::Explore,
     Turn::Aim,
-    Turn::Cross,
+    Turn::Walk,
 ];
 
 /// If the time after the opening is too short for a whole round, these come first.
-const SHORT_ROUND: [Turn; 3] = [Turn::Improvise, Turn::Explore, Turn::Aim];
+const SHORT_ROUND: [Turn; 4] = [Turn::Walk, Turn::Explore, Turn::Aim, Turn::Walk];
 
 /// The usual scenarios get this part of a soak's time, but at least that of a quick system's plain run.
 const OPENING_DIVISOR: u32 = 3;
@@ -135,11 +130,8 @@ const REPETITION_PERIOD: usize = 3;
 /// One of this many blind runs has scripts. The others have more time for random faults.
 const SCRIPT_PERIOD: usize = 3;
 
-/// A quick cluster plays about so many in a usual load. A slow one leaves out the rest.
-const IMPROVISED_SCRIPTS: usize = 16;
-
-/// A quick cluster plays these in about a minute.
-const CROSSED_SCRIPTS: usize = 16;
+/// A walk of this length spends little of its run on the start and the final reads.
+const WALK_TIME: Duration = Duration::from_secs(50);
 
 /// A single start may fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
@@ -171,8 +163,6 @@ pub struct Steering {
     runs: usize,
     blind_runs: usize,
     explorations: usize,
-    /// The number of runs that have had crossings.
-    crossed_runs: usize,
     /// The turns to aim in which the best attack had no untried pair.
     stale_turns: usize,
     /// The series of outages that is not over.
@@ -269,7 +259,6 @@ impl Steering {
             runs: 0,
             blind_runs: 0,
             explorations: 0,
-            crossed_runs: 0,
             stale_turns: 0,
             ladder: None,
             drills: DrillQueue::default(),
@@ -278,12 +267,6 @@ impl Steering {
             time_left: limit,
             urgent_turns: VecDeque::new(),
         })
-    }
-
-    /// Leaves out the crossings that so many runs of earlier starts have had.
-    pub fn go_on_after(&mut self, runs: usize) {
-        let turns = ROUND.iter().cycle().take(runs);
-        self.crossed_runs = turns.filter(|turn| **turn == Turn::Cross).count();
     }
 
     pub fn swarm(&self) -> &Swarm {
@@ -318,8 +301,7 @@ impl Steering {
         let urgent = self.urgent_turns.pop_front();
         let steered = match urgent.unwrap_or_else(|| self.next_turn()) {
             Turn::Blind => None,
-            Turn::Improvise => self.improvise(seed),
-            Turn::Cross => self.cross(seed),
+            Turn::Walk => self.walk(seed),
             Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
             Turn::Aim => self.aim(seed),
             Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
@@ -354,7 +336,7 @@ impl Steering {
         let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
         match ROUND[self.runs % ROUND.len()] {
             Turn::Blind => Turn::Blind,
-            turn @ (Turn::Improvise | Turn::Cross) => turn,
+            Turn::Walk => Turn::Walk,
             _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
             Turn::Explore if self.explorations < due => Turn::Explore,
             Turn::Explore | Turn::Aim => Turn::Aim,
@@ -382,48 +364,26 @@ impl Steering {
         ChosenRun::blind(drawn)
     }
 
-    fn improvise(&self, seed: u64) -> Option<ChosenRun> {
-        let drawn = self.swarm.opening(seed);
-        let time = drawn.plan.time.at_least(self.least_load()).length;
-        self.with_scripts(drawn, Some(time), |layout| {
-            let write = |number| improvise(layout, stream(seed, &format!("improvised/{number}")));
-            (0..IMPROVISED_SCRIPTS).map(write).collect()
-        })
-    }
-
-    /// Takes the next crossings, and begins again after the last. The soak's seed orders them for all shards.
-    fn cross(&mut self, seed: u64) -> Option<ChosenRun> {
-        let (usual, first) = (self.swarm.usual(), self.among_shards(self.crossed_runs));
-        self.crossed_runs += 1;
-
-        let time = (!usual.time.can_grow).then_some(usual.time.length);
-        self.with_scripts(self.swarm.opening(seed), time, |layout| {
-            let all = Vec::from_iter(crossed_scripts(layout, usual.seed));
-            let parts = Vec::from_iter(all.chunks(CROSSED_SCRIPTS));
-            Some(parts[first.checked_rem(parts.len())?].to_vec())
-        })
-    }
-
-    /// `None` if the soak has no scripts, or `write` has none.
-    fn with_scripts(
-        &self,
-        mut drawn: DrawnPlan,
-        time: Option<Time>,
-        write: impl FnOnce(&Layout) -> Option<Vec<Script>>,
-    ) -> Option<ChosenRun> {
-        if !drawn.plan.faults.has_scripts() {
+    /// `None` if the soak has no scripts, or its system cannot walk.
+    fn walk(&self, seed: u64) -> Option<ChosenRun> {
+        let mut drawn = self.swarm.opening(seed);
+        let plan = &mut drawn.plan;
+        if !plan.faults.has_scripts() || !plan.can_walk() {
             return None;
         }
 
-        let layout = drawn.plan.layout();
-        let scripts = with_names(drawn.plan.system.names(), || write(&layout))?;
-        drawn.plan = drawn.plan.with_playlist(Playlist::new(scripts), time);
-        drawn.choices = self.swarm.list_workload_and_faults(&drawn.plan);
+        plan.faults.is_only_walk = true;
+        if plan.time.can_grow {
+            let time = WALK_TIME
+                .max(self.least_load())
+                .min(self.time_for_scenarios());
+            plan.time.length = Time(time);
+            plan.time.most = time;
+        }
 
-        // Like a drill, it may miss its waits without making the soak unknown.
-        drawn.plan.series = SeriesState::InSeries(DrawnParts {
+        // Other runs of the soak have the kinds of fault that it leaves out.
+        plan.series = SeriesState::InSeries(DrawnParts {
             has_faults: true,
-            is_steered: true,
             ..DrawnParts::default()
         });
         Some(ChosenRun::blind(drawn))
@@ -769,14 +729,14 @@ mod tests {
     }
 
     #[test]
-    fn a_short_soak_of_a_slow_system_keeps_time_for_random_scripts_and_aimed_faults() {
+    fn a_short_soak_of_a_slow_system_keeps_time_for_the_walk_and_aimed_faults() {
         let out = tempfile::tempdir().unwrap();
         let mut steering = steering_with(json!({ "system": "raft" }), out.path());
         assert_eq!(steering.choose(1).plan.time.most, Duration::from_secs(120));
 
         steering.time_left = Duration::from_secs(200);
         steering.advance_opening(&[]);
-        assert!(steering.choose(2).plan.faults.playlist.is_some());
+        assert!(steering.choose(2).plan.faults.is_only_walk);
         assert!(matches!(steering.choose(3).intent, Intent::Explore(_)));
     }
 

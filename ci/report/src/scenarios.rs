@@ -80,7 +80,7 @@ pub fn describe_unreached(scenarios: &[ScenarioReport]) -> Option<String> {
     group_by_reason("not reached", scenarios, ScenarioResult::NotReached)
 }
 
-/// `not tried: failover, stale-node (needs a cluster), clock-jump (--faults clock)`
+/// `not tried: failover, quorum-swap (needs a cluster), clock-jump (--faults clock)`
 fn group_by_reason(
     label: &str,
     scenarios: &[ScenarioReport],

@@ -6,7 +6,11 @@ use tribunal_nemesis::schedule::{Budget, Targets, stream};
 use tribunal_nemesis::{FaultKind, FileAction, ServiceEdge};
 use tribunal_scripts::scenarios::{
     EdgeLayout, FileCall, LAST_JOBS, Layout, SCRIPTED, SCRIPTED_KINDS, ScriptWriter, ServiceLayout,
+    WALK,
 };
+
+/// The first moves show how the rest goes on.
+const WALK_STEPS: usize = 18;
 
 #[test]
 fn the_page_has_the_script_of_every_scenario() {
@@ -48,7 +52,10 @@ pub fn script_block(name: &str) -> String {
         rng: stream(1, "manual"),
         steps: Vec::new(),
     };
-    let steps = writer.write();
+    let mut steps = writer.write();
+    if name == WALK {
+        steps.truncate(WALK_STEPS);
+    }
     assert!(!steps.is_empty(), "{name} has no steps");
 
     let mut block = String::from("```toml\nsteps = [\n");
@@ -106,6 +113,7 @@ fn layout_of(services: Vec<ServiceLayout>) -> Layout {
         kinds: fault_kinds(),
         has_workload: true,
         has_jobs: false,
+        can_contend: true,
         has_switch: true,
         has_slow_disks: false,
         election_timeout: None,
@@ -133,6 +141,6 @@ fn service(in_stack: &StackService) -> ServiceLayout {
 
 fn fault_kinds() -> Vec<FaultKind> {
     let mut kinds = SCRIPTED_KINDS.to_vec();
-    kinds.push(FaultKind::CrashAt);
+    kinds.extend([FaultKind::CrashAt, FaultKind::HELD_LINKS]);
     kinds
 }

@@ -9,7 +9,6 @@
 //! | `attempt`, `writer` | a scenario at one place, and what it knows when it writes its steps |
 //! | `pass` | the order of their turns |
 //! | `substitutes` | the faults that take the place of those that a contract forbids |
-//! | `third_fault` | every other scenario, crossed with one more fault |
 //! | the others | one scenario each |
 
 /// Adds steps to a [`ScriptWriter`]. Each is a format string.
@@ -25,27 +24,22 @@ mod connections;
 mod crash;
 mod crash_at_call;
 mod crash_at_output;
-mod deposed_leader;
 mod failover;
-mod improvised;
 mod last_jobs;
 mod layout;
 mod pass;
 mod quorum_swap;
 mod restart_all;
-mod stale_node;
 mod stall;
 mod substitutes;
-mod third_fault;
+mod walk;
 mod writer;
 
 use tribunal_nemesis::FaultKind;
 
 pub use self::attempt::{Attempt, Evidence, Rank};
-pub use self::improvised::improvise;
 pub use self::layout::{EdgeLayout, Layout, Obstacle, ServiceLayout};
 pub use self::pass::{PlannedAttempt, plan_pass};
-pub use self::third_fault::crossed_scripts;
 pub use self::writer::{FileCall, ScriptWriter, generated_step};
 
 /// The kinds of fault that a scenario can need. All others depend on the random faults for their turn.
@@ -63,6 +57,9 @@ pub const SCRIPTED_KINDS: [FaultKind; 8] = [
 /// The two scenarios that a schedule describes, in `faults` and in `last`.
 pub const RANDOM: &str = "random";
 pub const MINORITY_DOWN: &str = "minority-down";
+
+/// The scenario to which a soak gives runs of its own.
+pub const WALK: &str = walk::SCENARIO.name;
 
 /// The scenario that only the workload `jobs` has.
 pub const LAST_JOBS: &str = last_jobs::SCENARIO.name;
@@ -89,18 +86,16 @@ pub enum Essential {
 }
 
 /// In the order of the report.
-pub const SCRIPTED: [Scenario; 13] = [
+pub const SCRIPTED: [Scenario; 11] = [
     crash::SCENARIO,
     crash_at_call::SCENARIO,
     crash_at_output::SCENARIO,
     failover::SCENARIO,
-    stale_node::SCENARIO,
-    deposed_leader::SCENARIO,
+    walk::SCENARIO,
     quorum_swap::SCENARIO,
     connections::SCENARIO,
     stall::SCENARIO,
     clock_jump::SCENARIO,
-    third_fault::SCENARIO,
     restart_all::SCENARIO,
     last_jobs::SCENARIO,
 ];

@@ -59,6 +59,8 @@ pub struct Round {
     pub label: String,
     pub turn: usize,
     pub timing: Timing,
+    /// The time at which it is given up, if it has one of its own.
+    pub deadline: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -149,6 +151,7 @@ impl Round {
             label: String::new(),
             turn: 0,
             timing,
+            deadline: None,
         }
     }
 }

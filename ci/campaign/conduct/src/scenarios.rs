@@ -212,7 +212,7 @@ impl<'a> LiveStage<'a> {
         self.deadline = if is_from_file {
             self.find_deadline()
         } else {
-            None
+            round.deadline
         };
         self.is_halfway = script.is_fresh;
         self.load

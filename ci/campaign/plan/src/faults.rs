@@ -36,7 +36,8 @@ const EXTENSIONS_MAX: u32 = 4;
 pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Clock];
 
 /// As defaults, these need neither room among the random faults nor an effect.
-const EXTRA_KINDS: [FaultKind; 4] = [
+const EXTRA_KINDS: [FaultKind; 5] = [
+    FaultKind::HELD_LINKS,
     FaultKind::PowerLoss,
     FaultKind::Clock,
     FaultKind::CrashAt,
@@ -61,6 +62,8 @@ pub struct FaultPlan {
     pub is_default: bool,
     /// Set if the run has no scripted scenarios.
     pub only_random: Option<OnlyRandom>,
+    /// Whether its soak leaves nearly all other scenarios to other runs.
+    pub is_only_walk: bool,
     /// Whether clients ignore their rate while a fault waits for an event.
     pub has_bursts: bool,
     /// Whether the campaign file asks for a check between faults, with `paced`.
@@ -116,6 +119,7 @@ impl FaultPlan {
                 && options.scenario.is_empty()
                 && !options.is_on_demand,
             only_random: None,
+            is_only_walk: false,
             has_bursts: false,
             asks_for_pace: options.paced.unwrap_or(false),
             observed: None,
@@ -143,6 +147,7 @@ impl FaultPlan {
             ..requested
         };
 
+        faults.add_held_links(setting);
         faults.has_bursts = options
             .bursts
             .unwrap_or(faults.has_steps() && !options.has_fixed_load());
@@ -177,11 +182,27 @@ impl FaultPlan {
         self.kinds.0.iter().any(|kind| !self.is_scripted(*kind))
     }
 
-    /// Whether scenarios give a kind its turns. Whoever names `crash-at` or `slow-disk` wants it at random
+    /// Whether scenarios give a kind its turns. Whoever names one of the extra kinds wants it at random
     /// places, too.
     pub fn is_scripted(&self, kind: FaultKind) -> bool {
-        SCRIPTED_KINDS.contains(&kind)
-            || matches!(kind, FaultKind::CrashAt | FaultKind::SlowDisk) && self.is_default
+        SCRIPTED_KINDS.contains(&kind) || EXTRA_KINDS.contains(&kind) && self.is_default
+    }
+
+    /// Adds `held-links` to the defaults of a run with scenarios. It needs the same links as a partition.
+    fn add_held_links(&mut self, setting: DrawSetting<'_>) {
+        let (kind, system) = (FaultKind::HELD_LINKS, setting.system);
+        let is_promised = |alone: &SystemPlan| alone.fault_budget().of(kind) >= alone.nodes.into();
+        if self.is_default
+            && self.has_scripts()
+            && self.kinds.0.contains(&FaultKind::Partition)
+            && all_kinds(&system.info).contains(&kind)
+            && system
+                .services_alone()
+                .iter()
+                .any(|(_, it)| is_promised(it))
+        {
+            self.kinds.0.push(kind);
+        }
     }
 
     /// Zero before the start.

@@ -185,6 +185,7 @@ impl Plan {
             schedule_file: None,
             draw: FaultOptions::default(),
             has_all_kinds: false,
+            is_only_walk: false,
             ..plan.faults
         };
         plan

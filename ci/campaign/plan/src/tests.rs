@@ -3,7 +3,7 @@ use std::time::Duration;
 mod schedules;
 
 use serde_json::{Value, json};
-use tribunal_nemesis::{FaultKind, Role};
+use tribunal_nemesis::Role;
 use tribunal_report::files::{CAMPAIGN, SCHEDULE};
 
 use super::*;
@@ -201,7 +201,7 @@ fn a_cluster_gets_the_faults_that_it_can_have() {
             .unwrap()
             .replace("power-loss,slow-disk,", "")
     };
-    assert_eq!(usual(3), "kill,pause,partition,crash-at");
+    assert_eq!(usual(3), "kill,pause,partition,held-links,crash-at");
     assert_eq!(usual(1), "kill,pause,crash-at");
     assert!(faults(1, Some("kill,partition")).is_err());
     // What comes after these depends on the machine.
@@ -257,7 +257,7 @@ fn what_is_about_other_faults_is_refused_with_the_mend() {
 #[test]
 fn what_only_some_systems_can_do_is_asked_for_by_name() {
     let usual = planned("mvcc", 5).faults.kinds;
-    assert_eq!(usual.0, FaultKind::DEFAULT);
+    assert_eq!(usual.to_string(), "kill,pause,partition,held-links");
     assert!(usual.0.iter().all(|kind| kind.info().needs.is_none()));
 }
 

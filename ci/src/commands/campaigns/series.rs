@@ -113,8 +113,7 @@ pub async fn soak(
     let mut steering = None;
     if args.swarm {
         let swarm = Swarm::new(args.common.options()?, plan.clone())?;
-        let steering = steering.insert(Steering::new(swarm, out, (part, parts), limit.0)?);
-        steering.go_on_after(saved.runs_before);
+        steering = Some(Steering::new(swarm, out, (part, parts), limit.0)?);
     }
     let swarm = steering.as_ref().map(Steering::swarm);
     for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::schedule::{Targets, stream};
-use tribunal_nemesis::{FaultKind, FileAction};
+use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::schedule::Targets;
 
-use super::third_fault::Crossing;
-use super::{FileCall, Layout, ScriptWriter, ServiceLayout};
-use crate::Step;
+use super::{ScriptWriter, ServiceLayout};
 
 /// The default size of a third-party cluster.
 pub(super) const SMALL_CLUSTER: usize = 3;
@@ -19,11 +17,11 @@ pub enum Rank {
     Essential,
     /// The first turn of any other scenario.
     First,
+    /// Its rounds take turns with those of all other attempts.
+    Walk,
     /// The plainest form of a scenario.
     Basic,
     Further,
-    /// Another try at a race, once every variant has had its turn.
-    Repeat,
     /// Only if the load has time left.
     Spare,
     /// At the end of the load, so that the final reads follow it.
@@ -66,10 +64,6 @@ pub struct Attempt {
     pub evidence: Option<Evidence>,
     /// No steps mean that there is nothing more to try.
     pub script: fn(&mut ScriptWriter<'_>),
-    /// Whether every run also crosses its script where one node leaves as another returns.
-    pub has_handover: bool,
-    /// The third fault that is added to its script.
-    pub crossing: Option<Crossing>,
 }
 
 impl Attempt {
@@ -88,43 +82,7 @@ impl Attempt {
             repeats_for: Duration::ZERO,
             evidence: None,
             script,
-            has_handover: false,
-            crossing: None,
         }
-    }
-
-    pub(super) fn with_handover(self) -> Attempt {
-        Attempt {
-            has_handover: true,
-            ..self
-        }
-    }
-
-    /// The steps of its first turn, as far as they are known before the run. Nearly every node writes to
-    /// some file.
-    pub(super) fn sample_steps(&self, layout: &Layout) -> Vec<Step> {
-        let service = &layout.services[self.service];
-        let some_write = FileCall {
-            action: FileAction::Write,
-            files: "*".to_owned(),
-            is_rare: false,
-            is_frequent: false,
-        };
-        let writer = ScriptWriter {
-            layout,
-            attempt: self,
-            turn: 0,
-            has_leader: service.leader.is_some() && service.is_cluster,
-            calls: vec![some_write],
-            longest_failover: None,
-            rng: stream(0, "sample"),
-            steps: Vec::new(),
-        };
-        writer.write()
-    }
-
-    pub(super) fn fits(&self, layout: &Layout) -> bool {
-        !self.sample_steps(layout).is_empty()
     }
 
     pub(super) fn repeated_for(self, repeats_for: Duration) -> Attempt {
@@ -141,13 +99,5 @@ impl Attempt {
             None => service.nodes.len(),
         };
         Attempt { turns, ..self }
-    }
-
-    /// The same for a long script. A large cluster that promises no failover probably has no leader.
-    pub(super) fn for_likely_leader(self, service: &ServiceLayout) -> Attempt {
-        if service.promises_failover() || service.nodes.len() <= SMALL_CLUSTER {
-            return self.for_any_leader(service);
-        }
-        self
     }
 }

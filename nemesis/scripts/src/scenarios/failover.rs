@@ -55,7 +55,9 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .into_iter()
             .filter(|it| service.allows(*it, 1));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Further, Rank::Spare]) {
-            attempts.push(Attempt::new(rank, position, kind, fail_over).for_any_leader(service));
+            let mut attempt = Attempt::new(rank, position, kind, fail_over).for_any_leader(service);
+            attempt.turns += usize::from(kind == Partition);
+            attempts.push(attempt);
         }
         if layout.election_timeout.is_none()
             && layout.has_workload
@@ -130,7 +132,9 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
     if wakes_alone {
         steps!(script, "heal pause {old}", "sleep {WAKE_UP_TIME}");
     }
-    if kind == Partition && script.turn < SMALL_CLUSTER {
+
+    // The first turn is short, because the walk waits for it.
+    if kind == Partition && (1..=SMALL_CLUSTER).contains(&script.turn) {
         script.outlast_timeouts(ISOLATION);
     }
 }

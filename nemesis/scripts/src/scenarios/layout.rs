@@ -17,6 +17,8 @@ pub struct Layout {
     /// Whether the harness sees single operations, and not only the results of a test suite.
     pub has_workload: bool,
     pub has_jobs: bool,
+    /// Whether the workload has keys to contend for, and the user has left its load open.
+    pub can_contend: bool,
     /// Whether faults can hit single packets.
     pub has_switch: bool,
     /// Whether a write takes longer than a kill does.
@@ -127,13 +129,6 @@ impl Layout {
             return Err(Obstacle::Needs("replicas"));
         }
         Ok(clusters)
-    }
-
-    pub(super) fn require_workload(&self) -> Result<(), Obstacle> {
-        if self.has_workload {
-            return Ok(());
-        }
-        Err(Obstacle::WORKLOAD)
     }
 
     /// Passes on the attempts of a scenario, or explains why it has none without this kind of fault.

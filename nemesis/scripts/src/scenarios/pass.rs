@@ -5,10 +5,7 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use tribunal_nemesis::schedule::stream;
 
-use super::{Attempt, Essential, Layout, Rank, SCRIPTED, Scenario, third_fault};
-
-/// The size of the sample of crossings in one pass.
-const CROSSINGS: usize = 3;
+use super::{Attempt, Essential, Layout, Rank, SCRIPTED, Scenario};
 
 /// Turns of an attempt that follow each other.
 #[derive(Clone, Debug)]
@@ -27,9 +24,6 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
         // If there is time for only one turn, the service with the clients gets it.
         let mut attempts = (scenario.attempts)(layout).unwrap_or_default();
         attempts.sort_by_key(|it| !layout.services[it.service].has_clients);
-        if scenario.name == third_fault::SCENARIO.name {
-            attempts.extend(sample_crossings(layout, seed, pass));
-        }
 
         for attempt in attempts {
             let mut planned = PlannedAttempt {
@@ -58,17 +52,6 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
     all
 }
 
-/// Each pass goes on where the last one has stopped.
-fn sample_crossings(layout: &Layout, seed: u64, pass: u64) -> impl Iterator<Item = Attempt> {
-    let all = third_fault::crossings(layout, seed);
-    let sample = all.skip(pass as usize * CROSSINGS).take(CROSSINGS);
-    sample.map(|attempt| Attempt {
-        rank: Rank::Repeat,
-        turns: 1,
-        ..attempt
-    })
-}
-
 impl PlannedAttempt {
     /// `None` if that turn stays with the others.
     fn rank_of_first_turn(&self, earlier: &[PlannedAttempt]) -> Option<Rank> {
@@ -83,7 +66,7 @@ impl PlannedAttempt {
         } else {
             (same.next().is_none(), Rank::First)
         };
-        if is_first && self.attempt.rank < Rank::Spare {
+        if is_first && (Rank::Basic..Rank::Spare).contains(&self.attempt.rank) {
             return Some(rank);
         }
         None

@@ -1,8 +1,8 @@
 //! Fits a script to a contract. Where that forbids a kill, a pause or a cut takes its place: most scripts only
 //! need the node to be away.
 //!
-//! Every script is written for a system that survives all faults. This one rule fits it to the contract, and
-//! `third_fault` adds one more fault, so no scenario needs a variant for either.
+//! Every script is written for a system that survives all faults. This one rule fits it to the contract, so no
+//! scenario needs a variant for that.
 
 use std::time::Duration;
 
@@ -21,19 +21,14 @@ const SUBSTITUTES: [FaultKind; 4] = [PowerLoss, Kill, Pause, Partition];
 /// Longer than any script.
 const WHOLE_ROUND: Duration = Duration::from_secs(3600);
 
-/// The steps with allowed faults; `None` if there are no such. The fault at `preferred` is replaced last.
-pub(super) fn fit_to_contract(
-    mut steps: Vec<Step>,
-    layout: &Layout,
-    preferred: Option<usize>,
-) -> Option<Vec<Step>> {
+/// The steps with allowed faults; `None` if there are no such.
+pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<Vec<Step>> {
     loop {
-        let mut forbidden = find_forbidden(&steps, layout, preferred)?;
+        let forbidden = find_forbidden(&steps, layout)?;
         if forbidden.is_empty() {
             return Some(steps);
         }
 
-        forbidden.sort_by_key(|position| Some(*position) != preferred);
         let (position, kind) = forbidden
             .into_iter()
             .rev()
@@ -44,7 +39,7 @@ pub(super) fn fit_to_contract(
 
 /// The positions of the faults that the run lacks, that go beyond the contract, or whose nodes would not
 /// come back for the rest of the script. `None` for a wrong script.
-fn find_forbidden(steps: &[Step], layout: &Layout, preferred: Option<usize>) -> Option<Vec<usize>> {
+fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
     let script = Script::generated("", steps.to_vec());
     let outline = Outline::of(&script, layout.node_count() as Node).ok()?;
 
@@ -65,10 +60,7 @@ fn find_forbidden(steps: &[Step], layout: &Layout, preferred: Option<usize>) -> 
         forbidden.extend(indices.into_iter().map(|index| positions[index]));
 
         for (position, fault) in positions.into_iter().zip(&faults) {
-            if service.may_need_others_after(fault.fault)
-                && Some(position) != preferred
-                && is_healed_later(steps, position)
-            {
+            if service.may_need_others_after(fault.fault) && is_healed_later(steps, position) {
                 forbidden.push(position);
             }
         }

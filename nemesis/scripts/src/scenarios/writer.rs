@@ -20,9 +20,6 @@ pub(super) const MORE_WRITES: &str = "25 writes --within 1s --optional";
 /// Clients hurry while a fault waits for a call. After so many calls, several requests are under way.
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
 
-/// A restart, and then a few requests.
-pub(super) const RESTART_TIME: Duration = Duration::from_millis(1500);
-
 /// The times of the scenarios fit such a system. They shrink for one that is known to be quicker.
 const USUAL_ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 
@@ -62,25 +59,13 @@ impl<'a> ScriptWriter<'a> {
     /// Lets the attempt write its steps, and fits them to the contract. There are none if they cannot fit.
     pub fn write(mut self) -> Vec<Step> {
         (self.attempt.script)(&mut self);
-        self.finish().unwrap_or_default()
-    }
 
-    fn finish(mut self) -> Option<Vec<Step>> {
-        let mut third_fault = None;
-        if let Some(crossing) = self.attempt.crossing {
-            third_fault = Some(self.cross(crossing)?);
-        }
-
-        // A scenario checks its other kinds of fault itself.
+        // A scenario checks its other kinds of fault itself, and those that it can skip.
         let mut faults = self.steps.iter().filter_map(Step::fault);
-        if third_fault.is_some() || faults.any(|it| it.kind().ends_processes()) {
-            self.steps = fit_to_contract(self.steps, self.layout, third_fault)?;
+        if faults.any(|it| it.kind().ends_processes() && !it.may_be_skipped()) {
+            return fit_to_contract(self.steps, self.layout).unwrap_or_default();
         }
-
-        if let Some((crossing, position)) = self.attempt.crossing.zip(third_fault) {
-            self.end_after_lasting_restart(crossing, position)?;
-        }
-        Some(self.steps)
+        self.steps
     }
 
     pub(super) fn add(&mut self, text: &str) {

@@ -29,6 +29,13 @@ const STRETCH_MAX: u32 = 3;
 #[derive(Default)]
 pub struct GeneratedScripts {
     agenda: VecDeque<AgendaItem>,
+    /// The walks of the current pass. The one at the front comes next, or has the current round.
+    walks: VecDeque<AttemptTurns>,
+    is_walking: bool,
+    /// The time at which the current round began, and that of all earlier ones: of walks, and of the rest.
+    round_began: Option<Instant>,
+    time_walked: Duration,
+    time_of_others: Duration,
     /// The attempts whose clock nobody reads, or whose edge nobody uses.
     unused: Vec<Attempt>,
 }
@@ -64,9 +71,15 @@ impl GeneratedScripts {
     pub fn of_load(stage: &LiveStage<'_>) -> GeneratedScripts {
         let mut scripts = GeneratedScripts::default();
         scripts.add_pass(stage, 0);
+        stage
+            .load
+            .run()
+            .progress
+            .print_line(&stage.budget.describe_end());
 
         // Kinds that no script has must not depend on the time that is left.
-        if stage.load.plan.faults.has_unscripted_kinds() {
+        let faults = &stage.load.plan.faults;
+        if faults.has_unscripted_kinds() && !faults.is_only_walk {
             scripts
                 .agenda
                 .retain(|it| !matches!(it, AgendaItem::Draw(_)));
@@ -82,13 +95,12 @@ impl GeneratedScripts {
     }
 
     fn add_pass(&mut self, stage: &LiveStage<'_>, pass: u64) {
+        self.walks = plan_turns(stage, pass, &[Rank::Walk]).collect();
         self.add_attempts(stage, pass, &[Rank::Essential, Rank::First]);
-        self.agenda.push_back(AgendaItem::Draw(pass));
-        self.add_attempts(
-            stage,
-            pass,
-            &[Rank::Basic, Rank::Further, Rank::Repeat, Rank::Spare],
-        );
+        if !stage.load.plan.faults.is_only_walk {
+            self.agenda.push_back(AgendaItem::Draw(pass));
+        }
+        self.add_attempts(stage, pass, &[Rank::Basic, Rank::Further, Rank::Spare]);
 
         let first_fault = stage.journal.len();
         self.agenda
@@ -96,23 +108,47 @@ impl GeneratedScripts {
     }
 
     fn add_attempts(&mut self, stage: &LiveStage<'_>, pass: u64, ranks: &[Rank]) {
-        let all = plan_pass(&stage.layout, stage.load.plan.seed, pass).into_iter();
-        for planned in all.filter(|it| ranks.contains(&it.attempt.rank)) {
-            let turns = AttemptTurns {
-                rank: if pass == 0 {
-                    planned.attempt.rank
-                } else {
-                    Rank::Spare
-                },
-                turn: planned.first_turn,
-                is_over: false,
-                time_played: Duration::ZERO,
-                time_taken: Duration::ZERO,
-                turn_began: None,
-                timeouts_before: 0,
-                planned,
-            };
-            self.agenda.push_back(AgendaItem::Attempt(Box::new(turns)));
+        let all = plan_turns(stage, pass, ranks).map(Box::new);
+        self.agenda.extend(all.map(AgendaItem::Attempt));
+    }
+
+    /// The walks get as much time as all other rounds together, and the rest of theirs at the end of a pass.
+    fn is_walk_due(&self) -> bool {
+        let is_behind = self.time_walked <= self.time_of_others;
+        match self.agenda.front() {
+            _ if self.walks.is_empty() => false,
+            Some(AgendaItem::EndOfPass { .. }) => true,
+            // A walk needs the time of a failover, and random faults have times of their own.
+            Some(AgendaItem::Attempt(turns)) => {
+                is_behind && turns.planned.attempt.rank != Rank::Essential
+            }
+            Some(AgendaItem::Draw(_)) => is_behind,
+            Some(AgendaItem::Random { .. }) | None => false,
+        }
+    }
+
+    /// The attempt of the current round.
+    fn current(&mut self) -> Option<&mut AttemptTurns> {
+        match self.agenda.front_mut() {
+            _ if self.is_walking => self.walks.front_mut(),
+            Some(AgendaItem::Attempt(turns)) => Some(turns),
+            _ => None,
+        }
+    }
+
+    /// Adds the time of the last round, which has been checked by now.
+    fn close_round(&mut self, stage: &mut LiveStage<'_>) {
+        if let Some(turns) = self.current() {
+            turns.close_turn(stage);
+        }
+
+        let time = self.round_began.replace(Instant::now());
+        let time = time.map_or(Duration::ZERO, |began| began.elapsed());
+        if self.is_walking {
+            self.time_walked += time;
+            self.walks.rotate_left(1);
+        } else {
+            self.time_of_others += time;
         }
     }
 
@@ -168,7 +204,17 @@ impl GeneratedScripts {
 
 impl Supply<LiveStage<'_>> for GeneratedScripts {
     async fn next_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
+        self.close_round(stage);
         loop {
+            self.is_walking = self.is_walk_due();
+            if self.is_walking {
+                match self.walks[0].write_round(stage).await {
+                    Some(round) => return Some(round),
+                    None => self.walks.pop_front(),
+                };
+                continue;
+            }
+
             let round = match self.agenda.front_mut()? {
                 AgendaItem::Attempt(turns) if !turns.is_among(&self.unused) => {
                     turns.write_round(stage).await
@@ -184,17 +230,18 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
     }
 
     fn note_result(&mut self, stage: &mut LiveStage<'_>, result: RoundResult) {
-        let Some(AgendaItem::Attempt(turns)) = self.agenda.front_mut() else {
+        let Some(turns) = self.current() else {
             return;
         };
         let result = result.map_err(|it| it.miss);
 
-        let attempt = &turns.planned.attempt;
+        let attempt = turns.planned.attempt.clone();
         let may_be_unused = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
-        if may_be_unused && matches!(result, Err(Miss::NotApplicable(_))) {
-            self.unused.push(attempt.clone());
-        }
+        let is_unused = may_be_unused && matches!(result, Err(Miss::NotApplicable(_)));
         turns.end_turn(stage, result);
+        if is_unused {
+            self.unused.push(attempt);
+        }
     }
 
     fn has_more_faults(&self, _: &LiveStage<'_>) -> bool {
@@ -202,13 +249,46 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
     }
 }
 
+fn plan_turns(
+    stage: &LiveStage<'_>,
+    pass: u64,
+    ranks: &[Rank],
+) -> impl Iterator<Item = AttemptTurns> {
+    let mut all = plan_pass(&stage.layout, stage.load.plan.seed, pass);
+    all.retain(|it| ranks.contains(&it.attempt.rank));
+    if stage.load.plan.faults.is_only_walk {
+        // The first failover shows how long the walk must wait for one.
+        all.retain(|it| match it.attempt.rank {
+            Rank::Essential => pass == 0,
+            rank => rank == Rank::Walk,
+        });
+    }
+
+    all.into_iter().map(move |planned| AttemptTurns {
+        rank: if pass == 0 {
+            planned.attempt.rank
+        } else {
+            Rank::Spare
+        },
+        turn: planned.first_turn,
+        is_over: false,
+        time_played: Duration::ZERO,
+        time_taken: Duration::ZERO,
+        turn_began: None,
+        timeouts_before: 0,
+        planned,
+    })
+}
+
 impl AttemptTurns {
-    async fn write_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
+    fn close_turn(&mut self, stage: &mut LiveStage<'_>) {
         if let Some(began) = self.turn_began.take() {
             stage.budget.add_turn(began.elapsed());
             self.time_taken += began.elapsed();
         }
+    }
 
+    async fn write_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
         while self.needs_turn(stage) {
             let began = Instant::now();
             if !stage
@@ -217,6 +297,10 @@ impl AttemptTurns {
             {
                 self.end_turn(stage, Err(Miss::NoTime));
                 break;
+            }
+
+            if let Some(line) = stage.budget.describe_overtime(self.planned.scenario.name) {
+                stage.load.run().progress.print_line(&line);
             }
 
             let PlannedAttempt {
@@ -242,6 +326,11 @@ impl AttemptTurns {
                 label: label.clone(),
                 turn: self.turn,
                 timing: Timing::AfterCalm,
+                // Every wait of a walk is optional, so none of them ends it.
+                deadline: stage
+                    .budget
+                    .deadline()
+                    .filter(|_| attempt.rank == Rank::Walk),
             });
         }
         None
@@ -277,7 +366,7 @@ impl AttemptTurns {
         };
 
         // Nobody was promised a spare attempt, or one more repetition.
-        let is_extra = is_repetition || matches!(self.rank, Rank::Repeat | Rank::Spare);
+        let is_extra = is_repetition || self.rank == Rank::Spare;
         if result.is_ok() || !is_extra {
             let has_timeout = stage.load.run().meter().timeouts > self.timeouts_before;
             stage.count_turn(&self.planned, result, has_timeout);
@@ -304,6 +393,7 @@ impl LiveStage<'_> {
                         .tally
                         .is_open(planned.scenario.name, planned.attempt.service)
             }
+            Rank::Walk if turn == 0 => return Rank::First,
             Rank::Closing => turn == 0 && self.load.plan.time.can_grow,
             _ => false,
         };
@@ -320,6 +410,8 @@ impl LiveStage<'_> {
         let service = &self.layout.services[attempt.service];
         let last_fault = self.handles.keys().last().and_then(|id| self.report(*id));
         let has_effect = last_fault.is_some_and(|it| it.effective);
+        let mut faults = self.handles.keys().filter_map(|id| self.report(*id));
+        let result = result.and(require_effect(faults.any(|it| it.effective)));
         let turns = self.tally.at(&planned.scenario, attempt.service);
         let seen = std::mem::take(&mut self.seen);
 

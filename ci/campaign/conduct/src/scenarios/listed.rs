@@ -120,6 +120,7 @@ impl<S> Supply<S> for ListedScripts<'_> {
             label: format!("scripts/{}", self.index),
             turn,
             timing: Timing::AfterCalm,
+            deadline: None,
         })
     }
 

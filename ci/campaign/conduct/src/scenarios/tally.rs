@@ -180,10 +180,17 @@ impl ScenarioTally {
                 (Err(obstacle), _) => self.rule_out(scenario.name, obstacle),
                 (Ok(_), Some(OnlyRandom::ShortTime)) => self.add(scenario.name, Err(Miss::NoTime)),
                 (Ok(_), Some(why)) => self.rule_out(scenario.name, why),
+                (Ok(_), None)
+                    if plan.faults.is_only_walk && !self.0.contains_key(scenario.name) =>
+                {
+                    self.rule_out(scenario.name, OnlyRandom::Soak)
+                }
                 (Ok(_), None) => {}
             }
         }
-        if !plan.faults.has_scripts() {
+        if plan.faults.is_only_walk {
+            self.rule_out(RANDOM, OnlyRandom::Soak);
+        } else if !plan.faults.has_scripts() {
             self.add(
                 RANDOM,
                 require_effect(course.faults.iter().any(|it| it.effective)),
@@ -299,8 +306,8 @@ mod tests {
         );
         assert_eq!(
             describe_unreached(&reports).unwrap(),
-            "not reached: failover (nobody took over), stale-node, deposed-leader, stall, third-fault, \
-             restart-all, random, minority-down (the run ended early)"
+            "not reached: failover (nobody took over), walk, stall, restart-all, \
+             random, minority-down (the run ended early)"
         );
     }
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tribunal_plan::Plan;
 use tribunal_scripts::scenarios::Rank;
+use tribunal_terminal::units::HumanTime;
 
 /// Without `--time`, the first pass may last so long. Only the turns that every run must have come later.
-const FIRST_PASS_MAX: Duration = Duration::from_secs(110);
+const FIRST_PASS_MAX: Duration = Duration::from_secs(100);
 
 /// The random faults of one round take a tenth of the load, within these limits.
 const RANDOM_MIN: Duration = Duration::from_secs(3);
@@ -63,6 +64,28 @@ impl TimeBudget {
         self.end_of_waits().saturating_sub(self.began.elapsed())
     }
 
+    /// The same as a time. `None` for a turn that every run must have.
+    pub fn deadline(&self) -> Option<Instant> {
+        Instant::now().checked_add(self.time_for_waits())
+    }
+
+    pub fn describe_end(&self) -> String {
+        let bound = if self.can_grow { "at most " } else { "" };
+        let limit = HumanTime(self.limit);
+        format!("scenarios for {bound}{limit}, then the last checks")
+    }
+
+    /// Explains a turn that begins after the time that the run has announced.
+    pub fn describe_overtime(&self, scenario: &str) -> Option<String> {
+        if !self.is_guaranteed(self.rank) || self.began.elapsed() < self.limit {
+            return None;
+        }
+        let time = HumanTime(self.mean_turn());
+        Some(format!(
+            "over time: {scenario} needs its first round, about {time} more"
+        ))
+    }
+
     /// Whether the time of the usual turns has been over for so long.
     pub fn is_overdue_by(&self, overtime: Duration) -> bool {
         self.began.elapsed().saturating_sub(overtime) >= self.end_of_waits()
@@ -110,7 +133,7 @@ impl TimeBudget {
         let reserve = self.reserve();
         let until = match rank {
             _ if self.is_guaranteed(rank) => Duration::MAX,
-            Rank::Essential | Rank::First | Rank::Basic | Rank::Further | Rank::Repeat => {
+            Rank::Essential | Rank::First | Rank::Walk | Rank::Basic | Rank::Further => {
                 self.limit - reserve
             }
             Rank::Spare => self.length.saturating_sub(reserve),
@@ -142,10 +165,28 @@ mod tests {
     async fn only_a_default_load_grows_for_its_first_round() {
         assert_eq!(has_time(None, 17).await, [true, true, true]);
         assert_eq!(has_time(None, 60).await, [false, true, true]);
-        assert_eq!(has_time(None, 118).await, [false, false, false]);
+        assert_eq!(has_time(None, 108).await, [false, false, false]);
         assert_eq!(has_time(Some("20s"), 19).await, [false, false, true]);
         assert_eq!(has_time(Some("20s"), 25).await, [false, false, true]);
         assert_eq!(has_time(Some("20s"), 28).await, [false, false, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_turn_beyond_the_announced_time_is_explained_or_has_no_time() {
+        let plan = resolved(json!({ "system": "raft" })).unwrap();
+        let mut budget = TimeBudget::new(&plan, Instant::now());
+        budget.add_turn(Duration::from_secs(9));
+        assert!(budget.describe_end().contains("at most 100.0 s"));
+
+        budget.begin_turn(Rank::First);
+        assert_eq!(budget.describe_overtime("stall"), None);
+        budget.begin_turn(Rank::Walk);
+        assert!(budget.deadline().unwrap() <= Instant::now() + FIRST_PASS_MAX);
+
+        sleep(FIRST_PASS_MAX).await;
+        assert!(!budget.begin_turn(Rank::Walk) && budget.begin_turn(Rank::First));
+        assert_eq!(budget.deadline(), None);
+        assert!(budget.describe_overtime("stall").unwrap().contains("9.0 s"));
     }
 
     #[tokio::test(start_paused = true)]

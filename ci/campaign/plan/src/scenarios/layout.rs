@@ -7,13 +7,19 @@ use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::schedule::{Budget, Targets};
 use tribunal_nemesis::{LogPattern, Node, ServiceEdge};
 use tribunal_runtime::claims;
-use tribunal_scripts::scenarios::{EdgeLayout, Layout, ServiceLayout};
+use tribunal_scripts::scenarios::{EdgeLayout, Layout, SCRIPTED, ServiceLayout, WALK};
 
 use crate::Plan;
 use crate::system::SystemPlan;
 use crate::types::NetKind;
 
 impl Plan {
+    pub fn can_walk(&self) -> bool {
+        let layout = self.layout();
+        let mut scenarios = SCRIPTED.iter();
+        scenarios.any(|it| it.name == WALK && (it.attempts)(&layout).is_ok())
+    }
+
     pub fn layout(&self) -> Layout {
         let observed = self.observed_edges();
         let all = self.system.services_alone();
@@ -28,6 +34,7 @@ impl Plan {
             kinds: self.faults.kinds.0.clone(),
             has_workload: !self.load.workload.has_only_tests(),
             has_jobs: self.load.workload.has_jobs(),
+            can_contend: self.faults.has_bursts && self.has_contests(),
             has_slow_disks: self.system.disk_delay.is_some_and(|it| !it.0.is_zero()),
             // A setting may be a longer timer, such as a lease.
             election_timeout: match self.system.election_timeout {

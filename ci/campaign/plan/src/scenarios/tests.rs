@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tribunal_adapter::node_names::with_names;
 use tribunal_nemesis::schedule::{Schedule, TriggerEvent, stream};
 use tribunal_nemesis::{DiskCall, DiskError, FaultKind, FileAction};
+use tribunal_scripts::names::NodeChoice;
 use tribunal_scripts::outline::{Outline, WrongStep};
 use tribunal_scripts::scenarios::*;
 use tribunal_scripts::{Playlist, Script, Step};
@@ -61,7 +62,7 @@ fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
             call(FileAction::Write, "log"),
             call(FileAction::Sync, "log"),
         ],
-        rng: stream(1, "test"),
+        rng: stream(turn as u64 + 1, "test"),
     };
     writer.write()
 }
@@ -114,26 +115,17 @@ fn a_scenario_that_is_not_tried_says_what_it_needs() {
     let limited = format!("{NODE}contract.stands = {{ kill = 'one', partition = 'one' }}");
     for (lines, fields, expected) in [
         (NODE, json!({ "nodes": 1 }), "failover: needs a cluster"),
+        (NODE, json!({ "nodes": 1 }), "walk: needs more --nodes"),
         (
             NODE,
-            json!({ "nodes": 2 }),
-            "stale-node: needs more --nodes",
+            json!({ "faults": "clock" }),
+            "walk: --faults partition",
         ),
         (NODE, json!({ "faults": "kill" }), "stall: --faults pause"),
-        (
-            NODE,
-            json!({ "test": ["true"] }),
-            "stale-node: needs a --workload",
-        ),
         (
             &limited,
             json!({}),
             "restart-all: needs a contract that allows it",
-        ),
-        (
-            &limited,
-            json!({}),
-            "deposed-leader: needs a contract that allows it",
         ),
     ] {
         let found = obstacles(&plan_of(lines, fields));
@@ -355,132 +347,136 @@ fn a_limit_by_itself_counts_only_the_nodes_that_lose_their_memory() {
 const LED_NODE: &str = "node = { command = ['true'], ports = [7000], leader.tcp = 7000 }
     contract.serves-without = 'minority'";
 
-/// The faults and heals of each attempt of a scenario.
-fn actions_of(plan: &Plan, scenario: &str) -> Vec<String> {
+/// The steps of many rounds of each walk. They are checked as if they were read from the run's file.
+fn walks_of(plan: &Plan) -> Vec<Vec<Step>> {
     let layout = plan.layout();
-    let scenario = SCRIPTED.iter().find(|it| it.name == scenario).unwrap();
+    let mut attempts = plan_pass(&layout, 1, 0);
+    attempts.retain(|it| it.scenario.name == WALK);
+    assert!(!attempts.is_empty());
 
-    let mut scripts = Vec::new();
-    for attempt in (scenario.attempts)(&layout).unwrap() {
-        let steps = steps_of(&layout, &attempt, 0);
-        plan.check_steps(&steps).unwrap();
-        let actions = steps.iter().filter(|it| it.is_action());
-        scripts.push(Vec::from_iter(actions.map(Step::to_string)).join("; "));
-    }
-    scripts
-}
-
-#[test]
-fn the_nodes_that_are_left_alone_restart_at_a_handover_as_far_as_the_contract_allows() {
-    for (stands, expected) in [
-        (
-            "",
-            "kill bystanders; kill new; heal old; heal kill bystanders",
-        ),
-        (
-            "kill.by-itself = 'one'",
-            "kill bystanders; pause new; heal old; heal kill bystanders",
-        ),
-        (
-            "kill = 'one'",
-            "pause bystanders; pause new; heal old; heal pause bystanders",
-        ),
-        (
-            "kill = 'none', pause = 'none'",
-            "partition bystanders --cut reset; partition new --cut reset; heal old; heal partition bystanders",
-        ),
-    ] {
-        let plan = plan_of(
-            &format!("{LED_NODE}\ncontract.stands = {{ {stands} }}"),
-            json!({}),
-        );
-        let scripts = actions_of(&plan, "third-fault");
-        let expected = format!("partition old --cut reset; {expected}");
-        assert!(scripts.contains(&expected), "{stands}: {scripts:#?}");
-    }
-}
-
-#[test]
-fn no_cut_stands_in_for_a_pause_if_it_takes_too_many_nodes_of_a_service() {
-    let services = "
-        client.services = ['app']
-        service.app = { command = ['true'], ports = [7000], nodes = 3, contract.stands.partition = 'one' }
-        service.db = { command = ['true'], ports = [7000] }";
-    let plan = plan_of(services, json!({ "faults": "partition,clock" }));
-    let layout = plan.layout();
-
-    let mut count = 0;
+    let mut rounds = Vec::new();
     with_names(plan.system.names(), || {
-        for script in crossed_scripts(&layout, 1) {
-            plan.check_script(&script).unwrap();
-            count += 1;
+        for planned in &attempts {
+            for steps in (0..24).map(|turn| steps_of(&layout, &planned.attempt, turn)) {
+                let refusal = plan.check_steps(&steps).err();
+                assert!(refusal.is_none(), "{refusal:?} in {}", text_of(&steps));
+                rounds.push(steps);
+            }
         }
     });
-    assert!(count > 0);
+    rounds
 }
 
-#[test]
-fn a_handover_is_reversed_between_the_writes_of_the_node_that_returns_if_all_may_crash() {
-    let reversals = |stands: &str| {
-        let manifest = format!("{LED_NODE}\ncontract.stands = {{ power-loss = 'all', {stands} }}");
-        let faults = json!({ "faults": "kill,pause,partition,power-loss" });
-        let mut scripts = actions_of(&plan_of(&manifest, faults), "third-fault");
-        scripts.retain(|it| it.contains("--after write"));
-        scripts
-    };
+fn text_of(steps: &[Step]) -> String {
+    Vec::from_iter(steps.iter().map(Step::to_string)).join("; ")
+}
 
-    let scripts = reversals("");
-    assert_eq!(scripts.len(), 3, "{scripts:#?}");
-    for (script, write) in scripts.iter().zip(2..) {
-        let crash = format!("kill old; heal stale; kill stale --after write:{write} ");
-        assert!(script.contains(&crash), "{script}");
-        assert!(
-            script.ends_with("kill bystanders; heal old; heal stale"),
-            "{script}"
-        );
+/// For each wait of these rounds, the kinds of the faults that are in place.
+fn faults_at_waits(rounds: &[Vec<Step>]) -> Vec<Vec<FaultKind>> {
+    let mut all = Vec::new();
+    for steps in rounds {
+        let mut held = Vec::new();
+        for step in steps {
+            match step {
+                Step::Fault(fault) => held.push(fault),
+                Step::Heal(filter) => held.retain(|it| !filter.selects(it)),
+                Step::Await(_) | Step::Sleep(_) => {
+                    all.push(held.iter().map(|it| it.kind()).collect())
+                }
+                _ => {}
+            }
+        }
     }
-    assert!(reversals("kill = 'minority'").is_empty());
+    all
 }
 
 #[test]
-fn an_election_is_steered_with_pauses_where_kills_are_forbidden() {
+fn a_walk_keeps_to_every_contract_and_never_needs_a_wait() {
+    let contracts = [
+        "",
+        "kill = 'one'",
+        "kill.by-itself = 'one', power-loss.by-itself = 'minority'",
+        "partition = 'one', pause = 'minority', power-loss = 'all'",
+        "partition.by-itself = 'minority', kill = 'none'",
+        "partition = 'none', pause = 'none'",
+    ];
+    let mut plans = vec![plan_of(SERVICES, json!({})), planned("patroni", 1)];
+    for (stands, nodes) in contracts.into_iter().zip([5, 3, 5, 4, 5, 2]) {
+        for node in [NODE, LED_NODE] {
+            let lines = format!("{node}\ncontract.stands = {{ {stands} }}");
+            plans.push(plan_of(&lines, json!({ "nodes": nodes })));
+        }
+    }
+
+    for steps in plans.iter().flat_map(walks_of) {
+        assert!(steps.iter().any(Step::is_action));
+        for step in &steps {
+            let can_stall = match step {
+                Step::Await(wait) => !wait.is_optional || wait.within.is_none(),
+                Step::Name(naming) => naming.choice == NodeChoice::Leader && !naming.or_any,
+                Step::Fault(fault) if fault.kind() == FaultKind::HELD_LINKS => false,
+                Step::Fault(fault) => fault.within.is_none() || !fault.is_held(),
+                _ => false,
+            };
+            assert!(!can_stall, "{step} in {}", text_of(&steps));
+        }
+    }
+}
+
+#[test]
+fn a_walk_has_no_heal_between_its_cuts_and_restarts_the_node_that_both_spare() {
+    let mut rounds = walks_of(&plan_of(LED_NODE, json!({})));
+    rounds.retain(|steps| text_of(steps).contains("cut1"));
+    for kinds in faults_at_waits(&rounds) {
+        let is_absence =
+            |kind: &&FaultKind| matches!(kind, FaultKind::Partition | FaultKind::Pause);
+        assert_eq!(kinds.iter().filter(is_absence).count(), 1, "{kinds:?}");
+    }
+
+    let text = text_of(&rounds.concat());
+    assert!(
+        text.contains("pivot3 = any except cut2,cut3; kill pivot3"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_restart_takes_the_place_of_a_cut_if_the_contract_has_no_room_for_both() {
     let plan = plan_of(
         &format!("{LED_NODE}\ncontract.stands.kill = 'one'"),
         json!({}),
     );
-    let scripts = actions_of(&plan, "deposed-leader");
+    let text = text_of(&walks_of(&plan).concat());
     assert!(
-        scripts
-            .iter()
-            .any(|it| it.contains("pause new; pause voters")),
-        "{scripts:#?}"
-    );
-    assert!(
-        scripts.iter().all(|it| !it.contains("kill")),
-        "{scripts:#?}"
+        text.contains("kill cut") && !text.contains("pivot"),
+        "{text}"
     );
 }
 
 #[test]
-fn every_crossing_keeps_to_the_contract_and_the_seed_orders_them() {
-    let by_itself = format!("{LED_NODE}\ncontract.stands.kill.by-itself = 'minority'");
-    for plan in [
-        plan_of(&by_itself, json!({ "nodes": 5 })),
-        plan_of(SERVICES, json!({})),
+fn a_walk_holds_links_and_contends_only_where_the_user_and_the_system_allow_it() {
+    let delays_harm = format!("{NODE}contract.stands.packet = 'none'");
+    for (lines, fields, expected) in [
+        (NODE, json!({}), (true, true)),
+        (SERVICES, json!({}), (true, true)),
+        (&delays_harm, json!({}), (false, true)),
+        (NODE, json!({ "faults": "kill,partition" }), (false, true)),
+        (NODE, json!({ "rate": 50 }), (true, false)),
+        (NODE, json!({ "test": ["true"] }), (true, false)),
     ] {
-        let layout = plan.layout();
-        with_names(plan.system.names(), || {
-            let first = |seed| crossed_scripts(&layout, seed).take(3).collect::<Vec<_>>();
-            assert_eq!(first(1), first(1));
-            assert_ne!(first(1), first(2));
-
-            for script in crossed_scripts(&layout, 1) {
-                let words = Vec::from_iter(script.steps.iter().map(Step::to_string));
-                let refusal = plan.check_script(&script).err().map(|it| it.why);
-                assert_eq!(refusal, None, "{words:?}");
-            }
-        });
+        let text = text_of(&walks_of(&plan_of(lines, fields.clone())).concat());
+        let found = (text.contains("held-links"), text.contains("contention"));
+        assert_eq!(found, expected, "{lines} {fields}");
     }
+}
+
+#[test]
+fn contention_is_refused_for_a_workload_without_such_keys() {
+    let steps = [generated_step("load contention 10ms")];
+    let plan = resolved(json!({ "system": "etcd", "workload": "watch" })).unwrap();
+    let why = plan.check_steps(&steps).unwrap_err().why;
+    assert!(why.contains("watch has no keys to contend for"), "{why}");
+    assert!(planned("etcd", 1).check_steps(&steps).is_ok());
 }
 
 #[test]
@@ -525,66 +521,12 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
         }
 
         turns[..2].sort_unstable();
-        turns[2..7].sort_unstable();
+        turns[2..4].sort_unstable();
         assert_eq!(
-            turns[..7].join(" "),
-            "crash failover connections deposed-leader stale-node stall third-fault"
+            turns[..5].join(" "),
+            "crash failover connections stall walk"
         );
-        assert_eq!(turns.iter().filter(|it| **it == "failover").count(), 12);
-    }
-}
-
-#[test]
-fn steered_elections_keep_their_evidence_and_repeat_after_the_other_variants() {
-    let lines = "node = { command = ['true'], ports = [7000], leader.tcp = 7000 }
-        contract.serves-without = 'minority'";
-    for nodes in [3, 5] {
-        let plan = plan_of(lines, json!({ "nodes": nodes }));
-        let layout = plan.layout();
-        let pass = plan_pass(&layout, 1, 0);
-        let last_variant = pass.iter().rposition(|it| it.attempt.rank == Rank::Further);
-
-        let mut are_late = Vec::new();
-        for (position, planned) in pass.iter().enumerate() {
-            let steps = steps_of(&layout, &planned.attempt, 0);
-            plan.check_steps(&steps).unwrap();
-
-            let text = Vec::from_iter(steps.iter().map(Step::to_string)).join("; ");
-            let is_steered = text.contains("kill voters") && text.contains("kill new")
-                || steps.contains(&Step::LoadOff);
-            if is_steered && planned.attempt.crossing.is_none() {
-                // A second one would overwrite the keys of the first.
-                assert!(text.matches("await failover").count() <= 1, "{text}");
-                are_late.push(Some(position) > last_variant);
-            }
-        }
-        assert_eq!(are_late, [[false; 4], [true; 4]].concat());
-    }
-}
-
-#[test]
-fn improvised_scripts_differ_by_seed_and_stay_within_the_contract() {
-    let limited = format!("{NODE}contract.stands = {{ kill = 'one', pause = 'minority' }}");
-    for plan in [
-        planned("raft", 1),
-        plan_of(&limited, json!({ "nodes": 5 })),
-        plan_of(NODE, json!({ "nodes": 1 })),
-        plan_of(SERVICES, json!({})),
-    ] {
-        let layout = plan.layout();
-        let write = |seed| improvise(&layout, stream(seed, "test")).unwrap().steps;
-        tribunal_adapter::node_names::with_names(plan.system.names(), || {
-            assert_eq!(write(1), write(1));
-            assert_ne!(write(1), write(2));
-            for steps in (0..50).map(write) {
-                let words = Vec::from_iter(steps.iter().map(Step::to_string));
-                assert_eq!(
-                    plan.check_steps(&steps).err().map(|it| it.why),
-                    None,
-                    "{words:?}"
-                );
-            }
-        });
+        assert_eq!(turns.iter().filter(|it| **it == "failover").count(), 13);
     }
 }
 

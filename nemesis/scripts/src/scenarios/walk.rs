@@ -1,0 +1,128 @@
+//! The walk: one node or minority after another is cut off, with no heal between them.
+//!
+//! ```text
+//!   n1   ████████████·····················████████████·······
+//!   n2   ···········███████████████·······restart············
+//!   n3   ···········restart·······█████████··················
+//!                  ^ 3 writes    ^ 1 write ^ 6 writes
+//! ```
+//!
+//! Every move replaces one majority by another, so whatever was decided depends on the nodes that both
+//! share (Lamport, "Paxos Made Simple", §2.2). These often restart just then. A few moves make figure 8 of
+//! the Raft paper, a stale candidate, or a deposed leader that returns, and nobody has to write those down.
+//!
+//! The walk finds bugs by the number of its tries, so it waits for no recovery and for no node. A move that
+//! the contract forbids gets another form, and a fault that has no room at its moment is skipped.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `gait` | the parameters that each round draws |
+//! | `walker` | the steps of the moves |
+//! | `choices`, `absence` | their nodes and faults, and the room that the contract has for these |
+
+mod absence;
+mod choices;
+mod gait;
+mod walker;
+
+use std::time::Duration;
+
+use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause, PowerLoss};
+
+use self::gait::Gait;
+use self::walker::Walker;
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
+
+pub const SCENARIO: Scenario = Scenario {
+    is_of_all_services: true,
+    ..Scenario::new("walk", attempts)
+};
+
+/// The ways to take a node away. Each stands in for the one before it.
+const ABSENCES: [FaultKind; 3] = [Partition, Pause, Kill];
+
+const RESTARTS: [FaultKind; 2] = [Kill, PowerLoss];
+
+/// Half of a default run. A built-in system makes as many moves in the second time.
+const TIME_AMONG_REPLICAS: Duration = Duration::from_secs(55);
+const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
+
+/// Without majorities, few orders of faults differ.
+const TIME_THROUGH_SYSTEM: Duration = Duration::from_secs(6);
+
+/// The nodes among which a round moves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Ground {
+    /// Those of one service, where a majority can go on without the others.
+    Replicas,
+    /// Single nodes of all services.
+    WholeSystem,
+}
+
+fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
+    if layout.node_count() == 1 {
+        return Err(Obstacle::Needs("more --nodes"));
+    }
+
+    let mut attempts = Vec::new();
+    let mut whole_system = None;
+    for (position, service) in layout.services.iter().enumerate() {
+        let Some(kind) = service.first_allowed(&ABSENCES, 1) else {
+            continue;
+        };
+        let attempt = |script| Attempt::new(Rank::Walk, position, kind, script);
+
+        if has_replicas(service) {
+            let time = match layout.election_timeout {
+                Some(_) => TIME_WITH_SHORT_TIMERS,
+                None => TIME_AMONG_REPLICAS,
+            };
+            attempts.push(attempt(among_replicas).repeated_for(time));
+        }
+        if !has_replicas(service) || layout.is_composed() {
+            whole_system.get_or_insert(attempt(through_system).repeated_for(TIME_THROUGH_SYSTEM));
+        }
+    }
+    attempts.extend(whole_system);
+    layout.require_any(attempts, Partition)
+}
+
+fn has_replicas(service: &ServiceLayout) -> bool {
+    service.is_cluster && !service.is_unreplicated
+}
+
+fn among_replicas(script: &mut ScriptWriter<'_>) {
+    Ground::Replicas.walk(script);
+}
+
+fn through_system(script: &mut ScriptWriter<'_>) {
+    Ground::WholeSystem.walk(script);
+}
+
+impl Ground {
+    fn walk(self, script: &mut ScriptWriter<'_>) {
+        let walker = Walker {
+            gait: Gait::draw(script, self),
+            script,
+            ground: self,
+            number: 0,
+        };
+        walker.write_round();
+    }
+
+    fn services<'a>(self, script: &ScriptWriter<'a>) -> &'a [ServiceLayout] {
+        match self {
+            Ground::Replicas => std::slice::from_ref(script.service()),
+            Ground::WholeSystem => &script.layout.services,
+        }
+    }
+
+    /// Those of them whose links may all be held.
+    fn held_services<'a>(
+        self,
+        script: &ScriptWriter<'a>,
+    ) -> impl Iterator<Item = &'a ServiceLayout> + use<'a> {
+        let services = self.services(script).iter();
+        services.filter(|it| it.allows_on_all(FaultKind::HELD_LINKS))
+    }
+}

@@ -1,0 +1,186 @@
+//! Chooses the nodes of a move and their faults, as far as the contract allows them.
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use tribunal_adapter::Extent;
+use tribunal_nemesis::FaultKind::{Partition, Pause};
+use tribunal_nemesis::schedule::Targets;
+use tribunal_nemesis::{Cut, FaultKind};
+
+use super::absence::{Absence, Group, count_away, has_room};
+use super::walker::Walker;
+use super::{ABSENCES, Ground, RESTARTS};
+use crate::scenarios::ServiceLayout;
+
+/// A cut of a follower changes little, and costs little.
+const LEADER_SHARE: f64 = 0.5;
+
+impl<'a> Walker<'a, '_> {
+    /// A service of the round that may get one of these faults: if possible, one with nodes that are not away.
+    pub fn draw_service(
+        &mut self,
+        kinds: &[FaultKind],
+        away: &[&Absence<'a>],
+    ) -> Option<&'a ServiceLayout> {
+        let mut services = Vec::from_iter(self.ground.services(self.script));
+        services.retain(|it| it.first_allowed(kinds, 1).is_some());
+        services.shuffle(&mut self.script.rng);
+        services
+            .into_iter()
+            .min_by_key(|it| count_away(it, away) >= it.nodes.len())
+    }
+
+    /// The way in which so many more nodes may restart.
+    pub fn draw_restart(
+        &mut self,
+        service: &'a ServiceLayout,
+        size: usize,
+        away: &[&Absence<'a>],
+    ) -> Option<FaultKind> {
+        let mut kinds = RESTARTS.to_vec();
+        kinds.retain(|kind| {
+            let restart = Absence::new(Group::of_size(service, size), *kind);
+            size > 0 && has_room(&[away, &[&restart]].concat())
+        });
+        kinds.choose(&mut self.script.rng).copied()
+    }
+
+    /// The fault that follows the `last` one.
+    pub fn choose_next(
+        &mut self,
+        service: &'a ServiceLayout,
+        last: Option<&Absence<'a>>,
+    ) -> Absence<'a> {
+        let usual = service.first_allowed(&ABSENCES, 1);
+        let mut kind = usual.expect("the service was drawn for that");
+        if service.allows(Pause, 1) && self.chance(self.gait.pause_share) {
+            kind = Pause;
+        }
+
+        // The largest minority leaves the fewest nodes that hide a mistake.
+        let mut size = 1;
+        if self.ground == Ground::Replicas {
+            let minority = Extent::Minority.of(service.nodes.len()).max(1);
+            size = minority.min(service.budget.of(kind));
+        }
+
+        let mut next = Absence::new(self.choose("cut", service, size, last.as_slice()), kind);
+        if kind == Partition {
+            self.choose_cut(&mut next, last);
+        }
+        next
+    }
+
+    fn choose_cut(&mut self, next: &mut Absence<'a>, last: Option<&Absence<'a>>) {
+        let resets = self.chance(self.gait.reset_share);
+        next.cut = Some(if resets { Cut::Reset } else { Cut::Hold });
+
+        let service = next.group.service;
+        let has_peers = self.ground == Ground::Replicas && service.nodes.len() > 2;
+        if !has_peers || !self.chance(self.gait.partial_share) {
+            return;
+        }
+
+        // A limit on the nodes that are away would count both ends of a single link.
+        let mut limited = service
+            .kinds
+            .iter()
+            .filter(|it| !service.allows_on_all(**it));
+        let can_cut_link = limited.all(|it| *it != Partition && service.by_themselves.contains(it));
+
+        if self.script.layout.has_switch && (!can_cut_link || self.chance(0.5)) {
+            next.cut = [Cut::Mute, Cut::Deaf].choose(&mut self.script.rng).copied();
+        } else if can_cut_link {
+            let away = [last.as_slice(), &[next]].concat();
+            next.peer = Some(self.choose_any("peer", service, 1, &away).word);
+        }
+    }
+
+    /// The restart of the nodes that stay through a handover, if the contract has room for it.
+    pub fn choose_pivots(
+        &mut self,
+        last: Option<&Absence<'a>>,
+        next: &Absence<'a>,
+    ) -> Option<Absence<'a>> {
+        let away = [last.as_slice(), &[next]].concat();
+        let service = self.draw_service(&RESTARTS, &away)?;
+
+        let mut size = service
+            .nodes
+            .len()
+            .saturating_sub(count_away(service, &away));
+        if self.ground == Ground::WholeSystem || last.is_none() {
+            size = size.min(1);
+        }
+        let kind = self.draw_restart(service, size, &away)?;
+        Some(Absence::new(
+            self.choose_any("pivot", service, size, &away),
+            kind,
+        ))
+    }
+
+    /// Names nodes that are not `away`. Roles are the same in a replay, where elections end differently.
+    pub fn choose(
+        &mut self,
+        name: &str,
+        service: &'a ServiceLayout,
+        size: usize,
+        away: &[&Absence<'a>],
+    ) -> Group<'a> {
+        if !self.has_roles() {
+            return self.choose_any(name, service, size, away);
+        }
+
+        let role = if self.chance(LEADER_SHARE) {
+            "leader or any"
+        } else {
+            "follower or any"
+        };
+        let mut except = words_of(away);
+        let mut word = self.name(name, role, &except);
+        if size > 1 {
+            except.push(&word);
+            let others = self.name("with", &format!("any {}", size - 1), &except);
+            word = format!("{word},{others}");
+        }
+        Group {
+            word,
+            ..Group::of_size(service, size)
+        }
+    }
+
+    /// The same whatever their roles.
+    fn choose_any(
+        &mut self,
+        name: &str,
+        service: &'a ServiceLayout,
+        size: usize,
+        away: &[&Absence<'a>],
+    ) -> Group<'a> {
+        let mut group = Group::of_size(service, size);
+        if self.has_roles() {
+            group.word = self.name(name, &format!("any {size}"), &words_of(away));
+            return group;
+        }
+
+        let mut nodes = service.nodes.clone();
+        nodes.shuffle(&mut self.script.rng);
+        nodes.sort_by_key(|node| away.iter().any(|it| it.group.nodes.contains(node)));
+        group.nodes = nodes[..size].to_vec();
+        group.nodes.sort_unstable();
+        group.word = Targets::Nodes(group.nodes.clone()).to_string();
+        group
+    }
+
+    fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
+        let name = format!("{name}{}", self.number);
+        self.script.name(&name, choice, except)
+    }
+
+    fn has_roles(&self) -> bool {
+        self.ground == Ground::Replicas && self.script.has_leader
+    }
+}
+
+fn words_of<'f>(faults: &[&'f Absence<'_>]) -> Vec<&'f str> {
+    faults.iter().map(|it| &*it.group.word).collect()
+}
