@@ -44,7 +44,7 @@ const ABSENCES: [FaultKind; 3] = [Partition, Pause, Kill];
 const RESTARTS: [FaultKind; 2] = [Kill, PowerLoss];
 
 /// Half of a default run. A built-in system makes as many moves in the second time.
-const TIME_AMONG_REPLICAS: Duration = Duration::from_secs(55);
+const TIME_AMONG_REPLICAS: Duration = Duration::from_secs(48);
 const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 
 /// Without majorities, few orders of faults differ.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   ┌─> crash, failover ── a turn of each other ── random faults ── the rest ─┬── everything restarts
+//!   │                   └─ in between, the rounds of the walks ─────────────┘ │
 //!   └──────────────────────────── while time is left ─────────────────────────┘
 //! ```
 
@@ -26,15 +27,20 @@ use crate::rounds::{Round, RoundResult, Supply, Timing};
 /// Slow checks must not leave an attempt only one try, so with them it may take so many times its time.
 const STRETCH_MAX: u32 = 3;
 
+/// The walks are over when the other rounds of a pass have taken so long. Most bugs show by then.
+const WALKS_AMONG: Duration = Duration::from_secs(20);
+
+/// Half of a usual round, so that a short walk does not come first.
+const WALK_ROUND: Duration = Duration::from_secs(2);
+
 #[derive(Default)]
 pub struct GeneratedScripts {
     agenda: VecDeque<AgendaItem>,
     /// The walks of the current pass. The one at the front comes next, or has the current round.
     walks: VecDeque<AttemptTurns>,
     is_walking: bool,
-    /// The time at which the current round began, and that of all earlier ones: of walks, and of the rest.
+    /// The time at which the current round began, and that of all rounds of this pass but the walks.
     round_began: Option<Instant>,
-    time_walked: Duration,
     time_of_others: Duration,
     /// The attempts whose clock nobody reads, or whose edge nobody uses.
     unused: Vec<Attempt>,
@@ -95,6 +101,7 @@ impl GeneratedScripts {
     }
 
     fn add_pass(&mut self, stage: &LiveStage<'_>, pass: u64) {
+        self.time_of_others = Duration::ZERO;
         self.walks = plan_turns(stage, pass, &[Rank::Walk]).collect();
         self.add_attempts(stage, pass, &[Rank::Essential, Rank::First]);
         if !stage.load.plan.faults.is_only_walk {
@@ -112,18 +119,23 @@ impl GeneratedScripts {
         self.agenda.extend(all.map(AgendaItem::Attempt));
     }
 
-    /// The walks get as much time as all other rounds together, and the rest of theirs at the end of a pass.
+    /// Each walk spreads its time over the first rounds of the others, and has the rest at the end of a pass.
     fn is_walk_due(&self) -> bool {
-        let is_behind = self.time_walked <= self.time_of_others;
+        let Some(walk) = self.walks.front() else {
+            return false;
+        };
+        let played = walk.time_played + WALK_ROUND;
+        let is_behind = played.div_duration_f64(walk.planned.attempt.repeats_for)
+            <= self.time_of_others.div_duration_f64(WALKS_AMONG);
+
         match self.agenda.front() {
-            _ if self.walks.is_empty() => false,
             Some(AgendaItem::EndOfPass { .. }) => true,
             // A walk needs the time of a failover, and random faults have times of their own.
-            Some(AgendaItem::Attempt(turns)) => {
-                is_behind && turns.planned.attempt.rank != Rank::Essential
+            Some(AgendaItem::Attempt(turns)) if turns.planned.attempt.rank == Rank::Essential => {
+                false
             }
-            Some(AgendaItem::Draw(_)) => is_behind,
             Some(AgendaItem::Random { .. }) | None => false,
+            Some(AgendaItem::Attempt(_) | AgendaItem::Draw(_)) => is_behind,
         }
     }
 
@@ -145,7 +157,6 @@ impl GeneratedScripts {
         let time = self.round_began.replace(Instant::now());
         let time = time.map_or(Duration::ZERO, |began| began.elapsed());
         if self.is_walking {
-            self.time_walked += time;
             self.walks.rotate_left(1);
         } else {
             self.time_of_others += time;

@@ -11,9 +11,6 @@ use super::walker::Walker;
 use super::{ABSENCES, Ground, RESTARTS};
 use crate::scenarios::ServiceLayout;
 
-/// A cut of a follower changes little, and costs little.
-const LEADER_SHARE: f64 = 0.5;
-
 impl<'a> Walker<'a, '_> {
     /// A service of the round that may get one of these faults: if possible, one with nodes that are not away.
     pub fn draw_service(
@@ -52,7 +49,7 @@ impl<'a> Walker<'a, '_> {
     ) -> Absence<'a> {
         let usual = service.first_allowed(&ABSENCES, 1);
         let mut kind = usual.expect("the service was drawn for that");
-        if service.allows(Pause, 1) && self.chance(self.gait.pause_share) {
+        if service.allows(Pause, 1) && self.chance(self.gait.shares.pause) {
             kind = Pause;
         }
 
@@ -71,12 +68,12 @@ impl<'a> Walker<'a, '_> {
     }
 
     fn choose_cut(&mut self, next: &mut Absence<'a>, last: Option<&Absence<'a>>) {
-        let resets = self.chance(self.gait.reset_share);
+        let resets = self.chance(self.gait.shares.reset);
         next.cut = Some(if resets { Cut::Reset } else { Cut::Hold });
 
         let service = next.group.service;
         let has_peers = self.ground == Ground::Replicas && service.nodes.len() > 2;
-        if !has_peers || !self.chance(self.gait.partial_share) {
+        if !has_peers || !self.chance(self.gait.shares.partial) {
             return;
         }
 
@@ -130,7 +127,7 @@ impl<'a> Walker<'a, '_> {
             return self.choose_any(name, service, size, away);
         }
 
-        let role = if self.chance(LEADER_SHARE) {
+        let role = if self.chance(self.gait.shares.leader) {
             "leader or any"
         } else {
             "follower or any"

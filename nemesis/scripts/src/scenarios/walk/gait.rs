@@ -1,41 +1,33 @@
 //! The parameters of one round of the walk.
 //!
-//! No single mix of faults suits all bugs: restarts hide what needs a long-lived connection, and holds slow
-//! down what needs many elections. So each round has its own (Groce et al., "Swarm testing", ISSTA 2012).
+//! Most bugs need two or three like moves in a row, and any other ingredient spoils those: a restart makes
+//! a deposed leader forget its clients, and holds slow down the elections. So a round has only a few
+//! ingredients, and much of each (Groce et al., "Swarm testing", ISSTA 2012, section 2).
 
 use std::ops::Range;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::schedule::log_uniform;
 
 use super::Ground;
 use crate::scenarios::ScriptWriter;
 
-/// The rounds repeat this order, so that a short run has each pace.
-const PACES: [Pace; 6] = [
-    Pace::Writes,
-    Pace::Races,
-    Pace::Timeouts,
-    Pace::Writes,
-    Pace::Races,
-    Pace::Writes,
+/// The rounds repeat this order, so that a short run has each theme. The plainest causes come first.
+const THEMES: [Theme; 9] = [
+    Theme::Leaders,
+    Theme::Restarts,
+    Theme::Races,
+    Theme::Timeouts,
+    Theme::Haste,
+    Theme::Races,
+    Theme::Leaders,
+    Theme::Mixed,
+    Theme::Races,
 ];
 const RACE_PERIOD: usize = 3;
-
-/// The share of the other rounds that also have held links.
-const HOLD_SHARE: f64 = 0.4;
-
-/// The timeouts of a system that has shown no slower failover. Those of its requests are rarely shorter.
-const USUAL_FAILOVER: Duration = Duration::from_secs(1);
-
-/// Figure 8 of the Raft paper takes four changes of the leader, and every second move is one.
-const MOVES_MAX: u32 = 8;
-const MOVES_MIN: u32 = 3;
-
-/// A slow system gets fewer moves, so that its round takes about so long.
-const ROUND_TIME: Duration = Duration::from_secs(16);
 
 /// The longest holds, in failovers. Short ones reorder the most messages, and only long ones outlast a
 /// timeout. The races take them in this order.
@@ -43,6 +35,28 @@ const HOLDS: [f64; 5] = [0.15, 0.6, 0.05, 1.5, 0.15];
 
 /// Two operations race if they are about one round trip apart, with or without a hold.
 const CONTEST_GAPS: Range<Duration> = Duration::from_millis(3)..Duration::from_millis(40);
+
+/// The timeouts of a system that has shown no slower failover. Those of its requests are rarely shorter.
+const USUAL_FAILOVER: Duration = Duration::from_secs(1);
+
+/// Figure 8 of the Raft paper takes four changes of the leader.
+const MOVES_MAX: u32 = 6;
+const MOVES_MIN: u32 = 3;
+
+/// A slow system gets fewer moves, so that its round takes about so long.
+const ROUND_TIME: Duration = Duration::from_secs(16);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Theme {
+    /// One leader after another is deposed, and returns as its successor goes.
+    Leaders,
+    Restarts,
+    Races,
+    Timeouts,
+    /// Moves and restarts come in the middle of elections.
+    Haste,
+    Mixed,
+}
 
 /// The moment at which the walk moves on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,56 +74,114 @@ pub struct Gait {
     /// The time of one failover, which is the unit of all waits.
     pub failover: Duration,
     pub moves: u32,
-    /// The share of the moves that follow a message instead of the usual wait.
-    pub haste_share: f64,
-    /// The shares of the moves with a pause in place of a cut, with a cut of only some links or one
-    /// direction, with a reset of the connections, and with a restart.
-    pub pause_share: f64,
-    pub partial_share: f64,
-    pub reset_share: f64,
-    pub restart_share: f64,
+    pub shares: MoveShares,
     /// The longest hold of a link.
     pub holds: Option<Duration>,
     /// The time between two operations of a contest.
     pub contention: Option<Duration>,
 }
 
+/// The share of the moves that have each ingredient.
+pub struct MoveShares {
+    pub leader: f64,
+    /// A message ends the move before, instead of the usual wait.
+    pub haste: f64,
+    /// A pause takes the place of the cut.
+    pub pause: f64,
+    /// Only one link, or one direction, is cut.
+    pub partial: f64,
+    pub reset: f64,
+    pub restart: f64,
+}
+
 impl Gait {
     pub fn draw(script: &mut ScriptWriter<'_>, ground: Ground) -> Gait {
-        let layout = script.layout;
+        let (layout, turn) = (script.layout, script.turn);
         let failover = failover_time(script);
         let can_hold = ground.held_services(script).next().is_some();
 
-        let pace = match PACES[script.turn % PACES.len()] {
-            Pace::Races if can_hold => Pace::Races,
+        let theme = match THEMES[turn % THEMES.len()] {
+            Theme::Races if !can_hold => Theme::Mixed,
+            // Without leaders and majorities, only the overlap of faults is new.
+            Theme::Leaders if ground == Ground::WholeSystem => Theme::Restarts,
+            Theme::Restarts if ground == Ground::WholeSystem && can_hold => Theme::Races,
+            theme => theme,
+        };
+        let pace = match theme {
+            Theme::Races => Pace::Races,
+            Theme::Timeouts => Pace::Timeouts,
             // A test suite shows no single writes, and a service without replicas lets none through.
             _ if !layout.has_workload || ground == Ground::WholeSystem => Pace::Timeouts,
-            Pace::Races => Pace::Writes,
-            pace => pace,
+            _ => Pace::Writes,
         };
 
-        let (turn, rng) = (script.turn, &mut script.rng);
-        let (holds, wants_contention) = match pace {
-            Pace::Races => (Some(HOLDS[turn / RACE_PERIOD % HOLDS.len()]), true),
-            // The first round is the plainest, so that a plain bug has a plain cause.
-            _ if turn > 0 && rng.random_bool(HOLD_SHARE) => (HOLDS.choose(rng).copied(), true),
-            _ => (None, rng.random_bool(0.5)),
+        let rng = &mut script.rng;
+        let holds = match theme {
+            Theme::Races => Some(HOLDS[turn / RACE_PERIOD % HOLDS.len()]),
+            Theme::Haste | Theme::Mixed if rng.random() => HOLDS.choose(rng).copied(),
+            _ => None,
         };
         let holds = holds.filter(|_| can_hold).map(|it| failover.mul_f64(it));
+        let has_contention = layout.can_contend && (holds.is_some() || rng.random());
         let gap = log_uniform(rng, CONTEST_GAPS);
 
-        let mut one_of = |values: &[f64]| *values.choose(rng).expect("there are some");
         Gait {
             pace,
             failover,
             moves: (ROUND_TIME.div_duration_f64(failover) as u32).clamp(MOVES_MIN, MOVES_MAX),
-            haste_share: one_of(&[0.0, 0.25, 0.5]),
-            pause_share: one_of(&[0.0, 0.0, 0.3]),
-            partial_share: one_of(&[0.0, 0.0, 0.5]),
-            reset_share: one_of(&[0.5, 1.0, 1.0]),
-            restart_share: one_of(&[0.0, 0.4, 0.8]),
+            shares: MoveShares::draw(theme, rng),
             holds,
-            contention: Some(gap).filter(|_| wants_contention && layout.can_contend),
+            contention: Some(gap).filter(|_| has_contention),
+        }
+    }
+}
+
+impl MoveShares {
+    fn draw(theme: Theme, rng: &mut ChaCha8Rng) -> MoveShares {
+        let mut one_of = |values: &[f64]| *values.choose(rng).expect("there are some");
+
+        // Data that was only held arrives at the heal, and tells a node at once what it has missed.
+        let plain = MoveShares {
+            leader: 0.5,
+            haste: 0.0,
+            pause: 0.0,
+            partial: 0.0,
+            reset: 1.0,
+            restart: 0.0,
+        };
+        match theme {
+            Theme::Leaders => MoveShares {
+                leader: 0.85,
+                ..plain
+            },
+            Theme::Restarts => MoveShares {
+                restart: 0.7,
+                ..plain
+            },
+            Theme::Races => MoveShares {
+                restart: one_of(&[0.0, 0.4, 0.8]),
+                ..plain
+            },
+            Theme::Timeouts => MoveShares {
+                pause: one_of(&[0.0, 0.3]),
+                reset: 0.5,
+                restart: one_of(&[0.0, 0.3]),
+                ..plain
+            },
+            Theme::Haste => MoveShares {
+                leader: 0.85,
+                haste: 0.5,
+                restart: 0.8,
+                ..plain
+            },
+            Theme::Mixed => MoveShares {
+                haste: one_of(&[0.0, 0.3]),
+                pause: one_of(&[0.0, 0.3]),
+                partial: 0.6,
+                reset: one_of(&[0.3, 1.0]),
+                restart: one_of(&[0.0, 0.5]),
+                ..plain
+            },
         }
     }
 }

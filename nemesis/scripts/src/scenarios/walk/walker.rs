@@ -22,10 +22,10 @@ const OR_SKIP: &str = "--within 50ms --optional";
 const WRITES_LOG_MAX: f64 = 3.0;
 
 /// These are in failovers. A split vote takes two.
-const WRITES_WITHIN: f64 = 2.5;
+const WRITES_WITHIN: f64 = 2.0;
 const SEND_WITHIN: f64 = 1.5;
 const TIMED_MOVES: Range<f64> = 0.2..2.5;
-const RACE_MOVES: Range<f64> = 0.15..0.8;
+const RACE_MOVES: Range<f64> = 0.2..1.0;
 
 /// The writes before which a node may crash. Before its first one, nothing has changed.
 const WRITES_OF_JOINING: RangeInclusive<u64> = 2..=4;
@@ -67,7 +67,7 @@ impl<'a> Walker<'a, '_> {
     /// A node restarts while the responses to its last message are under way, or held.
     fn race(&mut self) {
         self.wait();
-        if self.chance(self.gait.restart_share)
+        if self.chance(self.gait.shares.restart)
             && let Some(service) = self.draw_service(&RESTARTS, &[])
             && let Some(kind) = self.draw_restart(service, 1, &[])
         {
@@ -80,14 +80,16 @@ impl<'a> Walker<'a, '_> {
     /// Returns the fault that stays until the next move.
     fn move_on(&mut self, last: Option<&Absence<'a>>) -> Option<Absence<'a>> {
         // A hasty move comes as soon as a node has spoken, in the middle of an election or a catch-up.
-        let is_hasty = last.is_some() && self.chance(self.gait.haste_share);
+        let is_hasty = last.is_some() && self.chance(self.gait.shares.haste);
         if self.number > 1 && !is_hasty {
             self.wait();
         }
 
         let service = self.draw_service(&ABSENCES, last.as_slice());
         let next = self.choose_next(service.expect("its attempt has one"), last);
-        let wants_restart = self.chance(self.gait.restart_share);
+
+        // In the first move, no node has missed anything yet.
+        let wants_restart = self.number > 1 && self.chance(self.gait.shares.restart);
         if wants_restart && let Some(pivots) = self.choose_pivots(last, &next) {
             self.crash(&pivots, is_hasty);
             self.hand_over_by_disks(last, &next, &pivots);
