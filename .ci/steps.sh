@@ -217,8 +217,9 @@ step_long_sweeps() {
     suite regression --only "heartbeat: every state" --only "observer: every state" --compare
 }
 
-# What a default run finds of 23 textbook mistakes.
+# What a default run finds of 23 textbook mistakes. Four more need a race, and have a witness instead.
 step_textbook() {
+    python3 -B ci/suites/textbook/small-raft/witnesses.py
     use_release
     suite textbook --jobs 2 --format json | .ci/detection_rate.py
 }

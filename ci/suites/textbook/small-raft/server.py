@@ -1,6 +1,6 @@
 """A key-value store on Raft. Reads go through the log, and followers forward to the leader.
 
-textbook.toml explains each BUG.
+textbook.toml explains each BUG but the four that need a race, which witnesses.py shows.
 """
 
 import os
@@ -134,7 +134,7 @@ class Raft:
     def save_term(self, term: int, voted: str | None) -> None:
         self.term, self.voted = term, voted
         if BUG != "term-not-saved":
-            self.term_file.append([term, voted])
+            self.term_file.append([term, None if BUG == "vote-not-saved" else voted])
 
     def save_log(self) -> None:
         if records := [(index, *self.log[index]) for index in range(self.saved, len(self.log))]:
@@ -158,13 +158,18 @@ class Raft:
             time.sleep(0.02)
             with self.changed:
                 if self.role != "leader" and time.monotonic() > self.deadline:
-                    self.role, self.leader, self.votes = "candidate", None, {self.name: True}
-                    self.save_term(self.term + 1, self.name)
-                    self.postpone_election()
-                    self.changed.notify_all()
+                    self.become_candidate()
+
+    def become_candidate(self) -> None:
+        self.role, self.leader, self.votes = "candidate", None, {self.name: True}
+        self.save_term(self.term + 1, self.name)
+        self.postpone_election()
+        self.changed.notify_all()
 
     def on_vote(self, term: int, candidate: str, last_term: int, length: int) -> bool:
         is_behind = (last_term, length) < (self.log[-1][0], len(self.log)) and BUG != "no-up-to-date-check"
+        if BUG == "longest-log-wins":
+            is_behind = length < len(self.log)
         if term < self.term or self.voted not in (None, candidate) or is_behind:
             return False
         self.save_term(term, candidate)
@@ -197,6 +202,8 @@ class Raft:
             if index == len(self.log) or self.log[index][0] != entry[0]:
                 self.log[index:] = [entry]
                 self.saved = min(self.saved, index)
+        if BUG == "append-always-truncates":
+            del self.log[start + len(entries) :]
         self.save_log()
         self.apply_until(min(commit, start + len(entries) - 1))
         return True, start + len(entries)
@@ -236,12 +243,15 @@ class Raft:
                     return
                 time.sleep(HEARTBEAT)
                 continue
-            with self.changed:
-                self.see_term(term)
-                if request[:2] == ("vote", self.term):
-                    self.on_voted(peer, result)
-                elif request[:2] == ("append", self.term):
-                    self.on_appended(peer, *result)
+            self.on_response(peer, request, term, result)
+
+    def on_response(self, peer: str, request: tuple[Any, ...], term: int, result: Any) -> None:
+        with self.changed:
+            self.see_term(term)
+            if request[0] == "vote" and (request[1] == self.term or BUG == "late-vote-counted"):
+                self.on_voted(peer, result)
+            elif request[:2] == ("append", self.term):
+                self.on_appended(peer, *result)
 
 
 if __name__ == "__main__":
