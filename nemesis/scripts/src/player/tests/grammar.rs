@@ -95,6 +95,7 @@ impl Audit<'_> {
             }
         }
         nodes.sort_unstable();
+        nodes.dedup();
         Some(nodes)
     }
 
