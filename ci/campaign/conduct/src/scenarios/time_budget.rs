@@ -82,7 +82,7 @@ impl TimeBudget {
         }
         let time = HumanTime(self.mean_turn());
         Some(format!(
-            "over time: {scenario} needs its first round, about {time} more"
+            "over time: {scenario} has not been reached yet, and gets about {time} more"
         ))
     }
 
