@@ -43,7 +43,7 @@ const ABSENCES: [FaultKind; 3] = [Partition, Pause, Kill];
 
 const RESTARTS: [FaultKind; 2] = [Kill, PowerLoss];
 
-/// Half of a default run. A built-in system makes as many moves in the second time.
+/// Half of a default run. With its short timers, a built-in system makes as many moves in a third of that.
 const TIME_AMONG_REPLICAS: Duration = Duration::from_secs(48);
 const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 
