@@ -364,19 +364,22 @@ impl SystemInfo {
         bug: Option<&str>,
         tuning: Tuning,
     ) -> anyhow::Result<Arc<dyn System>> {
-        if let (SystemSource::File(manifest), true) = (&self.source, workload.has_only_tests()) {
+        let SystemSource::File(manifest) = &self.source else {
+            return self.start(bug, tuning);
+        };
+        if workload.has_only_tests() {
             let system = ManifestSystem::without_driver(Arc::clone(manifest));
             return Ok(Arc::new(system.map_err(usage)?));
         }
-        let (SystemSource::File(manifest), Some(programs)) = (&self.source, workload.own) else {
-            return self.start(bug, tuning);
-        };
 
-        let mut system = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
+        let system = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
+        let mut system = system.with_workload(workload.name);
         if workload.has_own_operations() {
             system = system.with_own_operations();
         }
-        programs.start(manifest)?;
+        if let Some(programs) = workload.own {
+            programs.start(manifest)?;
+        }
         Ok(Arc::new(system))
     }
 

@@ -39,6 +39,9 @@ const DRIVER_LOG: &str = "driver.log";
 /// The folder within a run that has the modules for a driver in Python.
 const HELPERS: &str = ".python";
 
+/// The environment variable in which a driver finds the name of the workload.
+const WORKLOAD_VARIABLE: &str = "TRIBUNAL_WORKLOAD";
+
 /// A third-party system.
 #[derive(Debug)]
 pub struct ManifestSystem {
@@ -51,6 +54,7 @@ pub struct ManifestSystem {
     /// The last answer to `leader`, or the first yes.
     leader_probe: Mutex<Option<Result<(), String>>>,
     has_own_operations: bool,
+    workload: Option<String>,
 }
 
 impl ManifestSystem {
@@ -82,6 +86,7 @@ impl ManifestSystem {
             running: OnceLock::new(),
             leader_probe: Mutex::default(),
             has_own_operations: false,
+            workload: None,
             manifest,
         })
     }
@@ -91,6 +96,15 @@ impl ManifestSystem {
     pub fn with_own_operations(self) -> ManifestSystem {
         ManifestSystem {
             has_own_operations: true,
+            ..self
+        }
+    }
+
+    /// Tells the driver the name of the workload, because a `read` of a set and of a register look alike.
+    #[must_use]
+    pub fn with_workload(self, name: &str) -> ManifestSystem {
+        ManifestSystem {
+            workload: Some(name.to_owned()),
             ..self
         }
     }
@@ -153,12 +167,14 @@ impl ManifestSystem {
             ..access.clone()
         });
         let access = access.map(|access| (VARIABLE.to_owned(), json!(access).to_string()));
+        let workload = self.workload.clone();
+        let workload = workload.map(|name| (WORKLOAD_VARIABLE.to_owned(), name));
         let mut command = CommandLine {
             program,
             arguments: arguments
                 .flat_map(|word| word.fill_arguments(here))
                 .collect(),
-            environment: environment.chain(access).collect(),
+            environment: environment.chain(access).chain(workload).collect(),
         };
 
         if table.speaks.is_none() {
@@ -510,6 +526,14 @@ command = ["sh"]
         let status = system.status(&plan_of(1, folder.path())).await;
         let status = status.map(drop).map_err(|why| why.to_string());
         (status, system.patience())
+    }
+
+    #[test]
+    fn a_driver_finds_the_name_of_its_workload_in_its_environment() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = system_of(SLOW, folder.path()).unwrap().with_workload("set");
+        let command = system.driver_command("sh".into(), folder.path()).unwrap();
+        assert_eq!(command.environment["TRIBUNAL_WORKLOAD"], "set");
     }
 
     #[tokio::test]
