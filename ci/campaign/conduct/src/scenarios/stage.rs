@@ -52,9 +52,14 @@ impl Stage for LiveStage<'_> {
     fn begin_contention(&mut self, gap: Duration) {
         let plan = self.load.plan;
         let label = format!("contention/{}", self.journal.len());
+
+        // Every key is read again in the end, so a slow system gets only as many as its clients could use.
+        let latency = self.load.run().meter().usual_latency();
+        let possible_rate = f64::from(plan.load.concurrency) / latency.as_secs_f64();
+
         let pace = ContestPace {
             rng: stream(plan.seed, &label),
-            rate: plan.load.rate,
+            rate: plan.load.rate.min(possible_rate),
             gap,
         };
         self.contention = Some(Contention::start(self.load.run(), pace));
