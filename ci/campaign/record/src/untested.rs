@@ -59,7 +59,7 @@ pub fn untested_faults<'a>(
     exposure: &FaultExposure,
     faults: &'a [FaultReport],
 ) -> Vec<&'a FaultReport> {
-    if exposure.has_success_under(faults) {
+    if exposure.has_success_under(&telling_faults(faults)) {
         return Vec::new();
     }
     let effective = faults.iter().filter(|fault| fault.effective);
@@ -76,7 +76,8 @@ pub fn faults_without_result<'a>(
     faults: &'a [FaultReport],
 ) -> Vec<&'a FaultReport> {
     let executions = || tests.executions.iter();
-    if executions().any(|execution| execution.has_result_under_fault(faults)) {
+    let telling = telling_faults(faults);
+    if executions().any(|execution| execution.has_result_under_fault(&telling)) {
         return Vec::new();
     }
 
@@ -93,6 +94,15 @@ pub fn faults_without_result<'a>(
 fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
     let is_promised = || system.serves_without(&nodes_hit(fault));
     leaves_majority(system, fault) && (!fault.fault.ends_processes() || is_promised())
+}
+
+/// The faults under which a success shows that a run has tested something. Most holds last only for
+/// milliseconds, so held links count only in a run without other faults.
+fn telling_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
+    let effective = faults.iter().filter(|it| it.effective).cloned();
+    let (holds, others): (Vec<_>, Vec<_>) =
+        effective.partition(|it| it.fault == FaultKind::HELD_LINKS);
+    if others.is_empty() { holds } else { others }
 }
 
 /// Whether this fault lasts for a time in which most nodes run.
@@ -152,6 +162,24 @@ mod tests {
                 expected,
                 "{system}: {fault} {targets:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_success_under_held_links_does_not_stand_for_other_faults() {
+        let report = |fault, effective| -> FaultReport {
+            let report = json!({
+                "id": 0, "fault": fault, "shape": null, "targets": ["n1"], "began_ns": 0,
+                "outcome": "installed", "effective": effective, "healed": true,
+                "evidence": {"says": "", "facts": {}},
+            });
+            serde_json::from_value(report).unwrap()
+        };
+
+        for (has_paused, expected) in [(true, FaultKind::Pause), (false, FaultKind::HELD_LINKS)] {
+            let faults = [report("held-links", true), report("pause", has_paused)];
+            let telling = Vec::from_iter(telling_faults(&faults).iter().map(|it| it.fault));
+            assert_eq!(telling, [expected]);
         }
     }
 }
