@@ -148,6 +148,26 @@ mod tests {
     }
 
     #[test]
+    fn a_fault_that_the_failed_round_has_skipped_is_not_replayed() {
+        let kill = "kill n2 --within 0.5s --optional";
+        let steps = ["pause n1", kill, "heal kill n2", "sleep 1s"];
+        let plan = json!({"system": "raft", "scenario": [{"name": "mine", "steps": steps}]});
+        let reports = steps.map(|it| json!({"says": it, "from_ms": 1, "skipped": it == kill}));
+        let failure = json!({
+            "failed_in": {"suspects": [0]},
+            "rounds": [{"scenario": "mine", "script": 1, "until_ms": 1200, "steps": reports}],
+        });
+
+        let failure = serde_json::from_value(failure).unwrap();
+        let runs = plan_runs(&resolved(plan).unwrap(), &failure).unwrap();
+        let replayed = scripts_of(&runs[0])[0]
+            .steps
+            .iter()
+            .map(ToString::to_string);
+        assert_eq!(Vec::from_iter(replayed), ["pause n1", "sleep 1s"]);
+    }
+
+    #[test]
     fn a_shrunk_failure_has_its_own_rounds() {
         assert_eq!(planned(json!("7 of 36"), Value::Null), WHOLE);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::{FaultKind, parse_node};
+use tribunal_nemesis::{FaultKind, Node, parse_node};
 use tribunal_plan::Plan;
 use tribunal_report::rounds::RoundReport;
 use tribunal_report::run::LIVENESS;
@@ -11,6 +11,8 @@ use tribunal_scripts::timed::{minority_down, script_of, split_evenly, with_roles
 use tribunal_scripts::wait::Condition;
 use tribunal_scripts::{Script, Step};
 use tribunal_terminal::exit::Conclusion;
+
+use crate::shrink::candidates::remove_idle_steps;
 
 /// The whole list is a better try than a fourth guess.
 pub const SUSPECTS_MAX: usize = 3;
@@ -117,6 +119,7 @@ impl FailedScripts {
                     is_promised && (round.cut_short || is_outage(report)),
                 );
             }
+            remove_skipped_faults(&mut script, round, plan.system.nodes);
 
             let mut time = usual_time(round);
             if script.is_fresh {
@@ -237,6 +240,21 @@ fn accept_unread_clocks(script: &mut Script) {
 fn is_outage(report: &SavedReport) -> bool {
     let first = report.checks_with(Conclusion::Invalid).next();
     first.is_some_and(|it| it.checker.as_deref() == Some(LIVENESS))
+}
+
+/// The failure did not need a fault that its round has skipped, and a replay may never have room for it.
+fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) {
+    let count = script.steps.len();
+    let mut reports = round.steps.iter();
+    script.steps.retain(|step| {
+        // The user may have edited the file since.
+        let report = reports.next().filter(|it| it.says == step.to_string());
+        !report.is_some_and(|it| it.skipped)
+    });
+
+    if script.steps.len() < count {
+        remove_idle_steps(script, nodes);
+    }
 }
 
 /// The failure did not need a step that its round has not completed, so no later round must.

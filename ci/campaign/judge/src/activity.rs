@@ -65,7 +65,7 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
     }
     if plan.faults.playlist.is_some() || course.has_failed_round {
-        // A round counts only if its faults took effect, and none follows one that has failed.
+        // The scripts say themselves which faults they need, and no round follows one that has failed.
         needed.clear();
     }
     let has_all = plan.faults.has_all_kinds;

@@ -176,21 +176,26 @@ pub fn without_steps(plan: &Plan, places: &[(usize, usize)]) -> Plan {
     }
 
     for script in &mut scripts {
-        while let Some(position) = find_idle_step(script, plan.system.nodes) {
-            let steps = &mut script.steps;
-            match steps[position].clone() {
-                // Some of its targets may still have their fault.
-                Step::Heal(filter) if let Some(rest) = filter.narrowed_to(&steps[..position]) => {
-                    steps[position] = Step::Heal(rest);
-                }
-                _ => drop(steps.remove(position)),
-            }
-        }
+        remove_idle_steps(script, plan.system.nodes);
         if !script.steps.iter().any(Step::is_opaque) {
             start_timed_faults_early(&mut script.steps);
         }
     }
     with_scripts(plan, scripts)
+}
+
+/// Removes the names, heals and waits that only served steps which are gone.
+pub fn remove_idle_steps(script: &mut Script, nodes: Node) {
+    while let Some(position) = find_idle_step(script, nodes) {
+        let steps = &mut script.steps;
+        match steps[position].clone() {
+            // Some of its targets may still have their fault.
+            Step::Heal(filter) if let Some(rest) = filter.narrowed_to(&steps[..position]) => {
+                steps[position] = Step::Heal(rest);
+            }
+            _ => drop(steps.remove(position)),
+        }
+    }
 }
 
 /// A step that has lost its purpose with another one.

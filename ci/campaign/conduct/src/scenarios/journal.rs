@@ -132,6 +132,11 @@ impl FaultJournal {
         }
     }
 
+    /// The rounds that have ended.
+    pub fn rounds(&self) -> &[RoundReport] {
+        &self.rounds
+    }
+
     pub fn is_in_round(&self) -> bool {
         self.open_round.is_some()
     }

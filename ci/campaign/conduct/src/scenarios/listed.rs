@@ -4,6 +4,7 @@ use tokio::time::Instant;
 use tribunal_cluster::run_state::RunState;
 use tribunal_nemesis::{FaultKind, FaultReport, Outcome};
 use tribunal_plan::Plan;
+use tribunal_report::rounds::RoundReport;
 use tribunal_scripts::player::{Miss, MissedStep};
 use tribunal_scripts::playlist::RoundCount;
 use tribunal_scripts::{Playlist, Script};
@@ -51,12 +52,17 @@ impl<'a> ListedScripts<'a> {
     }
 
     /// The reason why rounds that have all passed are no test of the scripts.
-    pub fn describe_untested(&self, faults: &[FaultReport]) -> Option<String> {
+    pub fn describe_untested(
+        &self,
+        faults: &[FaultReport],
+        rounds: &[RoundReport],
+    ) -> Option<String> {
         if self.plan.series.is_steered() {
             return None;
         }
         describe_unreached(&self.playlist.scripts, &self.progress)
             .or_else(|| self.describe_too_little(faults))
+            .or_else(|| describe_skipped(&self.playlist.scripts, rounds))
     }
 
     /// Optional faults may all have been skipped, and `--time` may have left out rounds that a script needs.
@@ -185,7 +191,58 @@ fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option
     })
 }
 
+/// Names a fault that no round has had. On a slow host, the test of a bug would otherwise pass without it.
+fn describe_skipped(scripts: &[Script], rounds: &[RoundReport]) -> Option<String> {
+    let mut needed = (1..).zip(scripts).filter(|(_, it)| !it.is_optional);
+    needed.find_map(|(number, script)| {
+        let own = Vec::from_iter(
+            rounds
+                .iter()
+                .filter(|it| it.script == number && it.is_met()),
+        );
+        let is_skipped = |position: &usize| own.iter().all(|it| it.steps[*position].skipped);
+        let position = (0..own.first()?.steps.len()).find(is_skipped)?;
+
+        let step = describe_step(script, position);
+        Some(format!(
+            "{step} was skipped in every round; give it a longer --within, or remove it"
+        ))
+    })
+}
+
 fn describe_step(script: &Script, position: usize) -> String {
     let (name, words) = (&script.name, &script.steps[position]);
     format!("step {} of {name} (`{words}`)", position + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+
+    /// Each round says which of two steps it has skipped.
+    fn described(is_optional: bool, rounds: &[[bool; 2]]) -> Option<String> {
+        let steps = ["n1", "n2"].map(|node| format!("kill {node} --within 50ms --optional"));
+        let script = json!({"name": "walk", "optional": is_optional, "steps": steps});
+        let plan = resolved(json!({"system": "raft", "scenario": [script]})).unwrap();
+
+        let rounds = Vec::from_iter(rounds.iter().map(|skipped| {
+            let steps = skipped.map(|it| json!({"says": "", "from_ms": 1, "skipped": it}));
+            serde_json::from_value(json!({"scenario": "walk", "script": 1, "steps": steps}))
+                .unwrap()
+        }));
+        describe_skipped(&plan.faults.playlist.unwrap().scripts, &rounds)
+    }
+
+    #[test]
+    fn a_needed_script_is_untested_if_every_round_has_skipped_the_same_fault() {
+        let why = described(false, &[[true, true], [false, true]]).unwrap();
+        assert!(why.starts_with("step 2 of walk (`kill n2"), "{why}");
+
+        assert_eq!(described(false, &[[true, false], [false, true]]), None);
+        assert_eq!(described(true, &[[false, true]]), None);
+        assert_eq!(described(false, &[]), None);
+    }
 }

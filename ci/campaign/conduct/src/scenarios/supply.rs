@@ -138,7 +138,8 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
             }
 
             if let Some(Source::Listed(scripts)) = self.sources.pop_front() {
-                self.unreached = scripts.describe_untested(&stage.load.nemesis.reports());
+                self.unreached = scripts
+                    .describe_untested(&stage.load.nemesis.reports(), stage.journal.rounds());
                 if self.unreached.is_some() {
                     return None;
                 }
@@ -157,7 +158,8 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
                 let is_missed = result.is_err();
                 scripts.note_result(stage, result);
                 if is_missed && stage.abandonment.is_some() {
-                    self.unreached = scripts.describe_untested(&stage.load.nemesis.reports());
+                    self.unreached = scripts
+                        .describe_untested(&stage.load.nemesis.reports(), stage.journal.rounds());
                 }
             }
             _ => {}
