@@ -50,6 +50,10 @@ const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 /// Without majorities, few orders of faults differ.
 const TIME_THROUGH_SYSTEM: Duration = Duration::from_secs(6);
 
+/// The last of these rounds is the first that holds links. A report says so if it has had no time.
+const TURNS_AMONG_REPLICAS: usize = 3;
+const TURNS_THROUGH_SYSTEM: usize = 2;
+
 /// The nodes among which a round moves.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Ground {
@@ -70,17 +74,21 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         let Some(kind) = service.first_allowed(&ABSENCES, 1) else {
             continue;
         };
-        let attempt = |script| Attempt::new(Rank::Walk, position, kind, script);
+        let attempt = |script, turns| Attempt {
+            turns,
+            ..Attempt::new(Rank::Walk, position, kind, script)
+        };
 
         if has_replicas(service) {
             let time = match layout.election_timeout {
                 Some(_) => TIME_WITH_SHORT_TIMERS,
                 None => TIME_AMONG_REPLICAS,
             };
-            attempts.push(attempt(among_replicas).repeated_for(time));
+            attempts.push(attempt(among_replicas, TURNS_AMONG_REPLICAS).repeated_for(time));
         }
         if !has_replicas(service) || layout.is_composed() {
-            whole_system.get_or_insert(attempt(through_system).repeated_for(TIME_THROUGH_SYSTEM));
+            let walk = attempt(through_system, TURNS_THROUGH_SYSTEM);
+            whole_system.get_or_insert(walk.repeated_for(TIME_THROUGH_SYSTEM));
         }
     }
     attempts.extend(whole_system);

@@ -78,17 +78,7 @@ impl<'a> ScriptWriter<'a> {
 
     /// Names some nodes of the service, and returns the word for them. An only node needs no name.
     pub(super) fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
-        self.name_in(self.service(), name, choice, except)
-    }
-
-    /// The same in any service.
-    pub(super) fn name_in(
-        &mut self,
-        service: &ServiceLayout,
-        name: &str,
-        choice: &str,
-        except: &[&str],
-    ) -> String {
+        let service = self.service();
         if service.nodes.len() == 1 {
             return Targets::Nodes(service.nodes.clone()).to_string();
         }

@@ -9,9 +9,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use rand::RngExt;
 use tokio::time::Instant;
 use tribunal_nemesis::FaultKind;
-use tribunal_nemesis::schedule::ScheduledFault;
+use tribunal_nemesis::schedule::{ScheduledFault, stream};
 use tribunal_scripts::Script;
 use tribunal_scripts::player::{Miss, Stage};
 use tribunal_scripts::scenarios::{
@@ -21,6 +22,7 @@ use tribunal_scripts::scenarios::{
 use super::LiveStage;
 use super::failover::Takeover;
 use super::tally::require_effect;
+use super::time_budget::TimeBudget;
 use super::timed::TimedScripts;
 use crate::rounds::{Round, RoundResult, Supply, Timing};
 
@@ -42,6 +44,8 @@ pub struct GeneratedScripts {
     /// The time at which the current round began, and that of all rounds of this pass but the walks.
     round_began: Option<Instant>,
     time_of_others: Duration,
+    /// The time of the walks in all passes, with their checks.
+    time_of_walks: Duration,
     /// The attempts whose clock nobody reads, or whose edge nobody uses.
     unused: Vec<Attempt>,
 }
@@ -65,6 +69,8 @@ struct AttemptTurns {
     /// After the first pass, every attempt is a spare one.
     rank: Rank,
     turn: usize,
+    /// Its script is written as if it had had so many more turns.
+    skipped_turns: usize,
     is_over: bool,
     /// The time of its turns so far, without and with the checks after them.
     time_played: Duration,
@@ -120,7 +126,7 @@ impl GeneratedScripts {
     }
 
     /// Each walk spreads its time over the first rounds of the others, and has the rest at the end of a pass.
-    fn is_walk_due(&self) -> bool {
+    fn is_walk_due(&self, budget: &TimeBudget) -> bool {
         let Some(walk) = self.walks.front() else {
             return false;
         };
@@ -135,8 +141,20 @@ impl GeneratedScripts {
                 false
             }
             Some(AgendaItem::Random { .. }) | None => false,
-            Some(AgendaItem::Attempt(_) | AgendaItem::Draw(_)) => is_behind,
+            Some(AgendaItem::Attempt(_) | AgendaItem::Draw(_)) => {
+                is_behind && budget.has_room_for_walk(self.time_of_walks, self.count_first_turns())
+            }
         }
+    }
+
+    /// The scenarios that have not had any turn yet.
+    fn count_first_turns(&self) -> usize {
+        let is_first = |item: &&AgendaItem| match item {
+            AgendaItem::Attempt(turns) => turns.rank == Rank::First && turns.turn == 0,
+            AgendaItem::Draw(pass) => *pass == 0,
+            AgendaItem::Random { .. } | AgendaItem::EndOfPass { .. } => false,
+        };
+        self.agenda.iter().filter(is_first).count()
     }
 
     /// The attempt of the current round.
@@ -157,6 +175,7 @@ impl GeneratedScripts {
         let time = self.round_began.replace(Instant::now());
         let time = time.map_or(Duration::ZERO, |began| began.elapsed());
         if self.is_walking {
+            self.time_of_walks += time;
             self.walks.rotate_left(1);
         } else {
             self.time_of_others += time;
@@ -217,7 +236,7 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
     async fn next_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
         self.close_round(stage);
         loop {
-            self.is_walking = self.is_walk_due();
+            self.is_walking = self.is_walk_due(&stage.budget);
             if self.is_walking {
                 match self.walks[0].write_round(stage).await {
                     Some(round) => return Some(round),
@@ -275,6 +294,14 @@ fn plan_turns(
         });
     }
 
+    // The themes of a walk have a fixed order, and a slow system has time for only the first ones. So
+    // every walk but the first of a whole run begins somewhere else.
+    let mut first_walk_turn = 0;
+    if pass > 0 || stage.load.plan.faults.is_only_walk {
+        let mut rng = stream(stage.load.plan.seed, &format!("walk/{pass}"));
+        first_walk_turn = usize::from(rng.random::<u8>());
+    }
+
     all.into_iter().map(move |planned| AttemptTurns {
         rank: if pass == 0 {
             planned.attempt.rank
@@ -282,6 +309,10 @@ fn plan_turns(
             Rank::Spare
         },
         turn: planned.first_turn,
+        skipped_turns: match planned.attempt.rank {
+            Rank::Walk => first_walk_turn,
+            _ => 0,
+        },
         is_over: false,
         time_played: Duration::ZERO,
         time_taken: Duration::ZERO,
@@ -320,7 +351,8 @@ impl AttemptTurns {
                 label,
                 ..
             } = &self.planned;
-            let steps = stage.write_steps(attempt, label, self.turn).await;
+            let turn = self.skipped_turns + self.turn;
+            let steps = stage.write_steps(attempt, label, turn).await;
             if steps.is_empty() {
                 self.end_turn(stage, Err(Miss::NotApplicable("needs writes to {data}")));
                 continue;

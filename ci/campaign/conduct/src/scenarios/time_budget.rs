@@ -111,6 +111,13 @@ impl TimeBudget {
         !self.time_left_for(rank).is_zero()
     }
 
+    /// Whether one more round of a walk may come ahead of the other scenarios. These keep half of the
+    /// time, and enough for the first turns that are still to come.
+    pub fn has_room_for_walk(&self, walked: Duration, first_turns: usize) -> bool {
+        let needed = self.mean_turn() * (first_turns as u32 + 1);
+        walked + self.mean_turn() <= self.limit / 2 && needed <= self.time_left_for(Rank::Walk)
+    }
+
     pub fn time_for_random(&mut self, pass: u64) -> Option<Duration> {
         self.rank = if pass == 0 { Rank::First } else { Rank::Spare };
         let left = self.time_left_for(self.rank);
@@ -187,6 +194,19 @@ mod tests {
         assert!(!budget.begin_turn(Rank::Walk) && budget.begin_turn(Rank::First));
         assert_eq!(budget.deadline(), None);
         assert!(budget.describe_overtime("stall").unwrap().contains("9.0 s"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_walk_leaves_half_of_the_time_and_that_of_the_first_turns() {
+        let plan = resolved(json!({ "system": "raft" })).unwrap();
+        let mut budget = TimeBudget::new(&plan, Instant::now());
+        budget.add_turn(Duration::from_secs(10));
+        sleep(Duration::from_secs(40)).await;
+
+        for (walked, first_turns, expected) in [(40, 3, true), (41, 0, false), (0, 4, false)] {
+            let has_room = budget.has_room_for_walk(Duration::from_secs(walked), first_turns);
+            assert_eq!(has_room, expected, "{walked} s, {first_turns} turns");
+        }
     }
 
     #[tokio::test(start_paused = true)]
