@@ -58,6 +58,12 @@ struct ClientPool {
     created: usize,
 }
 
+/// Every key is read again in the end. So a slow system gets only the rate that the clients of one node
+/// could reach, or those reads would take minutes.
+pub fn limit_rate(rate: f64, latency: Duration) -> f64 {
+    rate.min(CLIENTS_PER_NODE as f64 / latency.as_secs_f64())
+}
+
 impl Contention {
     pub fn start(run: &Arc<RunState>, pace: ContestPace) -> Contention {
         let (running, receiver) = watch::channel(());
@@ -225,6 +231,12 @@ mod tests {
         // The end cuts the last contests short.
         let is_whole = |nodes: &&Vec<_>| nodes.len() == 3 && BTreeSet::from_iter(*nodes).len() == 3;
         assert!(changed_at.values().filter(is_whole).count() >= changed_at.len() - 3);
+    }
+
+    #[test]
+    fn only_a_slow_system_gets_a_lower_rate() {
+        let rates = [0, 20, 500].map(|ms| limit_rate(500.0, Duration::from_millis(ms)));
+        assert_eq!(rates, [500.0, 500.0, 32.0]);
     }
 
     #[tokio::test(start_paused = true)]

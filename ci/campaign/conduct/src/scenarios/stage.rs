@@ -15,7 +15,7 @@ use tribunal_scripts::scenarios::Evidence;
 use tribunal_scripts::wait::{Ballast, Wait};
 
 use super::LiveStage;
-use crate::contention::{Contention, ContestPace};
+use crate::contention::{Contention, ContestPace, limit_rate};
 use crate::minority_loss;
 use crate::rounds::RoundStage;
 
@@ -52,14 +52,10 @@ impl Stage for LiveStage<'_> {
     fn begin_contention(&mut self, gap: Duration) {
         let plan = self.load.plan;
         let label = format!("contention/{}", self.journal.len());
-
-        // Every key is read again in the end, so a slow system gets only as many as its clients could use.
         let latency = self.load.run().meter().usual_latency();
-        let possible_rate = f64::from(plan.load.concurrency) / latency.as_secs_f64();
-
         let pace = ContestPace {
             rng: stream(plan.seed, &label),
-            rate: plan.load.rate.min(possible_rate),
+            rate: limit_rate(plan.load.rate, latency),
             gap,
         };
         self.contention = Some(Contention::start(self.load.run(), pace));
