@@ -125,7 +125,8 @@ impl<'a> DryRun<'a> {
             Step::Start(step) => self.start_nodes(position, step),
             Step::LoadOff => self.switch_load(false),
             Step::LoadOn => self.switch_load(true),
-            Step::Contention(_) | Step::Sleep(_) => Ok(()),
+            Step::Contention(_) => self.require_load(),
+            Step::Sleep(_) => Ok(()),
             Step::SleepShare(_, filter) => self.find_latest(position, filter).map(drop),
             Step::Hold(_) => self
                 .find_latest(position, &FaultFilter::default())
@@ -406,6 +407,7 @@ mod tests {
             ("old = n2; run n1 -- ls {data@olf}", 1, "named `olf`"),
             ("load on", 0, "in turn"),
             ("load off; kill n1; await failover", 2, "`load on`"),
+            ("load off; load contention 9ms", 1, "`load on`"),
             ("hold 1s", 0, "earlier step"),
             ("kill n1 --within 0s --optional; hold 1s", 1, "skipped"),
             (
