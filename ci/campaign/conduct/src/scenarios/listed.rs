@@ -205,7 +205,8 @@ fn describe_skipped(scripts: &[Script], rounds: &[RoundReport]) -> Option<String
 
         let step = describe_step(script, position);
         Some(format!(
-            "{step} was skipped in every round; give it a longer --within, or remove it"
+            "{step} was skipped in every round, because its nodes were down or the contract had no room; \
+             heal the faults in its way, or give it a longer --within"
         ))
     })
 }
