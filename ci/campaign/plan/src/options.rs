@@ -59,9 +59,10 @@ pub struct UserOptions {
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
     pub workload: Option<String>,
     /// Faults to inject (see `tribunal list faults`), none, or all that the system and this host
-    /// support [default: kill,pause,partition, if there are enough nodes; between services also
-    /// lost-answers,client-cut,late-answers; power-loss and clock if the contract lists them;
-    /// paxos, raft, zab and two-phase add power-loss and crash-at, and the first three slow-disk]
+    /// support [default: kill,pause,partition, if there are enough nodes, and held-links for the
+    /// walk; between services also lost-answers,client-cut,late-answers; power-loss and clock if
+    /// the contract lists them; paxos, raft, zab and two-phase add power-loss and crash-at, and
+    /// the first three slow-disk]
     #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
     pub faults: Option<FaultsArg>,
     /// Inject exactly the faults in this file, instead of generating them from the seed
