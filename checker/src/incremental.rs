@@ -37,6 +37,13 @@ use smallvec::SmallVec;
 use crate::small::{OPERATIONS_MAX, OpOrder, SmallSearch, set_bits};
 use crate::specification::Specification;
 
+/// The dead ends after which a search counts as hard, and those that each guess may have.
+const EASY_DEAD_ENDS: u32 = 1_000;
+const GUESS_DEAD_ENDS: u32 = 20_000;
+
+/// How far from its expected place each guess lets an open operation take effect.
+const GUESS_SLACKS: [usize; 5] = [0, 1, 2, 4, 8];
+
 /// A linearizability checker for one object that takes one event at a time. Cheap to clone.
 ///
 /// # Panics
@@ -64,6 +71,8 @@ struct TrackedOp<S: Specification> {
     returned: Option<S::Return>,
     /// The set of operations that had completed when this one was invoked.
     before: u64,
+    /// The number of operations that were invoked before this one.
+    turn: u8,
 }
 
 impl<S: Specification> Incremental<S> {
@@ -120,10 +129,12 @@ impl<S: Specification> Incremental<S> {
         if self.operations.len() <= index {
             self.operations.resize(index + 1, None);
         }
+        let turn = self.operations.iter().flatten().count() as u8;
         self.operations[index] = Some(TrackedOp {
             call,
             returned: None,
             before: self.completed,
+            turn,
         });
     }
 
@@ -172,10 +183,10 @@ impl<S: Specification> Incremental<S> {
     /// It also searches if there was no order. Some calls do more with their answer than without,
     /// such as an acquire of [`crate::specification::Lease`], so an answer can make a history valid.
     fn update_order(&mut self, adapt: impl FnOnce(&Self, OpOrder) -> Option<OpOrder>) -> bool {
-        let adapted = self.order.and_then(|order| adapt(self, order));
-        self.order = adapted;
-        if adapted.is_none() && !self.has_given_up {
-            self.search_order();
+        let previous = self.order;
+        self.order = previous.and_then(|order| adapt(self, order));
+        if self.order.is_none() && !self.has_given_up {
+            self.search_order(previous.unwrap_or_default());
         }
         self.is_linearizable()
     }
@@ -260,7 +271,46 @@ impl<S: Specification> Incremental<S> {
         Some(order)
     }
 
-    fn search_order(&mut self) {
+    fn search_order(&mut self, previous: OpOrder) {
+        let plain = |dead_ends_max| {
+            let mut search = self.new_search(dead_ends_max);
+            let order = search.find_order().then_some(search.order);
+            (order.is_some() || !search.has_given_up()).then_some(order)
+        };
+
+        // Most histories are easy. A hard one mostly has an order, which a guess finds much sooner.
+        let decided = plain(EASY_DEAD_ENDS)
+            .or_else(|| self.guess_order(&previous).map(Some))
+            .or_else(|| plain(u32::MAX));
+        self.has_given_up = decided.is_none();
+        self.order = decided.flatten();
+    }
+
+    /// Searches only the orders in which open operations stay near their places in the previous order, or
+    /// else near their invocations. Each could take effect at any later time, which multiplies the
+    /// orders, but real systems apply an operation soon or never.
+    fn guess_order(&self, previous: &OpOrder) -> Option<OpOrder> {
+        let is_live = |index: &usize| self.live_ops() >> index & 1 == 1;
+        let mut sequence = Vec::from_iter(previous.places().filter(is_live));
+        for open in set_bits(self.live_ops() & !self.completed) {
+            if !sequence.contains(&open) {
+                let turn = |index: usize| self.operation(index).turn;
+                let next = sequence.iter().position(|it| turn(*it) > turn(open));
+                sequence.insert(next.unwrap_or(sequence.len()), open);
+            }
+        }
+
+        GUESS_SLACKS.into_iter().find_map(|slack| {
+            let mut search = self.new_search(GUESS_DEAD_ENDS);
+            search.keep_near(&sequence, slack);
+            search.find_order().then_some(search.order)
+        })
+    }
+
+    fn new_search<'a>(
+        &'a self,
+        dead_ends_max: u32,
+    ) -> SmallSearch<'a, S, impl Fn(usize) -> (&'a S::Call, Option<&'a S::Return>)> {
         let all = self.live_ops();
         let mut search = SmallSearch::new(&self.specification, all, |index| {
             let TrackedOp { call, returned, .. } = self.operation(index);
@@ -269,11 +319,8 @@ impl<S: Specification> Incremental<S> {
         for index in set_bits(all) {
             search.before[index] = self.operation(index).before;
         }
-        search.dead_ends_max = self.dead_ends_max as usize;
-
-        let order = search.find_order().then_some(search.order);
-        self.has_given_up = order.is_none() && search.has_given_up();
-        self.order = order;
+        search.dead_ends_max = self.dead_ends_max.min(dead_ends_max) as usize;
+        search
     }
 }
 
@@ -286,9 +333,10 @@ mod tests {
 
     use super::*;
     use crate::is_linearizable_small;
+    use crate::specification::log::{LogCall, LogReturn};
     use crate::specification::{
-        Counter, KeyValue, Lease, Queue, RawCall, Recorded, Register, RegisterCall, RegisterReturn,
-        TimedCall, TimedCallOf,
+        Counter, KeyValue, Lease, Log, Queue, RawCall, Recorded, Register, RegisterCall,
+        RegisterReturn, TimedCall, TimedCallOf,
     };
 
     const OPERATIONS: usize = 7;
@@ -307,6 +355,27 @@ mod tests {
         };
         assert_eq!(impossible_read(1_000), (false, false));
         assert_eq!(impossible_read(3), (true, true));
+    }
+
+    #[test]
+    fn open_operations_that_took_effect_as_they_arrived_are_explained() {
+        let read_of = |entries: &[i64]| {
+            let mut checker = Incremental::new(Log {
+                initial: Vec::new(),
+            });
+            checker.give_up_after(5_000);
+            for index in (0..12).rev() {
+                checker.invoke(index, LogCall::Append(Value::from(12 - index as i64)));
+            }
+            checker.invoke(12, LogCall::Read);
+            checker.complete(
+                12,
+                LogReturn::All(entries.iter().map(|it| Value::from(*it)).collect()),
+            );
+            checker.has_given_up()
+        };
+        assert!(!read_of(&[2, 3, 4, 6, 7, 8, 9, 10, 11]));
+        assert!(read_of(&[2, 3, 4, 6, 7, 8, 9, 10, 99]));
     }
 
     /// What happens to an operation at its next turn, and a number to draw by.

@@ -67,6 +67,8 @@ pub(crate) struct SmallSearch<'a, S: Specification, F> {
     call_at: F,
     /// For each operation, the set of those that must precede it. The caller fills it in.
     pub(crate) before: [u64; OPERATIONS_MAX],
+    /// For each operation, the optional ones that may not follow it. Empty if all may.
+    omitted_by: Vec<u64>,
     /// The operations that may be placed.
     all: u64,
     /// The operations that must be placed.
@@ -90,6 +92,7 @@ where
         let mut search = SmallSearch {
             specification,
             before: [0; OPERATIONS_MAX],
+            omitted_by: Vec::new(),
             all,
             required: 0,
             read_only: 0,
@@ -105,6 +108,20 @@ where
             search.required |= u64::from(returned.is_some()) << place;
         }
         search
+    }
+
+    /// Restricts the search to the orders in which each optional operation of `sequence` is left out, or is
+    /// at most `slack` places from where it is there. To find no order then refutes nothing.
+    pub(crate) fn keep_near(&mut self, sequence: &[usize], slack: usize) {
+        self.omitted_by = vec![0; OPERATIONS_MAX];
+        let mut earlier: u64 = 0;
+        for (&far_before, &place) in sequence.iter().zip(sequence.iter().skip(slack + 1)) {
+            earlier |= 1 << far_before;
+            self.omitted_by[place] = earlier & !self.required;
+            if self.required >> place & 1 == 0 {
+                self.before[place] |= earlier & self.required;
+            }
+        }
     }
 
     /// Returns true if there is an order, and leaves it in `order`.
@@ -141,7 +158,8 @@ where
             }
 
             self.order.push(place);
-            if self.explains_rest(placed | 1 << place, next) {
+            let omitted = self.omitted_by.get(place).copied().unwrap_or(0);
+            if self.explains_rest(placed | omitted | 1 << place, next) {
                 return true;
             }
             if self.has_given_up() {

@@ -18,7 +18,7 @@ use crate::heap_size;
 /// The specification of a log; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct Log {
-    initial: Vec<Value>,
+    pub(crate) initial: Vec<Value>,
 }
 
 /// A call to a log.
