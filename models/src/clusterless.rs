@@ -28,6 +28,7 @@ use crate::registry::{AboutProperty, System, serve_explorer};
 use crate::results::coverage::{ActionKind, GOALS_MAX, LocalCounts, SearchStats};
 use crate::results::report::{PathStep, PropertyKind, PropertyReport, Report};
 use crate::simulate::{self, OnSimProgress, SimulateOptions};
+use crate::state::read_tracking::Parts;
 use crate::state::shared::content_hash;
 
 /// A model with plain states.
@@ -421,7 +422,11 @@ impl<P: PlainModel> System for PlainSystem<P> {
 
     fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report> {
         let (run, plain) = build_model::<P>(options)?;
-        let (result, path) = search(plain.fresh_copy(), run.search_config()?, progress)?;
+        let (result, path) = search(
+            plain.fresh_copy(),
+            run.search_config(Parts::NONE)?,
+            progress,
+        )?;
         let exhausted = result.stop.is_none() && path.is_none();
         let always = |it: &PlainProperty<P>| PropertyReport::always(it.name, it.about, exhausted);
         let mut properties: Vec<_> = plain.judged_properties().map(always).collect();

@@ -5,14 +5,17 @@ use std::time::{Duration, Instant};
 
 use tribunal_machine::Channel;
 
-use super::check::{CheckError, CheckOptions, CheckResult, ClusterCheck};
+use super::check::{CheckOptions, CheckResult, ClusterCheck};
+use super::check_run::read_by_saved_search;
 use super::dead_audit::DeadAudit;
 use super::extras::{SearchExtras, SearchOutcome};
 use super::search::{OnProgress, Order};
 use crate::definition::bounds::{ANY, Limit, Reductions};
+use crate::engine::Checkpoint;
 use crate::erased::dyn_system::SystemSpec;
 use crate::reductions::HeldMessages;
 use crate::reductions::symmetry::{Renaming, Symmetry, SymmetryProbe, USUAL_STATES_BEFORE};
+use crate::state::read_tracking::Parts;
 
 /// What an attempt does about symmetry.
 #[derive(Clone)]
@@ -29,6 +32,24 @@ enum AttemptEnd {
     /// The next attempt must differ in this way.
     Needs(SymmetryUse),
     NeedsDeadMessages,
+    /// A judgement has read these parts, and could have noticed a shortcut.
+    Revealed(Parts),
+}
+
+/// What the earlier attempts have shown about the system.
+#[derive(Clone, Copy)]
+pub(super) struct Lessons {
+    /// False once a message that the system calls dead has had an effect.
+    pub(super) judges_dead: bool,
+    /// The parts that its judgements read.
+    pub(super) read: Parts,
+}
+
+impl Lessons {
+    pub(super) const NONE: Lessons = Lessons {
+        judges_dead: true,
+        read: Parts::NONE,
+    };
 }
 
 struct Attempts<'a> {
@@ -36,8 +57,7 @@ struct Attempts<'a> {
     extras: &'a SearchExtras,
     options: CheckOptions,
     symmetry: SymmetryUse,
-    /// False once a message that the system calls dead has had an effect.
-    judges_dead: bool,
+    lessons: Lessons,
     /// The states of the attempts that were given up.
     wasted: u64,
 }
@@ -53,9 +73,13 @@ pub(crate) fn check_cluster(
         extras,
         options: options.clone(),
         symmetry: first_symmetry(options, extras),
-        judges_dead: true,
+        lessons: Lessons::NONE,
         wasted: 0,
     };
+    if let Some(file) = &options.checkpoint {
+        attempts.lessons.read = read_by_saved_search(file);
+    }
+
     let (began, mut time_before) = (Instant::now(), Duration::ZERO);
     loop {
         match attempts.run(progress)? {
@@ -65,6 +89,7 @@ pub(crate) fn check_cluster(
             }
             AttemptEnd::Needs(symmetry) => attempts.symmetry = symmetry,
             AttemptEnd::NeedsDeadMessages => attempts.keep_dead_messages()?,
+            AttemptEnd::Revealed(read) => attempts.drop_shortcuts(read)?,
         }
         time_before = began.elapsed();
         attempts.options.timeout = options.timeout.map(|all| all.saturating_sub(time_before));
@@ -86,10 +111,11 @@ fn first_symmetry(options: &CheckOptions, extras: &SearchExtras) -> SymmetryUse 
 impl Attempts<'_> {
     fn run(&mut self, progress: OnProgress<'_>) -> CheckResult<AttemptEnd> {
         let (options, extras) = (&self.options, self.extras);
-        let check = ClusterCheck::build(self.spec, options, None, self.judges_dead, self.held())?;
+        let check = ClusterCheck::build(self.spec, options, None, self.lessons, self.held())?;
         let check = check.with_extras(extras);
 
-        let audit = options.reductions.dead.then(Arc::<DeadAudit>::default);
+        let drops_dead = check.model.settings.reductions.dead;
+        let audit = drops_dead.then(Arc::<DeadAudit>::default);
         let mut model = check.observed_model(extras, audit.clone());
         match &self.symmetry {
             SymmetryUse::Undecided => {
@@ -112,6 +138,11 @@ impl Attempts<'_> {
 
         // A violation was replayed without any reduction, so it stands.
         let is_refuted = (outcome.as_ref()).is_ok_and(|it| it.report.violated().next().is_some());
+        if let Some(read) = stats.revealing().filter(|_| !is_refuted && outcome.is_ok()) {
+            self.wasted += stats.judged_count();
+            return Ok(AttemptEnd::Revealed(read));
+        }
+
         let finding = probe.and_then(|it| it.finding());
         let difference = symmetry.as_deref().and_then(Symmetry::difference);
         let next = match (&finding, difference) {
@@ -160,15 +191,22 @@ impl Attempts<'_> {
     fn keep_dead_messages(&mut self) -> CheckResult<()> {
         // The saved search must go, or resuming it would find it complete.
         if let Some(file) = self.options.checkpoint.take() {
-            std::fs::remove_file(&file).map_err(|error| {
-                CheckError::Search(format!("cannot remove {}: {error}", file.display()))
-            })?;
+            Checkpoint::remove(&file)?;
         }
         self.options.reductions = Reductions {
             dead: false,
             ..self.options.reductions
         };
-        self.judges_dead = false;
+        self.lessons.judges_dead = false;
         Ok(())
+    }
+
+    /// The next attempt does without the shortcuts that a judgement of these parts could notice.
+    fn drop_shortcuts(&mut self, read: Parts) -> CheckResult<()> {
+        self.lessons.read |= read;
+        match &self.options.checkpoint {
+            Some(file) => Checkpoint::remove(file),
+            None => Ok(()),
+        }
     }
 }

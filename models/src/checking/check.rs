@@ -18,7 +18,9 @@ pub(crate) use crate::checking::attempts::check_cluster;
 pub use crate::checking::error::CheckError;
 pub(crate) use crate::checking::error::CheckResult;
 pub use crate::checking::extras::{Omissions, SearchExtras, SearchOutcome};
+#[doc(hidden)] // for the program
 
+use crate::checking::attempts::Lessons;
 use crate::checking::check_run::{CheckRun, SHORTENING_TIME_MAX};
 use crate::checking::dead_audit::DeadAudit;
 use crate::checking::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN, NO_STUCK_STATE};
@@ -29,9 +31,10 @@ use crate::checking::search::{OnProgress, Order, SearchEnd, search};
 use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::definition::prefix;
 use crate::definition::system::{ModelSystem, Violation, WorkloadOp};
-use crate::engine::Engine;
+use crate::engine::{Checkpoint, Engine};
 use crate::erased::dyn_system::{CheckKind, HistoryCheck, SystemSpec};
 use crate::reductions::HeldMessages;
+use crate::reductions::shortcuts::Shortcut;
 use crate::reductions::unlimited::{NeedsNumbers, TRIAL_REPEATS_MAX, count_repeats};
 use crate::results::coverage::{ActionKind, SearchStats};
 use crate::results::growth;
@@ -149,14 +152,20 @@ impl<'a> ClusterCheck<'a> {
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
     ) -> CheckResult<Self> {
-        Self::build(spec, options, operations, true, HeldMessages::AsSent)
+        Self::build(
+            spec,
+            options,
+            operations,
+            Lessons::NONE,
+            HeldMessages::AsSent,
+        )
     }
 
     pub(super) fn build(
         spec: &'a SystemSpec,
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
-        judges_dead: bool,
+        lessons: Lessons,
         held: HeldMessages,
     ) -> CheckResult<Self> {
         let bounds = options.bounds;
@@ -169,7 +178,7 @@ impl<'a> ClusterCheck<'a> {
         }
         let (settings, bugs) = ((spec.settings)(), (spec.bugs)());
         let run = CheckRun::begin(options, spec.name, settings, bugs)?;
-        let (mut model, prefix) = build_model(spec, options, run.bug, operations, judges_dead)?;
+        let (mut model, prefix) = build_model(spec, options, run.bug, operations, lessons)?;
         model.held = held;
         if options.interned {
             model = model.interning(options.threads.max(1));
@@ -239,7 +248,7 @@ impl<'a> ClusterCheck<'a> {
 
         let (audit, meetings) = (model.audit.clone(), model.meetings.clone());
         let stats = Arc::clone(&model.stats);
-        let (system, config) = (self.spec.name, self.run.search_config()?);
+        let (system, config) = (self.spec.name, self.run.search_config(self.model.read)?);
         let depth_max = config.depth_max;
         let watch = FlawWatch::begin((system, self.run.bug));
         let mut until_flaw = |now| match watch.has_flaw() {
@@ -249,6 +258,9 @@ impl<'a> ClusterCheck<'a> {
         let searched = search(model, config, &mut until_flaw);
         watch.fail_on_flaw()?;
         let (mut end, mut path) = searched?;
+        if path.is_none() {
+            self.require_lasting_hashes()?;
+        }
 
         // A violation stands, unless its judgement may have been misled.
         if let Some(why) = stats.needs_numbers()
@@ -258,9 +270,11 @@ impl<'a> ClusterCheck<'a> {
         }
         let repeats_too_often =
             |path: &mut ReplayPath| extras.is_trial && count_repeats(path) > TRIAL_REPEATS_MAX;
-        if path.take_if(repeats_too_often).is_some() {
+        let dismissed = path.take_if(repeats_too_often);
+        if dismissed.is_some() {
             end.stop = Some(Stop::Depth);
         }
+        let dismissed = dismissed.and_then(|path| self.model.verify_path(&path));
 
         // A limit on states can end the search before its depth is looked at.
         let is_endless = end.stop.is_some() && end.counts.depth > depth_max;
@@ -281,7 +295,25 @@ impl<'a> ClusterCheck<'a> {
             surcharge,
             report: self.report(&end, &violations),
             omissions: self.omissions(&end, audit.as_deref()),
+            step_kinds: meetings.as_ref().map_or(0, |it| it.step_kind_count()),
             meetings: meetings.map_or(Vec::new(), |meetings| meetings.sets()),
+            reached: (end.coverage.most_events).lower(self.options.bounds, &end.coverage.spent),
+            dismissed: dismissed.map(|(_, violation)| violation.property),
+        })
+    }
+
+    /// A saved search knows its states only by their hashes, so another process must get the same ones.
+    fn require_lasting_hashes(&self) -> CheckResult<()> {
+        let is_partial = (self.model.cache.as_ref()).is_some_and(|it| it.has_partial_hash());
+        let Some(file) = self.options.checkpoint.as_ref().filter(|_| is_partial) else {
+            return Ok(());
+        };
+        Checkpoint::remove(file)?;
+        Err(CheckError::Flaw {
+            system: self.spec.name,
+            flaw: "unequal states or messages have the same hash, so the search cannot be saved; \
+                   derive `Hash`, or leave out --checkpoint"
+                .to_owned(),
         })
     }
 
@@ -303,16 +335,21 @@ impl<'a> ClusterCheck<'a> {
     }
 
     fn reduction_names(&self, audit: Option<&DeadAudit>) -> BTreeSet<&'static str> {
-        let chosen = self.options.reductions;
+        use Shortcut::*;
+        let model = &self.model;
         let is_staged = self.options.granularity == Granularity::Staged;
+        let idle_steps = [IgnoredMessages, Refusals, IdleCrashes, IdleTimeouts];
         let all = [
-            ("losses", chosen.loss && self.model.start.network.is_bag()),
+            ("losses", model.uses(Losses) && model.start.network.is_bag()),
             ("dead messages", audit.is_some_and(DeadAudit::has_drops)),
-            ("idle steps", chosen.no_ops || chosen.timers),
-            ("harmless persists", chosen.at_once && is_staged),
+            ("idle steps", idle_steps.iter().any(|it| model.uses(*it))),
+            (
+                "harmless persists",
+                model.uses(HarmlessPersists) && is_staged,
+            ),
             (
                 "symmetry",
-                chosen.symmetry && self.model.system.is_symmetric(),
+                self.options.reductions.symmetry && model.system.is_symmetric(),
             ),
             ("copies", self.model.allows_set()),
         ];
@@ -366,7 +403,11 @@ impl<'a> ClusterCheck<'a> {
     /// Replays the walk of a seeded bug on the correct version, as far as that can follow.
     fn replay_without_bug(&self, walk: &StatePath) -> Option<(AnyModel, StatePath)> {
         self.run.bug?;
-        let (model, _) = build_model(self.spec, self.options, None, None, true).ok()?;
+        let lessons = Lessons {
+            read: self.model.read,
+            ..Lessons::NONE
+        };
+        let (model, _) = build_model(self.spec, self.options, None, None, lessons).ok()?;
         let walk = model.replay(&walk.replay_path(), false);
         Some((model, walk))
     }
@@ -444,7 +485,8 @@ impl<'a> ClusterCheck<'a> {
                 ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
             };
             let is_required = comparable.iter().any(|bounds| bounds.allows(goal.needs))
-                && !self.may_lack_timeouts(goal.needs);
+                && !self.may_lack_timeouts(goal.needs)
+                && !self.may_lack_room();
             if report.result == PropertyResult::NotReached && !is_required {
                 report.result = PropertyResult::NotTested;
             }
@@ -461,6 +503,12 @@ impl<'a> ClusterCheck<'a> {
             .into_iter()
             .filter(|it| it.is_on_request);
         defaults.any(|it| it.bounds.allows(needs) && it.bounds.get(Limit::Timers) > timers)
+    }
+
+    /// Whether a default search limits the messages in flight. A broadcast of this protocol may not fit.
+    fn may_lack_room(&self) -> bool {
+        let has_defaults = || (self.spec.profiles)().iter().any(|it| it.is_on_request);
+        self.options.bounds.get(Limit::InFlight) > 0 && has_defaults()
     }
 
     /// Whether anything happened that could have contradicted the property.
@@ -488,7 +536,7 @@ impl<'a> ClusterCheck<'a> {
     /// Whether the limit was used, in the search or in its prefix.
     fn is_limit_used(&self, end: &SearchEnd, limit: Limit) -> bool {
         if let Limit::Operations | Limit::Reads = limit {
-            return self.options.bounds.get(limit) > 0;
+            return (end.coverage.most_events.iter()).any(|events| events.get(limit) > 0);
         }
         let mut spent = self.prefix_actions().map(|it| it.step.spent_limit());
         end.coverage.spent.contains(&limit) || spent.any(|it| it == Some(limit))
@@ -667,7 +715,7 @@ fn build_model(
     options: &CheckOptions,
     bug: Option<&'static str>,
     operations: Option<&[WorkloadOp]>,
-    judges_dead: bool,
+    lessons: Lessons,
 ) -> CheckResult<(AnyModel, Option<PrefixRun>)> {
     let settings = Settings {
         bounds: options.bounds,
@@ -679,7 +727,9 @@ fn build_model(
     let names: Vec<_> = own.chain(BUILT_IN.map(|(name, _)| name)).collect();
     let only = known_property(options.property.as_deref(), spec.name, &names)?;
     let mut model = AnyModel::new(system, spec, settings, options.salt).judging_only(only);
-    model.judges_dead = judges_dead;
+    model.judges_dead = lessons.judges_dead;
+    let mut model = model.without_revealed(spec, lessons.read);
+
     let from = options.from.as_ref();
     let prefix = from.map(|it| run_prefix(&model, spec, it)).transpose()?;
     if let Some(prefix) = &prefix {

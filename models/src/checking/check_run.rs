@@ -2,6 +2,7 @@
 //! the end of the search.
 
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tribunal_machine::bugs::Bug;
@@ -15,6 +16,7 @@ use crate::definition::bounds::Setting;
 use crate::engine::{Checkpoint, Engine, SpillConfig};
 use crate::results::growth::depth_max;
 use crate::results::report::{PropertyReport, Report, Verdict};
+use crate::state::read_tracking::Parts;
 
 pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
 /// A search for a shortest path gets this many states even after its time is over, up to
@@ -22,6 +24,17 @@ pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
 const SHORTENING_STATES_MIN: u64 = 50_000;
 const SHORTENING_DEADLINE: Duration = Duration::from_secs(15);
 const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
+
+/// The name under which a saved search keeps the parts that its judgements read.
+const READ_OPTION: &str = "what the properties read";
+
+/// The parts that the judgements of a saved search have read. None if there is no such search.
+pub(super) fn read_by_saved_search(file: &Path) -> Parts {
+    let saved = Checkpoint::saved_option(file, READ_OPTION);
+    saved
+        .and_then(|it| it.parse().ok())
+        .map_or(Parts::NONE, Parts)
+}
 
 pub(crate) struct CheckRun<'a> {
     options: &'a CheckOptions,
@@ -55,9 +68,10 @@ impl<'a> CheckRun<'a> {
         })
     }
 
-    pub(crate) fn search_config(&self) -> CheckResult<SearchConfig> {
+    /// `read` is what the judgements are known to read, which decides the shortcuts of the search.
+    pub(crate) fn search_config(&self, read: Parts) -> CheckResult<SearchConfig> {
         let file = self.options.checkpoint.clone();
-        let checkpoint = file.map(|file| Checkpoint::new(file, self.named_options()));
+        let checkpoint = file.map(|file| Checkpoint::new(file, self.named_options(read)));
         Ok(SearchConfig {
             engine: self.options.engine,
             order: self.options.order,
@@ -89,7 +103,7 @@ impl<'a> CheckRun<'a> {
         Ok(Some(spill))
     }
 
-    fn named_options(&self) -> Vec<(String, String)> {
+    fn named_options(&self, read: Parts) -> Vec<(String, String)> {
         let options = self.options;
         let named = |name: &Option<String>| name.clone().unwrap_or_else(|| "none".into());
         let mut all = vec![
@@ -100,6 +114,7 @@ impl<'a> CheckRun<'a> {
             ("property", named(&options.property).to_lowercase()),
             ("salt", options.salt.to_string()),
             ("reductions", format!("{:?}", options.reductions)),
+            (READ_OPTION, read.0.to_string()),
         ];
         let bounds = options.bounds.named(self.settings).into_iter();
         all.extend(bounds.map(|(name, value)| (name, value.to_string())));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::definition::bounds::Limit;
+use crate::definition::bounds::{Bounds, Limit};
 use crate::results::report::Report;
 
 /// Further options of a search.
@@ -57,10 +57,18 @@ pub struct SearchOutcome {
     pub omissions: Omissions,
     /// Whether the search was cut for its size or its depth, rather than by time, memory or a user.
     pub is_too_large: bool,
+    /// The events that have happened together on one path: the bounds, lowered to each of the paths
+    /// that no other exceeds. Empty for a model without a cluster.
+    pub reached: Vec<Bounds>,
+    /// A property that a generated search has violated only after dozens of duplicates or crashes, as
+    /// when a counter overflows. The search counts as too large instead.
+    pub dismissed: Option<&'static str>,
     /// The further states that its costly steps count as.
     pub(crate) surcharge: u64,
     /// Sets of watched features that occurred in one state.
     pub(crate) meetings: Vec<u64>,
+    /// The number of different kinds of steps, in a search with watched features.
+    pub(crate) step_kinds: u32,
 }
 
 impl From<Report> for SearchOutcome {
@@ -69,8 +77,11 @@ impl From<Report> for SearchOutcome {
             report,
             omissions: Omissions::default(),
             is_too_large: false,
+            reached: Vec::new(),
+            dismissed: None,
             surcharge: 0,
             meetings: Vec::new(),
+            step_kinds: 0,
         }
     }
 }

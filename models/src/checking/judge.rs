@@ -1,7 +1,8 @@
 //! Judges states.
 //!
 //! A state is judged once, when it is expanded. Its predecessor was judged before, and states with
-//! a violation are never expanded. So only what the last action touched needs a judgement.
+//! a violation are never expanded. So only the nodes that the last action touched need a judgement, if
+//! the system vouches that a check of nodes reads no others.
 
 use tribunal_machine::NodeId;
 
@@ -22,7 +23,10 @@ pub const DEAD_MESSAGES: &str = "Dead Messages Have No Effect";
 /// The names and descriptions of the properties that every check judges.
 pub(crate) const BUILT_IN: [(&str, &str); 2] = [
     (NO_PANIC, "the code never panics, whatever input it gets"),
-    (NO_STUCK_STATE, "while a client waits, a step is possible"),
+    (
+        NO_STUCK_STATE,
+        "while a client waits or has yet to ask, a step is possible",
+    ),
 ];
 pub(crate) const ABOUT_DEAD_MESSAGES: (&str, &str) = (
     DEAD_MESSAGES,
@@ -37,11 +41,20 @@ impl AnyModel {
         }
         let verdict = match self.thread_cache() {
             Some(mut cache) => self.cached_verdict(&mut cache, state, StateHash::core(state)),
-            None => self.evaluate(state).0,
+            None => {
+                self.stats.note_events(self.events_before(state));
+                self.evaluate(state).0
+            }
         };
         self.stats.count_state(verdict.goals);
         self.count_queries(verdict);
         verdict.is_valid
+    }
+
+    /// A bit set of the goals that a state reaches.
+    pub(crate) fn reached_goals(&self, state: &AnyCluster) -> u16 {
+        let reached = (0..self.goals.len()).filter(|goal| self.system.is_reached(*goal, state));
+        reached.fold(0, |bits, goal| bits | 1 << goal)
     }
 
     pub(crate) fn judge(&self, state: &AnyCluster) -> Option<Violation> {
@@ -91,8 +104,10 @@ impl AnyModel {
             CheckKind::Cluster => system.judge(property.index, state, &[]).err(),
             CheckKind::Node => state
                 .nodes()
-                .filter(|node| state.needs_check(*node))
+                .filter(|node| !self.is_vouched_for || state.needs_check(*node))
                 .find_map(|node| system.judge(property.index, state, &[node]).err()),
+            CheckKind::Pair if !self.is_vouched_for => node_pairs(state.size())
+                .find_map(|(a, b)| system.judge(property.index, state, &[a, b]).err()),
             CheckKind::Pair => {
                 let touched =
                     |(a, b): &(NodeId, NodeId)| state.is_touched(*a) || state.is_touched(*b);

@@ -1,16 +1,29 @@
-//! Notes which features occur together in the states of a search.
+//! Notes what happens in a generated search: which features occur together, and which kinds of steps are
+//! taken.
+
+use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
+use rustc_hash::FxHashSet;
 
+use crate::checking::events::EventCounts;
 use crate::checking::extras::WatchedFeature;
-use crate::definition::bounds::Limit;
+use crate::erased::dyn_system::AnyOutput;
 use crate::state::cluster::AnyCluster;
+use crate::state::fact_cache::FactCache;
+use crate::state::labels::AnyNode;
+use crate::state::shared::content_hash;
+use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
 pub(crate) struct Meetings {
     watched: Vec<WatchedFeature>,
     /// Bit sets of features that occurred in one state.
     sets: Mutex<Vec<u64>>,
+    /// The hashes of the kinds of steps.
+    step_kinds: Mutex<FxHashSet<u64>>,
+    /// The reactions that this thread has noted, which spares it the lock.
+    noted: FactCache,
 }
 
 impl Meetings {
@@ -18,6 +31,8 @@ impl Meetings {
         Meetings {
             watched: watched.to_vec(),
             sets: Mutex::default(),
+            step_kinds: Mutex::default(),
+            noted: FactCache::default(),
         }
     }
 
@@ -25,11 +40,28 @@ impl Meetings {
         self.sets.lock().clone()
     }
 
-    pub(crate) fn note(&self, model: &AnyModel, state: &AnyCluster) {
+    pub(crate) fn step_kind_count(&self) -> u32 {
+        self.step_kinds.lock().len() as u32
+    }
+
+    /// Call it for a step that the search takes.
+    pub(crate) fn note_step(&self, state: &AnyCluster, action: &Action) {
+        // Only interned reactions have numbers.
+        let reaction = action
+            .reaction
+            .as_ref()
+            .filter(|it| it.content_hash().is_some());
+        if let Some(reaction) = reaction {
+            let note = || self.step_kinds.lock().insert(step_kind(state, action));
+            self.noted.get((), reaction.number(), note);
+        }
+    }
+
+    pub(crate) fn note(&self, model: &AnyModel, state: &AnyCluster, counts: EventCounts) {
         let mut occurring = 0;
         for feature in &self.watched {
             let mut events = feature.events.iter();
-            if events.all(|(limit, least)| event_count(model, state, *limit) >= *least)
+            if events.all(|(limit, least)| counts.get(*limit) >= *least)
                 && model.system.shows(&feature.name, state)
             {
                 occurring |= feature.bit;
@@ -43,16 +75,26 @@ impl Meetings {
     }
 }
 
-/// The number of such events on the path from the start of the search to this state.
-fn event_count(model: &AnyModel, state: &AnyCluster, limit: Limit) -> u8 {
-    if !matches!(limit, Limit::Operations | Limit::Reads) {
-        return model.settings.bounds.get(limit) - state.budget.left(limit);
-    }
-
-    // Operations follow a plan, and spend no budget.
-    let is_counted = |index: &usize| {
-        let is_invoked = state.ops()[*index].attempts > model.start.ops()[*index].attempts;
-        is_invoked && model.plan[*index].read == (limit == Limit::Reads)
+/// Tells steps apart by what an observer could see without knowing the protocol: the kind of input, the
+/// kinds of outputs, and the timers before and after. A node that steps down differs in these from one
+/// that only votes, but the hundredth write does not differ from the first.
+fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
+    let Some(outcome) = action.outcome() else {
+        return 0;
     };
-    (0..model.plan.len()).filter(is_counted).count() as u8
+    let input = match action.step {
+        ModelStep::Deliver { slot, .. } => Some(state.network.at(slot).kind),
+        ModelStep::Expire { timer, .. } => Some(content_hash(0, &timer)),
+        ModelStep::Request { .. } => None,
+        // Faults and disk writes have their own prices.
+        _ => return 0,
+    };
+
+    let timers = |node: &AnyNode| Vec::from_iter(node.timers.iter().map(|it| it.name));
+    let before = state.node(outcome.id);
+    let change = (timers(before), timers(outcome.node), before == outcome.node);
+    let sent = BTreeSet::from_iter(action.sent().map(|it| it.kind));
+    let answers = outcome.left.iter().filter_map(AnyOutput::answer);
+    let answers = BTreeSet::from_iter(answers.map(|it| (it.is_ok, it.refuses)));
+    content_hash(0, &(input, change, sent, answers))
 }

@@ -6,6 +6,7 @@
 //! | [`check_run`] | the part of a check that all kinds of models share |
 //! | [`error`] | the reasons why a system cannot be checked |
 //! | `dead_audit` | the proof that dropped messages had no effect |
+//! | `events` | the events that really happen on its paths |
 //! | `extras` | further options and results of a search |
 //! | `handlers` | the watch for a handler that does not return |
 //! | `meetings` | the features that occur together |
@@ -20,6 +21,7 @@ pub mod check;
 pub(crate) mod check_run;
 pub(crate) mod dead_audit;
 pub(crate) mod error;
+pub(crate) mod events;
 pub(crate) mod extras;
 pub(crate) mod handlers;
 pub mod judge;

@@ -18,6 +18,9 @@
 //!
 //! # Why reductions stay sound
 //!
+//! These arguments are for a system that vouches for them. Any other gets only the shortcuts that its
+//! conditions cannot notice ([`crate::reductions::shortcuts`]).
+//!
 //! - *loss*: an undelivered message represents a lost one, but a recovery path could still deliver
 //!   it. So each path starts with an empty bag. Of all states that differ only in lost messages,
 //!   this one has the fewest paths, because messages in a bag may simply stay there. Sessions lose
@@ -40,7 +43,7 @@
 mod calm;
 mod exhaustive;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
@@ -54,6 +57,7 @@ use crate::erased::dyn_system::{AnyProperty, CheckKind, RecoveryRules, SystemSpe
 use crate::results::coverage::{ActionKind, SearchStats};
 use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
 use crate::state::intern_table::ShardedMap;
+use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::content_hash;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
@@ -101,6 +105,8 @@ pub(crate) struct RecoveryCheck {
     futile: AtomicU64,
     /// The states of costly recoveries that the main search has not counted yet.
     unpaid: AtomicU64,
+    /// The parts of states that its conditions have read.
+    read: AtomicU16,
     /// A description of the first state that stayed undecided.
     first_open: OnceLock<String>,
 }
@@ -138,6 +144,7 @@ impl AnyModel {
                     wasted: AtomicU64::new(0),
                     futile: AtomicU64::new(0),
                     unpaid: AtomicU64::new(0),
+                    read: AtomicU16::new(0),
                     first_open: OnceLock::new(),
                     queries: AtomicU64::new(0),
                     open: AtomicU64::new(0),
@@ -167,6 +174,7 @@ impl RecoveryCheck {
             wasted: AtomicU64::new(0),
             futile: AtomicU64::new(0),
             unpaid: AtomicU64::new(0),
+            read: AtomicU16::new(0),
             first_open: OnceLock::new(),
             queries: AtomicU64::new(0),
             open: AtomicU64::new(0),
@@ -222,7 +230,7 @@ impl RecoveryCheck {
     /// Searches for a path from a state. The caller counts it with [`RecoveryCheck::count_query`].
     pub(crate) fn query(&self, state: &AnyCluster, is_stopped: impl Fn() -> bool) -> PathVerdict {
         let start = self.start_state(state);
-        if !self.model.system.is_from(self.index, &start) {
+        if !self.ask(|| self.model.system.is_from(self.index, &start)) {
             return PathVerdict::Skipped;
         }
         let hash = state_hash(&start);
@@ -242,6 +250,25 @@ impl RecoveryCheck {
             self.first_open.get_or_init(|| self.describe(state));
         }
         verdict
+    }
+
+    fn is_target(&self, state: &AnyCluster) -> bool {
+        self.ask(|| self.model.system.is_to(self.index, state))
+    }
+
+    /// Asks one of the property's conditions, and notes what it reads.
+    fn ask(&self, condition: impl FnOnce() -> bool) -> bool {
+        let (holds, read) = track_reads(condition);
+        // Threads share the set, so the usual case only reads it.
+        if read.0 & !self.read.load(Ordering::Relaxed) != 0 {
+            self.read.fetch_or(read.0, Ordering::Relaxed);
+        }
+        holds
+    }
+
+    /// The parts that its conditions have read so far.
+    pub(crate) fn parts_read(&self) -> Parts {
+        Parts(self.read.load(Ordering::Relaxed))
     }
 
     fn verdict(&self, has_path: bool) -> PathVerdict {

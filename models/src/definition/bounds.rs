@@ -310,8 +310,9 @@ named_enum! {
     }
 }
 
-/// Reductions: states and actions that a search skips because others represent them. Each is sound
-/// for the reason given with it, and tests compare models with and without it.
+/// Reductions: states and actions that a search skips because others represent them. A check does without
+/// those that a judgement of the system could notice, and a simulation uses none. Tests compare the
+/// rest with a plain model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reductions {
     /// A message that is never delivered represents a lost one, so loss is no action. The exception
@@ -319,11 +320,11 @@ pub struct Reductions {
     /// this says.
     pub loss: bool,
     /// A persist completes in its own step where that hides nothing (see [`crate::node`]). Outputs
-    /// behind it then leave immediately, so a full network disables the whole step. Without this
-    /// reduction, the node could write, crash and never send.
+    /// behind it then leave immediately, so a full network disables the whole step.
     pub at_once: bool,
     /// Actions without an effect are skipped. A delivery that neither changes the node nor makes it
-    /// send anything equals a loss, and a crash that changes nothing equals no crash.
+    /// send anything equals a loss, a crash that changes nothing equals no crash, and a request that
+    /// is refused at once equals none.
     pub no_ops: bool,
     /// Timer expiries without an effect are skipped.
     pub timers: bool,
@@ -347,13 +348,6 @@ impl Reductions {
         timers: true,
         dead: true,
         symmetry: true,
-    };
-
-    /// The reductions of simulations, which also deliver dead messages to verify that they have no
-    /// effect.
-    pub(crate) const SIMULATED: Reductions = Reductions {
-        at_once: true,
-        ..Reductions::NONE
     };
 
     /// No reductions.

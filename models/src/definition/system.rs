@@ -23,10 +23,11 @@
 //!
 //! # Cost
 //!
-//! `observe` runs for every generated state; checks and goals run once per unique state. Prefer
-//! [`Check::Node`] and [`Check::Pair`] to [`Check::Cluster`]: they run only for the nodes that the
-//! last action touched. A simulation repeats a check only if the action has changed something of
-//! the kind that the check has read: a machine, a disk, a clock or the ghost.
+//! `observe` runs for every generated state; checks and goals run once per unique state. With
+//! [`ModelSystem::VOUCHES_FOR_REDUCTIONS`], [`Check::Node`] and [`Check::Pair`] run only for the
+//! nodes that the last action touched, so prefer them to [`Check::Cluster`]. A simulation repeats a
+//! check only if the action has changed something of the kind that the check has read: a machine, a
+//! disk, a clock or the ghost.
 
 use std::any::type_name;
 use std::fmt::Debug;
@@ -221,6 +222,46 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let _ = (ghost, seen, broken);
     }
 
+    /// Whether [`ModelSystem::judge_step`] has any rule. The machine is then copied at every step.
+    #[doc(hidden)] // for `Protocol`
+    fn has_step_rules(&self) -> bool {
+        false
+    }
+
+    /// Judges a start, or a call of [`Machine::step`] that has changed the machine.
+    #[doc(hidden)] // for `Protocol`
+    fn judge_step(&self, before: Option<&Self::Machine>, after: &Self::Machine) -> Vec<Violation> {
+        let _ = (before, after);
+        Vec::new()
+    }
+
+    /// The states in which a property applies, if not all. For a rule about steps, those in which a
+    /// step begins.
+    #[doc(hidden)] // for `Protocol`
+    fn condition(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> bool> {
+        let _ = property;
+        None
+    }
+
+    /// Whether the machine is known to do nothing at the end of a persist, in every state.
+    #[doc(hidden)] // for `Protocol`
+    fn ignores_persists(&self, node: NodeId, machine: &Self::Machine) -> bool {
+        let _ = (node, machine);
+        false
+    }
+
+    /// A promise that no reduction changes a verdict. Without it, a search notes what each judgement
+    /// reads, and does without the reductions that it could notice. That can take many more states.
+    ///
+    /// The system promises that:
+    ///
+    /// - a property that holds in a state also holds if messages are lost, if a node is not shown
+    ///   while it waits for its disk, or if a request was refused or lost in a crash;
+    /// - [`Check::Node`] and [`Check::Pair`] read no more than their documentation allows;
+    /// - if [`Machine::forget_outstanding`] is all that the end of a persist does straight after the
+    ///   step that requested it, then it makes no difference whether later inputs come first.
+    const VOUCHES_FOR_REDUCTIONS: bool = false;
+
     /// [`Machine::view`], but only `epoch`, `leads`, `applied` and `digest` are read. Properties and
     /// simulations ask at most steps, so a cheaper way to get these pays.
     fn brief_view(&self, node: NodeId, machine: &Self::Machine) -> View {
@@ -315,10 +356,10 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     }
 
     /// Whether the cluster may stay in this state forever. Asked where only faults can still happen
-    /// and no budget is the cause. While a client waits, it is also asked where this holds once
-    /// every message in the bag is lost.
+    /// and no budget is the cause. While a client waits, or has yet to ask, it is also asked where
+    /// this holds once every message in the bag is lost.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
-        !cluster.is_awaited() && (cluster.had_faults() || cluster.is_everything_answered())
+        cluster.has_served_clients()
     }
 
     /// Whether the search from `start` should stop here although no budget is spent. For activity

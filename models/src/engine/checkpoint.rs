@@ -11,7 +11,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -57,6 +57,26 @@ impl Checkpoint {
         };
         options.push(("program".into(), build.clone()));
         Ok(Checkpoint { file, options })
+    }
+
+    /// One option of the search in this file. What is wrong with a file shows when it is resumed.
+    pub(crate) fn saved_option(file: &Path, name: &str) -> Option<String> {
+        let mut from = BufReader::new(File::open(file).ok()?);
+        from.read_exact(&mut [0; FORMAT.len()]).ok()?;
+        let options: Vec<(String, String)> = read_value(&mut from).ok()?;
+        let found = options.into_iter().find(|(known, _)| known == name);
+        found.map(|(_, value)| value)
+    }
+
+    /// Removes a search that has proved nothing, so that nobody resumes it.
+    pub(crate) fn remove(file: &Path) -> CheckResult<()> {
+        match fs::remove_file(file) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                let why = format!("cannot remove {}: {error}", file.display());
+                Err(CheckError::Search(why))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn write<N: Serialize>(
@@ -128,7 +148,7 @@ impl Checkpoint {
 }
 
 /// Identifies the build: a protocol's code may change while names and bounds stay the same.
-static BUILD: LazyLock<Option<String>> = LazyLock::new(|| {
+pub(crate) static BUILD: LazyLock<Option<String>> = LazyLock::new(|| {
     let program = fs::read(std::env::current_exe().ok()?).ok()?;
     let hash = content_hash(0, &*program);
     Some(format!("{} ({hash:016x})", env!("CARGO_PKG_VERSION")))

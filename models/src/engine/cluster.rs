@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::StateHash;
 use super::fingerprint::HashDelta;
 use super::thread_cache::DirectCache;
+use crate::checking::events::MostEvents;
 use crate::checking::panics::catch_panic;
 use crate::checking::recovery::{PathVerdict, SavedRecovery};
 use crate::checking::search::{SearchModel, StateVerdict};
@@ -22,6 +23,9 @@ use crate::state::shared::{content_hash, mix_position};
 use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::enabled::LocalActions;
 use crate::steps::model::AnyModel;
+
+/// A ghost and its remembered steps take about as much memory as this many states.
+const GHOST_STATES: u64 = 4;
 
 /// The store of actions is emptied at this length, which allows four for each slot of their cache.
 /// Twice as many made Raft's largest search no faster.
@@ -35,6 +39,8 @@ pub(crate) struct ThreadCache {
     /// interned values, and those slow down the allocator for the rest of the process.
     stored_actions: Vec<Action>,
     counts: LocalCounts,
+    /// The events that this thread has told the search of, which spares it the lock.
+    events: MostEvents,
 }
 
 struct HashedDelta {
@@ -48,6 +54,7 @@ pub(crate) struct SavedFacts {
     answer_flags: [bool; 2],
     kinds: BTreeMap<u64, (String, bool)>,
     recoveries: Vec<SavedRecovery>,
+    events: MostEvents,
 }
 
 impl Default for ThreadCache {
@@ -58,6 +65,7 @@ impl Default for ThreadCache {
             actions: DirectCache::new(1 << 15),
             stored_actions: Vec::new(),
             counts: LocalCounts::default(),
+            events: MostEvents::default(),
         }
     }
 }
@@ -168,11 +176,15 @@ impl SearchModel for AnyModel {
             answer_flags: self.system.answer_flags(),
             kinds: kinds.collect(),
             recoveries: recoveries.map(|it| it.save()).collect(),
+            events: self.stats.most_events(),
         }
     }
 
     fn resume(&self, facts: SavedFacts) {
         self.system.restore_flags(facts.answer_flags);
+        for events in facts.events.iter() {
+            self.stats.note_events(*events);
+        }
         for (kind, (name, reacts)) in facts.kinds {
             let caches = self.cache.iter();
             caches.for_each(|it| it.record_kind(kind, reacts, || name.clone()));
@@ -221,10 +233,8 @@ impl AnyModel {
         let hash = actions_key(state, core);
         cache.actions.prefetch(hash);
         let store = &mut cache.stored_actions;
-        self.enabled_cached(state, actions, store, |flags, compute| {
-            // The flags do not change the slot.
-            let [one, other] = flags.map(u64::from);
-            cache.actions.get(hash ^ one << 63 ^ other << 62, compute)
+        self.enabled_cached(state, actions, store, |compute| {
+            cache.actions.get(hash, compute)
         });
     }
 
@@ -237,8 +247,12 @@ impl AnyModel {
     ) -> StateVerdict {
         self.stats.spend_state();
         self.require_few_messages(state);
+        let events = self.events_before(state);
+        if cache.events.add(events) {
+            self.stats.note_events(events);
+        }
         if let Some(meetings) = &self.meetings {
-            meetings.note(self, state);
+            meetings.note(self, state, events);
         }
         if let Some(probe) = &self.probe {
             probe.count_state(self);
@@ -268,15 +282,12 @@ impl AnyModel {
 
     /// Judges a state, and returns whether the result holds for all states with its core.
     pub(crate) fn evaluate(&self, state: &AnyCluster) -> (StateVerdict, bool) {
-        let (mut verdict, read) = track_reads(|| {
-            let goals = 0..self.goals.len();
-            let reached = goals.filter(|goal| self.system.is_reached(*goal, state));
-            StateVerdict {
-                is_valid: self.judge_invariants(state).is_none(),
-                goals: reached.fold(0, |bits, goal| bits | 1 << goal),
-                queries: 0,
-            }
+        let (mut verdict, read) = track_reads(|| StateVerdict {
+            is_valid: self.judge_invariants(state).is_none(),
+            goals: self.reached_goals(state),
+            queries: 0,
         });
+        self.note_read(read);
         if self.settings.bounds.has_unlimited() {
             self.require_no_counts(state, read);
         }
@@ -288,6 +299,7 @@ impl AnyModel {
             }
             let answer = catch_panic(|| recovery.query(state, || self.is_stopped()));
             recovery.charge(&self.stats);
+            self.note_read(recovery.parts_read());
             if !matches!(answer, Ok(PathVerdict::Skipped)) {
                 verdict.queries |= 1 << index;
             }
@@ -295,6 +307,14 @@ impl AnyModel {
             verdict.is_valid = answer.is_ok_and(|answer| answer != PathVerdict::Violated);
             // Recovery starts with full budgets and an empty bag, but keeps the sessions.
             can_cache &= state.network.is_bag();
+        }
+
+        // Recoveries can reach far more ghosts than the search has states.
+        if let Some(cache) = &self.cache {
+            let unpaid = u64::from(cache.take_unpaid_ghosts());
+            if unpaid > 0 {
+                self.stats.add_surcharge(unpaid * GHOST_STATES);
+            }
         }
         (verdict, can_cache)
     }
@@ -327,6 +347,10 @@ impl AnyModel {
     fn delta_key(&self, core: u64, action: &Action) -> Option<u64> {
         self.cache.as_ref()?;
         let reaction = action.reaction.as_ref()?.number();
+        // The condition of a rule may read any part of the state.
+        if action.breaks_rule() {
+            return None;
+        }
         let (kind, operation) = match action.step {
             ModelStep::Crash { .. } => (1, 0),
             ModelStep::Request { operation, .. } => (2, operation),

@@ -40,8 +40,8 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
-pub(crate) use self::checkpoint::Checkpoint;
 use self::checkpoint::SavedSearch;
+pub(crate) use self::checkpoint::{BUILD, Checkpoint};
 pub(crate) use self::cluster::ThreadCache;
 pub(crate) use self::fingerprint::StateHash;
 use self::frontier::{Frontier, HashPath, WorkStack};

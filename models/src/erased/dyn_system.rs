@@ -40,6 +40,7 @@ pub(crate) struct SystemSpec {
     pub(crate) clock: ClockUse,
     pub(crate) has_bulk: bool,
     pub(crate) has_long_seeds: bool,
+    pub(crate) vouches_for_reductions: bool,
     pub(crate) default_bounds: fn() -> Bounds,
     pub(crate) wide_bounds: fn() -> Bounds,
     pub(crate) profiles: fn() -> Vec<Profile>,
@@ -86,6 +87,7 @@ impl SystemSpec {
             clock: S::Machine::CLOCK,
             has_bulk: S::Machine::HAS_BULK,
             has_long_seeds: S::HAS_LONG_SEEDS,
+            vouches_for_reductions: W::VOUCHES_FOR_REDUCTIONS,
             default_bounds: S::default_bounds,
             wide_bounds: S::wide_bounds,
             profiles: S::profiles,
@@ -245,6 +247,8 @@ pub(crate) trait DynHandler: Send + Sync {
 
     fn leads(&self, id: NodeId, node: &AnyNode) -> bool;
 
+    fn ignores_persists(&self, at: NodeRef<'_>) -> bool;
+
     fn is_dead(&self, envelope: &AnyEnvelope, node: &AnyNode) -> bool;
 
     fn is_due(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool;
@@ -355,20 +359,29 @@ pub(crate) enum AnyOutput {
     Durable(AnyValue),
     Send(Shared<AnyEnvelope>),
     Answer(AnyAnswer),
+    /// The step has broken a rule, which counts if [`DynJudge::applies`] in the state before it.
+    BrokenRule(Box<Violation>),
 }
 
 impl AnyOutput {
     pub(crate) fn envelope(&self) -> Option<&Shared<AnyEnvelope>> {
         match self {
             AnyOutput::Send(envelope) => Some(envelope),
-            AnyOutput::Durable(_) | AnyOutput::Answer(_) => None,
+            _ => None,
         }
     }
 
     pub(crate) fn answer(&self) -> Option<&AnyAnswer> {
         match self {
             AnyOutput::Answer(answer) => Some(answer),
-            AnyOutput::Durable(_) | AnyOutput::Send(_) => None,
+            _ => None,
+        }
+    }
+
+    pub(crate) fn broken_rule(&self) -> Option<&Violation> {
+        match self {
+            AnyOutput::BrokenRule(violation) => Some(violation),
+            _ => None,
         }
     }
 }
@@ -449,6 +462,11 @@ pub(crate) trait DynJudge: Send + Sync {
 
     /// Judges one node, a pair, or without `nodes` the whole cluster.
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement;
+
+    /// The properties about steps that apply only in some states.
+    fn conditional_rules(&self) -> Vec<&'static str>;
+
+    fn applies(&self, property: &str, state: &AnyCluster) -> bool;
 
     fn shows(&self, feature: &str, state: &AnyCluster) -> bool;
 

@@ -16,6 +16,7 @@ use crate::definition::system::{
     Administration, Check, ClientOp, Goal, ModelSystem, Property, WorkloadOp,
 };
 use crate::erased::dyn_system::OnlyProperty;
+use crate::state::cluster::Cluster;
 
 pub(crate) struct TypedSystem<S: ModelSystem> {
     system: S,
@@ -25,6 +26,8 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
     plan: Vec<ClientOp<S::Operation>>,
     administration: Vec<Administration<S::Machine>>,
     properties: Vec<Property<S>>,
+    /// For each property, the states in which it applies, if not all.
+    conditions: Vec<Option<Condition<S>>>,
     /// The number of properties before the weaknesses, which come last.
     required_count: usize,
     goals: Vec<Goal<S>>,
@@ -33,6 +36,8 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
     /// Whether a client ever learned that an operation failed.
     refused: AtomicBool,
 }
+
+type Condition<S> = fn(&S, &Cluster<S>) -> bool;
 
 impl<S: ModelSystem> TypedSystem<S> {
     pub(crate) fn new(system: S, nodes: u8, bug: Option<&'static str>) -> Self {
@@ -45,6 +50,9 @@ impl<S: ModelSystem> TypedSystem<S> {
             clocks_at_start: ids().map(|id| system.clock_at_start(id)).collect(),
             plan: system.plan(),
             administration: system.administration(),
+            conditions: (properties.iter())
+                .map(|property| system.condition(property.name))
+                .collect(),
             properties,
             required_count,
             goals: system.goals(),

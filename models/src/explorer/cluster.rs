@@ -1,7 +1,8 @@
 //! The states of a cluster, for stepping by hand.
 //!
 //! A person may take every step that a check or a simulation could take, so the steps come from a
-//! model without budgets and almost without reductions. Searches use the model of a check.
+//! model without budgets and almost without reductions. Searches use the model of a check, but they
+//! cannot begin again, so they take no shortcuts that the system has not vouched for.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -26,6 +27,7 @@ use crate::results::coverage::ActionKind;
 use crate::results::path::StatePath;
 use crate::results::script::Transition;
 use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::state::read_tracking::Parts;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::{AnyModel, Settings};
 
@@ -37,8 +39,8 @@ struct ExploredModels {
     bug: Option<&'static str>,
     check: AnyModel,
     by_hand: AnyModel,
-    /// The same with all reductions: steps without an effect must not hide that it is stuck.
-    reduced: AnyModel,
+    /// Whether a request that is refused at once is left out.
+    skips_refusals: bool,
     /// The model for each target. Its cache is never freed, so later searches reuse it.
     searches: Mutex<BTreeMap<&'static str, AnyModel>>,
 }
@@ -64,14 +66,17 @@ pub(crate) fn explore_cluster(
     if !spec.has_bulk {
         bounds = bounds.with(Limit::Damages, 0);
     }
-    let [mut by_hand, reduced] = [Reductions::SIMULATED, Reductions::ALL].map(|reductions| {
-        let settings = Settings {
-            bounds,
-            reductions,
-            ..check.settings
-        };
-        AnyModel::new(Arc::clone(&check.system), spec, settings, 0).judging_only(check.only)
-    });
+    let settings = Settings {
+        bounds,
+        // A path of a search has no step for the persists that it completes at once.
+        reductions: Reductions {
+            at_once: check.settings.reductions.at_once,
+            ..Reductions::NONE
+        },
+        ..check.settings
+    };
+    let by_hand = AnyModel::new(Arc::clone(&check.system), spec, settings, 0);
+    let mut by_hand = by_hand.judging_only(check.only);
     // Messages are declared dead by an argument about the correct version.
     by_hand.judges_dead = bug.is_none();
     by_hand.recoveries = check.recoveries.clone();
@@ -80,15 +85,15 @@ pub(crate) fn explore_cluster(
     let judged = judged.filter(|(name, _)| check.may_break(name));
     let goals = check.goals.iter().map(|it| (it.name, it.about));
     let properties = AboutProperty::list(judged, goals);
-    let mut script = by_hand.script(&StatePath::new(&reduced));
+    let mut script = by_hand.script(&StatePath::new(&by_hand));
     script.bounds = options.bounds;
     let state = by_hand.start.clone();
     let models = Arc::new(ExploredModels {
         spec: *spec,
         bug,
+        skips_refusals: check.is_vouched_for && options.reductions.no_ops,
         check,
         by_hand,
-        reduced,
         searches: Mutex::default(),
     });
     Ok(Exploration {
@@ -113,7 +118,7 @@ impl ClusterState {
     fn enabled(&self) -> &[Action] {
         self.actions.get_or_init(|| {
             let (model, state) = (&self.models.by_hand, &self.state);
-            let (mut actions, mut reduced) = (Vec::new(), Vec::new());
+            let mut actions = Vec::new();
             let broken = state.broken().map(|broken| broken.property);
             if matches!(broken, Some(NO_PANIC | NO_STUCK_STATE)) {
                 return actions;
@@ -123,11 +128,13 @@ impl ClusterState {
                 let ask = |node| model.action(state, ModelStep::request(index, node, false));
                 actions.extend(state.running().map(ask));
             }
-            actions.retain(|it| it.step != ModelStep::Stuck && !it.is_futile_request(state));
-            if !model.system.may_end(state) {
-                self.models.reduced.list_enabled(state, &mut reduced);
-            }
-            actions.extend(reduced.pop().filter(|it| it.step == ModelStep::Stuck));
+
+            // Steps that only spend a budget would crowd out the others.
+            actions.retain(|action| match action.step {
+                ModelStep::Deliver { copy: true, .. } => !action.is_no_op(),
+                _ => !(self.models.skips_refusals && action.is_futile_request(state)),
+            });
+            actions.sort_by_key(|action| action.step == ModelStep::Stuck);
             actions
         })
     }
@@ -229,8 +236,14 @@ impl ExploredState for ClusterState {
         let models = &self.models;
         let build = || {
             let mut model = models.check.uncached().judging_only(Some(target));
-            model.settings.reductions.dead =
-                models.bug.is_none() && target != ABOUT_DEAD_MESSAGES.0;
+            model.read = Parts::ALL.only_if(!model.is_vouched_for);
+            model.settings.reductions = Reductions {
+                at_once: model.settings.reductions.at_once,
+                dead: model.is_vouched_for
+                    && models.bug.is_none()
+                    && target != ABOUT_DEAD_MESSAGES.0,
+                ..Reductions::ALL
+            };
             model.interning(1).with_recoveries(&models.spec, models.bug)
         };
         let mut searches = models.searches.lock();

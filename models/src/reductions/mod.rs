@@ -1,16 +1,21 @@
-//! Reductions that change what a search takes for one state. Each has its argument at its top.
+//! Reductions: states that a search leaves out, because others stand for them. Each has its argument at
+//! the top of its file.
 //!
 //! | file | leaves out |
 //! |---|---|
+//! | `shortcuts.rs` | steps that no judgement could notice |
 //! | `symmetry.rs` | states that differ only in the names of nodes |
 //! | `unlimited.rs` | the number of duplicates and crashes, and that of the copies of a message |
 //!
-//! The reductions that only skip actions are listed in [`crate::Reductions`].
+//! The definition of what a cluster can do is the plain model in
+//! `impls/support/systems/tests/models/plain/`, which has no reduction. A property test compares the two.
 //!
-//! No reduction knows a seeded bug. A search verifies that the messages which it dropped were harmless
-//! (`checking/dead_audit.rs`), and that the nodes which it took for alike were so. The one exception
-//! is [`crate::ModelSystem::is_symmetric`]: that only n1 needs the first timeout is a promise of the
-//! system, which nothing verifies.
+//! No reduction knows a seeded bug. A search verifies that no judgement could notice its shortcuts, that
+//! the messages which it dropped were harmless (`checking/dead_audit.rs`), and that the nodes which it
+//! took for alike were so. Otherwise it begins again without that reduction. It takes on trust only what
+//! a system promises in so many words: [`crate::ModelSystem::VOUCHES_FOR_REDUCTIONS`],
+//! [`crate::ModelSystem::is_symmetric`] and [`crate::ModelSystem::judges_without_names`]. A `Protocol`
+//! promises none of these.
 //!
 //! Reports call the reductions by these names:
 //!
@@ -18,11 +23,12 @@
 //! |---|---|---|
 //! | losses | the loss of a message as a step | a message that never arrives represents a lost one |
 //! | dead messages | messages that the system declares harmless forever, such as a reply of an earlier term | the audit finds that no later state of the receiver reacts to them |
-//! | idle steps | deliveries, timeouts and crashes that change nothing | they only spend a budget |
+//! | idle steps | deliveries, timeouts and crashes that change nothing, and requests that are refused at once | they only spend a budget |
 //! | harmless persists | the wait for a disk, if nothing leaves the node before it ends | a crash during that wait equals one before the step |
 //! | symmetry | states that differ only in the names of nodes | nodes that are alike do the same in them |
 //! | copies | the number of copies of a message, with any number of duplicates | one copy that stays allows whatever two do |
 
+pub(crate) mod shortcuts;
 pub(crate) mod symmetry;
 pub(crate) mod unlimited;
 

@@ -20,15 +20,17 @@
 //! assumption on the time of arrival. Elsewhere, the copies are kept, and only the budget is unlimited.
 //!
 //! A judgement that looks at the messages, or at these two budgets, would see something else here. If one
-//! does, the search ends with an error. *No Stuck State* sees every client that waits in vain. A cluster
-//! in which nobody waits is not stuck while a message can still have an effect, which here may be for ever.
+//! does, the search ends with an error. So it does if only a message keeps a cluster from being stuck,
+//! because here that message never goes away.
 
 use std::fmt;
 
 use crate::definition::bounds::{ANY, Bounds, Limit};
+use crate::reductions::shortcuts::Shortcut;
 use crate::results::path::ReplayPath;
 use crate::state::cluster::AnyCluster;
 use crate::state::delta::{CoreDelta, NetworkDelta, SentMessages};
+use crate::state::labels::AnyNode;
 use crate::state::network::Network;
 use crate::state::read_tracking::{Parts, track_reads};
 use crate::steps::action::{Action, ModelStep, ReplayStep};
@@ -40,6 +42,10 @@ const MESSAGES_PER_STATE: usize = 8;
 /// The finite searches of the built-in systems stay far below this. Beyond it, each state costs as much as
 /// hundreds, so a search would fill the memory long before any limit on states ends it.
 const IN_FLIGHT_MAX: usize = 250;
+
+/// The same for the pending disk writes of a node. A crash can keep any number of them, so the cost of a
+/// state grows with their square.
+const OUTSTANDING_MAX: u8 = 24;
 
 /// A search that only tries [`ANY`] gives up at this depth. Those that end are rarely deeper than 50, and
 /// stateright's memory grows with the square of the depth.
@@ -53,7 +59,9 @@ pub(crate) const TRIAL_REPEATS_MAX: usize = 40;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NeedsNumbers {
     JudgementCounts,
+    OnlyMessagesRemain,
     MessagesPileUp,
+    WritesPileUp,
     PathsGrow,
 }
 
@@ -64,10 +72,18 @@ impl fmt::Display for NeedsNumbers {
                 "a property or a goal looks at the messages in flight, or at the crashes or duplicates \
                  that are left",
             )?,
+            NeedsNumbers::OnlyMessagesRemain => f.write_str(
+                "whether the cluster is stuck depends on whether a message is still in flight",
+            )?,
             NeedsNumbers::MessagesPileUp => write!(
                 f,
                 "more than {IN_FLIGHT_MAX} messages are in flight, as when each restart or each copy \
                  causes a new one"
+            )?,
+            NeedsNumbers::WritesPileUp => write!(
+                f,
+                "a node has more than {OUTSTANDING_MAX} pending disk writes, as when each restart or \
+                 each copy causes a new one"
             )?,
             NeedsNumbers::PathsGrow => write!(f, "a path has more than {TRIAL_DEPTH_MAX} steps")?,
         }
@@ -89,7 +105,7 @@ impl AnyModel {
             && bounds.get(Limit::InFlight) == 0
             && self.start.network.is_bag()
             && self.synchrony.is_none()
-            && self.settings.reductions.loss
+            && self.uses(Shortcut::Losses)
     }
 
     /// Ends the search if the state was judged by something that is not counted. `read` is what its
@@ -110,6 +126,13 @@ impl AnyModel {
     pub(crate) fn require_few_messages(&self, state: &AnyCluster) {
         if state.network.len() > IN_FLIGHT_MAX && self.settings.bounds.has_unlimited() {
             self.stats.mark_needs_numbers(NeedsNumbers::MessagesPileUp);
+        }
+    }
+
+    /// Ends the search if repeats make the pending writes of a node grow without end.
+    pub(crate) fn require_few_writes(&self, node: &AnyNode) {
+        if node.outstanding > OUTSTANDING_MAX && self.settings.bounds.has_unlimited() {
+            self.stats.mark_needs_numbers(NeedsNumbers::WritesPileUp);
         }
     }
 

@@ -1,14 +1,17 @@
 //! Counters that show what a search has done.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU32, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use thread_local::ThreadLocal;
 
+use crate::checking::events::{EventCounts, MostEvents};
 use crate::definition::bounds::Limit;
 use crate::reductions::unlimited::{NeedsNumbers, TRIAL_DEPTH_MAX};
 use crate::state::network::set_bits;
+use crate::state::read_tracking::Parts;
 use tribunal_histories::named_enum;
 
 named_enum! {
@@ -59,6 +62,9 @@ pub(crate) struct SearchStats {
     slots: ThreadLocal<ThreadCounters>,
     is_stopped: AtomicBool,
     needs_numbers: OnceLock<NeedsNumbers>,
+    /// The parts whose reading has revealed a shortcut, and so has ended the search.
+    revealing: AtomicU16,
+    most_events: Mutex<MostEvents>,
     /// Whether the search gives up at [`TRIAL_DEPTH_MAX`].
     pub(crate) is_trial: bool,
     limits: AtomicU32,
@@ -100,6 +106,7 @@ pub(crate) struct Coverage {
     pub(crate) spent: Vec<Limit>,
     pub(crate) has_hit_own_bound: bool,
     pub(crate) has_owed_step: bool,
+    pub(crate) most_events: MostEvents,
 }
 
 #[derive(Debug, Default)]
@@ -180,6 +187,27 @@ impl SearchStats {
 
     pub(crate) fn needs_numbers(&self) -> Option<NeedsNumbers> {
         self.needs_numbers.get().copied()
+    }
+
+    /// Also ends the search.
+    pub(crate) fn mark_revealing(&self, read: Parts) {
+        // It stops only once, because the path to a violation is rebuilt afterwards.
+        if self.revealing.fetch_or(read.0, Ordering::Relaxed) == 0 {
+            self.set_stopped(true);
+        }
+    }
+
+    pub(crate) fn revealing(&self) -> Option<Parts> {
+        let read = Parts(self.revealing.load(Ordering::Relaxed));
+        (read != Parts::NONE).then_some(read)
+    }
+
+    pub(crate) fn note_events(&self, events: EventCounts) {
+        self.most_events.lock().add(events);
+    }
+
+    pub(crate) fn most_events(&self) -> MostEvents {
+        self.most_events.lock().clone()
     }
 
     pub(crate) fn mark_owed_step(&self) {
@@ -273,6 +301,7 @@ impl SearchStats {
             spent: all_set(&self.spent),
             has_hit_own_bound: self.has_hit_own_bound(),
             has_owed_step: self.has_owed_step(),
+            most_events: self.most_events(),
         }
     }
 

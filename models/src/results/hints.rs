@@ -83,7 +83,7 @@ fn early_outputs(model: &AnyModel, walk: &StatePath) -> Vec<EarlyOutput> {
     for (index, (_, action)) in walk.steps.iter().enumerate() {
         let Some(node) = action.node() else { continue };
         let text = action.outputs().iter().rev().find_map(|left| match left {
-            AnyOutput::Durable(_) => None,
+            AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => None,
             AnyOutput::Send(envelope) => Some(model.system.describe_message(envelope)),
             AnyOutput::Answer(answer) => Some(format!("{answer:?}")),
         });

@@ -198,7 +198,7 @@ impl AnyModel {
         output: &AnyOutput,
     ) -> Option<String> {
         let text = match output {
-            AnyOutput::Durable(_) => return None,
+            AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => return None,
             AnyOutput::Send(envelope) => {
                 let message = self.system.describe_message(envelope);
                 format!("{} sends {}: {message}", envelope.from, envelope.to)

@@ -241,6 +241,9 @@ impl SimPhase {
             .lines
             .is_some()
             .then(|| self.world.state.clone());
+        // Only the safety phase may use up operations in vain.
+        let is_drawn = matches!(self.load, ClientLoad::Drawn);
+        self.world.skips_refusals = !(is_drawn && self.conditions.counts_refusals);
         let loses_answers = &mut || self.rng.chance(self.conditions.answer_loss);
         let Some(taken) = self.world.take(&step, loses_answers) else {
             return false;

@@ -199,6 +199,10 @@ fn verdict(options: &SimulateOptions, totals: &SeedTotals, found: bool) -> Verdi
         None if totals.counts.operations[0] == 0 => {
             Verdict::Unknown("no operation was answered in any seed".to_owned())
         }
-        None => Verdict::Valid,
+        None => totals.unjudged.map_or(Verdict::Valid, |seed| {
+            Verdict::Unknown(format!(
+                "a history has too many open operations to check it, first in seed {seed}"
+            ))
+        }),
     }
 }

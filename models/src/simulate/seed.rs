@@ -230,8 +230,7 @@ impl SeedRunner<'_> {
             stopped: self.stopped,
         };
         let (mut later, stall) = liveness.run(safety.world)?;
-        self.judge_long_history(&mut later.world);
-        self.count_unjudged_history(&later.world);
+        self.judge_whole_history(&mut later.world);
         self.add_phase(&mut later);
 
         let outcome = &mut self.outcome;
@@ -247,28 +246,24 @@ impl SeedRunner<'_> {
         Some(())
     }
 
-    /// Only the last verdict of a seed counts for the goal: it covers the most.
-    fn judge_long_history(&mut self, world: &mut SimCluster) {
-        if !world.has_long_history() || world.broken.is_some() {
+    /// Judges a long history, which no step has done, and notes if the judge of any history gave up.
+    fn judge_whole_history(&mut self, world: &mut SimCluster) {
+        if world.broken.is_some() {
             return;
         }
         let verdict = world.judge_history();
-        let judged = GoalCount {
-            about: "a seed has hundreds of operations, and the search for their order comes to an end",
-            runs: verdict.is_some().into(),
-        };
-        self.outcome.counts.goals.insert(LONG_HISTORY, judged);
-        world.broken = verdict.and_then(Result::err);
-    }
+        if verdict.is_none() {
+            self.outcome.counts.reach(UNJUDGED_HISTORY);
+        }
 
-    fn count_unjudged_history(&mut self, world: &SimCluster) {
-        let is_short = !world.has_long_history();
-        if is_short && world.broken.is_none() && world.judge_history().is_none() {
-            let (name, about) = UNJUDGED_HISTORY;
-            self.outcome
-                .counts
-                .goals
-                .insert(name, GoalCount { about, runs: 1 });
+        // Only the last verdict of a seed counts for the goal: it covers the most.
+        if world.has_long_history() {
+            let judged = GoalCount {
+                about: "a seed has hundreds of operations, and the search for their order comes to an end",
+                runs: verdict.is_some().into(),
+            };
+            self.outcome.counts.goals.insert(LONG_HISTORY, judged);
+            world.broken = verdict.and_then(Result::err);
         }
     }
 

@@ -16,6 +16,7 @@ use crate::checking::panics::catch_panic;
 use crate::state::shared::content_hash;
 
 use super::counts::Counts;
+use super::liveness::UNJUDGED_HISTORY;
 use super::seed::{Keeping, SimSetup, run};
 use super::{OnSimProgress, Progress, Seeds};
 
@@ -26,6 +27,8 @@ pub(super) struct SeedTotals {
     pub(super) counts: Counts,
     pub(super) digest: u64,
     pub(super) failing: Option<u64>,
+    /// The first seed whose history was too hard to judge.
+    pub(super) unjudged: Option<u64>,
     pub(super) ended: Option<Stop>,
 }
 
@@ -169,5 +172,8 @@ impl SeedTotals {
         self.counts.add(&next.counts);
         self.digest = content_hash(self.digest, &next.digest);
         self.failing = next.failed.then_some(next.seed);
+        if next.counts.goals.contains_key(UNJUDGED_HISTORY.0) {
+            self.unjudged.get_or_insert(next.seed);
+        }
     }
 }

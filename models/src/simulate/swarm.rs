@@ -7,6 +7,7 @@
 //!
 //! - Unless a system has tuned its own searches, three seeds in ten are *small*: three nodes, a few
 //!   operations on one key at nearly the same time, and many lost and late messages.
+//!   Half of the others are *busy*: as many operations as a short history has, most of which get an answer.
 //! - Every hundredth seed is *long*, if the system allows it: about 200 operations, and no retries.
 //! - Seeds also try each setting of a `Protocol` at its least value, and at one above its default.
 //!   Seeds that borrow settings from the searches test recovery only with all nodes up.
@@ -67,6 +68,8 @@ pub(super) struct SwarmConfig {
     /// The time between two administrative requests; 0 for never.
     pub(super) administered: Micros,
     pub(super) to_leader: u64,
+    /// Whether an operation fails if a node refuses it at once. Otherwise its client asks another.
+    pub(super) counts_refusals: bool,
     pub(super) duration: Micros,
     pub(super) steps: u64,
 }
@@ -96,8 +99,15 @@ pub(super) const RESERVED: u8 = 4;
 /// One in so many seeds is long, if the system allows it. It takes as long as ten others.
 const LONG_EVERY: u64 = 100;
 
+/// In one of so many seeds, a refusal ends an operation. Few properties look at refusals, and such a seed
+/// has fewer operations that take effect.
+const REFUSALS_EVERY: u64 = 16;
+
 /// So many of a thousand seeds are small, unless the system has tuned its own searches.
 const SMALL_PERMILLE: u64 = 300;
+
+/// So many of a thousand others are busy.
+const BUSY_PERMILLE: u64 = 500;
 
 /// The smallest cluster that has a majority and a minority.
 pub(super) const SMALL_NODES: u8 = 3;
@@ -151,6 +161,9 @@ impl SwarmConfig {
         if setup.space.has_small_seeds && rng.chance(SMALL_PERMILLE) {
             return usual.narrow(setup, rng);
         }
+        if setup.space.has_small_seeds && rng.chance(BUSY_PERMILLE) {
+            return usual.make_busy(setup, seed, rng);
+        }
         usual
     }
 
@@ -186,6 +199,58 @@ impl SwarmConfig {
             to_leader: 300,
             steps: small.steps.min(300),
             ..small
+        }
+    }
+
+    /// Conditions under which nearly all operations get an answer, a few of them between one change of
+    /// leaders and the next. In a usual seed, slow disks or links often let only a handful through.
+    fn make_busy(self, setup: &SimSetup<'_>, seed: u64, rng: &mut SimRng) -> Self {
+        let small = self
+            .with_nodes(setup, SMALL_NODES)
+            .filter(|_| rng.chance(700));
+        let busy = small.unwrap_or(self);
+        let draws = (setup.spec.draws)();
+        let reads = busy.bounds.get(Limit::Reads).min(rng.between(1, 8) as u8);
+        let writes = draws.operations_max + draws.reads_max - reads;
+        let bounds = busy
+            .bounds
+            .with(Limit::Operations, writes)
+            .with(Limit::Reads, reads);
+
+        let workload = busy.workload.as_ref().and_then(|(name, _)| {
+            let mut all = setup.spec.workloads.iter().flatten();
+            Some((
+                *name,
+                all.find(|it| it.name == *name)?.operations(seed, &bounds),
+            ))
+        });
+
+        // A partition leaves two sides that both go on working, which other faults do not.
+        let can_be_split = setup.space.faults.contains(&Fault::Partition);
+        let faults = match can_be_split && rng.chance(500) {
+            true => vec![Fault::Partition],
+            false => busy.faults.clone(),
+        };
+
+        let (election, quick) = (busy.election, busy.election / 20);
+        SwarmConfig {
+            bounds,
+            workload,
+            faults,
+            early: rng.one_of(&[150, 400]),
+            delay: quick,
+            slow: rng.one_of(&[0, 50]),
+            lost: rng.one_of(&[100, 300, 500]),
+            disk: busy.disk.min(quick),
+            fault_every: election,
+            fault_lasts: 3 * election,
+            think: election / rng.one_of(&[1, 1, 2]),
+            // The judge of histories can try every order of this many.
+            open: 8,
+            to_leader: 950,
+            duration: 100 * election,
+            steps: 2_500,
+            ..busy
         }
     }
 
@@ -230,6 +295,7 @@ impl SwarmConfig {
             open: 8,
             administered: election,
             to_leader: 950,
+            counts_refusals: false,
             duration: 60 * election,
             steps: 10_000,
             ..self
@@ -279,6 +345,7 @@ impl SwarmConfig {
             answer_loss: rng.one_of(&[0, 100, 400]),
             administered: election * rng.one_of(&[1, 2, 4, 16]) / 2,
             to_leader: rng.one_of(&[300, 700, 950]),
+            counts_refusals: seed % REFUSALS_EVERY == REFUSALS_EVERY - 1,
             duration: election * rng.one_of(&[10, 20, 40, 100]),
             steps: rng.one_of(&[200, 500, 1000, 3000]),
         }

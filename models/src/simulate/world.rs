@@ -15,7 +15,7 @@ use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::definition::prefix::unlimited;
 use crate::definition::system::{Judgement, Violation, WorkloadOp};
 use crate::erased::dyn_system::{
-    AnyInput, DynStepper, HistoryVerdict, StepEffects, SystemSpec, TimerChange,
+    AnyInput, AnyOutput, DynStepper, HistoryVerdict, StepEffects, SystemSpec, TimerChange,
 };
 use crate::state::clients::{SHORT_HISTORY_MAX, Stage};
 use crate::state::cluster::{ALL_TOUCHED, AnyCluster, GHOST};
@@ -38,6 +38,11 @@ pub(super) struct SimCluster {
     pub(super) effects: StepEffects,
     stepper: Box<dyn DynStepper>,
     memos: Vec<NodeMemo>,
+    /// Whether a request that is refused at once counts as not made, so that its client can ask
+    /// another node.
+    pub(super) skips_refusals: bool,
+    /// The rules about steps that apply only in some states.
+    conditional_rules: Rc<[&'static str]>,
     /// If not, the ghost and the history stand still, and only a panic is a violation.
     is_judged: bool,
 }
@@ -90,7 +95,7 @@ impl SimCluster {
         let settings = Settings {
             bounds: relaxed_bounds(*drawn),
             granularity: Granularity::Staged,
-            reductions: Reductions::SIMULATED,
+            reductions: Reductions::NONE,
         };
         let system = spec.system(drawn, bug, operations);
         let mut model = AnyModel::new(system.clone(), spec, settings, 0);
@@ -115,6 +120,8 @@ impl SimCluster {
             spans,
             judge,
             effects: StepEffects::default(),
+            skips_refusals: false,
+            conditional_rules: system.conditional_rules().into(),
             stepper: system.stepper(),
             is_judged: true,
         }
@@ -131,6 +138,8 @@ impl SimCluster {
             effects: StepEffects::default(),
             stepper: self.stepper.fresh(),
             memos: self.memos.clone(),
+            skips_refusals: self.skips_refusals,
+            conditional_rules: Rc::clone(&self.conditional_rules),
             is_judged: self.is_judged,
         }
     }
@@ -196,6 +205,7 @@ impl SimCluster {
     ) -> Option<TakenStep> {
         let step = self.model.resolve(&self.state, choice)?;
         if let ModelStep::Request { node, .. } = step
+            && self.skips_refusals
             && self.memos[index_of(node)].futile_requests.contains(&step)
         {
             return None;
@@ -248,7 +258,8 @@ impl SimCluster {
         taken
     }
 
-    /// Lets the node of a step react. Returns a violation if it heeds a message that is dead.
+    /// Lets the node of a step react. Returns a violation if it heeds a message that is dead, or
+    /// breaks a rule about steps.
     fn react(&mut self, step: ModelStep, message: Option<&SharedEnvelope>) -> Option<Violation> {
         self.effects.clear();
         let id = step.node()?;
@@ -260,10 +271,23 @@ impl SimCluster {
             self.model.judges_dead && self.model.system.is_dead(it, self.state.node(id))
         });
 
+        let rules = self.conditional_rules.iter().copied();
+        let suspended = rules.filter(|rule| !self.model.system.applies(rule, &self.state));
+        let suspended: Vec<&str> = suspended.collect();
+
         self.give_input(id, input);
 
-        let heeded = dead.filter(|_| !self.effects.is_no_op())?;
-        Some(self.model.dead_message_violation(heeded))
+        if let Some(heeded) = dead.filter(|_| !self.effects.is_no_op()) {
+            return Some(self.model.dead_message_violation(heeded));
+        }
+        let mut broken = self
+            .effects
+            .outputs
+            .iter()
+            .filter_map(AnyOutput::broken_rule);
+        broken
+            .find(|violation| self.is_judged && !suspended.contains(&violation.property))
+            .cloned()
     }
 
     fn give_input(&mut self, id: NodeId, input: AnyInput<'_>) {
@@ -284,8 +308,7 @@ impl SimCluster {
             ModelStep::Deliver { copy: true, .. }
             | ModelStep::Crash { damaged: true, .. }
             | ModelStep::Administer { .. } => self.effects.is_no_op(),
-            // An immediately refused request does not count as made: the client asks another node.
-            ModelStep::Request { node, .. } => {
+            ModelStep::Request { node, .. } if self.skips_refusals => {
                 let outputs = &self.effects.outputs;
                 let is_futile = !self.effects.changed && step.is_told_nothing(&self.state, outputs);
                 let known = &mut self.memos[index_of(node)].futile_requests;
@@ -379,7 +402,7 @@ impl SimCluster {
         let mut events = client_events(&self.state, taken.step, outputs, taken.answer_lost)?;
         events.defers_long_history = true;
 
-        taken.changed |= Parts::CLIENTS;
+        taken.changed |= Parts::CLIENTS | Parts::ANY_RESULT;
         for memo in &mut self.memos {
             memo.futile_requests.clear();
         }

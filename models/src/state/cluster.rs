@@ -18,7 +18,7 @@ use crate::erased::opaque::AnyValue;
 use crate::state::clients::{OpProgress, Stage};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
 use crate::state::network::{Envelope, Network};
-use crate::state::read_tracking::{Parts, record_read};
+use crate::state::read_tracking::{Parts, record_read, track_reads};
 use crate::state::shared::Shared;
 
 /// The nodes, the network, the clients' history and the remaining budgets.
@@ -62,12 +62,13 @@ impl AnyCluster {
 
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
-        record_read(Parts::BEYOND_CORE | Parts::COUNTS.only_if(limit.may_be_any()));
+        record_read(Parts::BUDGETS | Parts::COUNTS.only_if(limit.may_be_any()));
         self.budget.left(limit)
     }
 
     /// Whether a node crashed or stopped, or a session broke.
     pub fn had_faults(&self) -> bool {
+        record_read(Parts::HAD_FAULTS);
         self.had_faults
     }
 
@@ -88,6 +89,22 @@ impl AnyCluster {
     pub fn is_awaited(&self) -> bool {
         record_read(Parts::CLIENTS);
         self.ops().iter().any(|each| each.owing != 0)
+    }
+
+    /// Whether no client waits, and either all have been answered or there was a fault.
+    ///
+    /// A search knows how its shortcuts bear on this, so it does not count as a read.
+    #[doc(hidden)] // for `Protocol`
+    pub fn has_served_clients(&self) -> bool {
+        let judge = || !self.is_awaited() && (self.had_faults || self.is_everything_answered());
+        track_reads(judge).0
+    }
+
+    /// Whether any operation has a result.
+    #[doc(hidden)] // for `Protocol`
+    pub fn has_any_result(&self) -> bool {
+        record_read(Parts::ANY_RESULT);
+        self.ops().iter().any(|each| each.stage.result().is_some())
     }
 
     /// Whether the node stopped for good. Its clock has stopped too.
@@ -247,7 +264,7 @@ impl<S: ModelSystem> Cluster<S> {
 
     /// Every message in flight.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
-        record_read(Parts::BEYOND_CORE | Parts::COUNTS);
+        record_read(Parts::MESSAGES | Parts::COUNTS);
         self.network.messages().map(AnyEnvelope::typed)
     }
 }
@@ -261,6 +278,7 @@ impl<S: ModelSystem> Deref for Cluster<S> {
 
 impl<S: ModelSystem> PartialEq for Cluster<S> {
     fn eq(&self, other: &Self) -> bool {
+        record_read(Parts::ALL);
         self.state == other.state
     }
 }
@@ -269,12 +287,14 @@ impl<S: ModelSystem> Eq for Cluster<S> {}
 
 impl<S: ModelSystem> Hash for Cluster<S> {
     fn hash<H: Hasher>(&self, state: &mut H) {
+        record_read(Parts::ALL);
         self.state.hash(state);
     }
 }
 
 impl<S: ModelSystem> fmt::Debug for Cluster<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        record_read(Parts::ALL);
         self.state.fmt(f)
     }
 }

@@ -4,14 +4,16 @@
 //! total. So each thread has its own front cache, backed by shared shards with a lock each.
 
 use std::cell::RefCell;
+use std::fmt::Debug;
 use std::hash::{BuildHasher, Hash};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use hashbrown::HashTable;
 use parking_lot::Mutex;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use thread_local::ThreadLocal;
 
+use crate::checking::panics::try_format;
 use crate::state::shared::{Shared, SharedEntry, content_hash};
 
 /// Enough that two threads rarely need the same one.
@@ -24,30 +26,58 @@ pub(crate) struct InternTable<T: 'static> {
     salt: u64,
     shards: Vec<Mutex<InternShard<T>>>,
     next: AtomicU32,
+    has_partial_hash: AtomicBool,
 }
 
 type InternShard<T> = HashTable<&'static SharedEntry<T>>;
 
-impl<T: Hash + Eq + Clone> InternTable<T> {
+impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
     pub(crate) fn new(salt: u64) -> Self {
         InternTable {
             salt,
             shards: new_shards(),
             next: AtomicU32::new(0),
+            has_partial_hash: AtomicBool::new(false),
         }
     }
 
     pub(crate) fn intern(&self, value: T) -> Shared<T> {
         let hash = content_hash(self.salt, &value);
-        let mut shard = self.shards[shard_of(hash)].lock();
-        let equals = |entry: &&SharedEntry<T>| entry.hash == hash && entry.value == value;
-        if let Some(known) = shard.find(hash, equals) {
-            return Shared::interned(known);
+        let mut value = match self.intern_at(hash, value) {
+            Ok(shared) => return shared,
+            Err(value) => value,
+        };
+
+        // `Hash` may leave out a field that `Eq` compares. States are told apart by the hashes of
+        // their parts alone, so the value gets another one. Its `Debug` text mostly has that field.
+        self.has_partial_hash.store(true, Ordering::Relaxed);
+        let mut hash = content_hash(hash, &try_format(|| format!("{value:?}")));
+        loop {
+            match self.intern_at(hash, value) {
+                Ok(shared) => return shared,
+                Err(same) => (value, hash) = (same, content_hash(hash, &())),
+            }
         }
+    }
+
+    /// Gives the value back if another one has this hash.
+    fn intern_at(&self, hash: u64, value: T) -> Result<Shared<T>, T> {
+        let mut shard = self.shards[shard_of(hash)].lock();
+        match shard.find(hash, |entry| entry.hash == hash) {
+            Some(known) if known.value == value => return Ok(Shared::interned(known)),
+            Some(_) => return Err(value),
+            None => {}
+        }
+
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let entry = SharedEntry::leaked(hash, number, value);
         shard.insert_unique(hash, entry, |entry| entry.hash);
-        Shared::interned(entry)
+        Ok(Shared::interned(entry))
+    }
+
+    /// Whether two values had the same hash. Their hashes then depend on which came first.
+    pub(crate) fn has_partial_hash(&self) -> bool {
+        self.has_partial_hash.load(Ordering::Relaxed)
     }
 
     /// # Safety
@@ -64,10 +94,8 @@ impl<T: Hash + Eq + Clone> InternTable<T> {
         }
     }
 
-    #[cfg(test)]
-    pub(crate) fn len(&self) -> usize {
-        let shards = self.shards.iter();
-        shards.map(|shard| shard.lock().len()).sum()
+    pub(crate) fn len(&self) -> u32 {
+        self.next.load(Ordering::Relaxed)
     }
 }
 

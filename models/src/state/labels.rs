@@ -62,7 +62,17 @@ fn set_timers<S: ModelSystem>(system: &S, node: &Node<S::Machine>) -> Box<[SetTi
         name: TimerName::of(timer),
         limit: system.timer_limit(*timer),
     });
-    timers.collect()
+    let timers: Box<[SetTimer]> = timers.collect();
+
+    // This is the machine's mistake, so it is reported like one of its own panics.
+    for (place, timer) in timers.iter().enumerate() {
+        assert!(
+            timers[..place].iter().all(|other| other.name != timer.name),
+            "two of the timers {:?} have the same hash; derive `Hash` for their type",
+            node.timers()
+        );
+    }
+    timers
 }
 
 /// One step completes at most 255 persists. A long seed can have more, which then wait for their turn.

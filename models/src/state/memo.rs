@@ -12,7 +12,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::hash::Hash;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use parking_lot::Mutex;
 use thread_local::ThreadLocal;
@@ -39,6 +39,8 @@ pub(crate) enum AnyReaction {
         left: Box<[AnyOutput]>,
         /// Whether the outputs include an answer to a client.
         answers: bool,
+        /// Whether they include a broken rule.
+        breaks_rule: bool,
     },
     Panic(String),
 }
@@ -90,11 +92,16 @@ pub(crate) struct NextValue<T: 'static> {
 /// The index of the first event that broke a property. Boxed, because it is rare.
 pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
 
+/// Most searches have fewer ghosts, which take about 20 MB.
+const FREE_GHOSTS: u32 = 20_000;
+
 pub(crate) struct StepCache {
     pub(crate) nodes: InternTable<AnyNode>,
     pub(crate) envelopes: InternTable<AnyEnvelope>,
     pub(crate) histories: InternTable<AnyHistory>,
     pub(crate) ghosts: InternTable<AnyValue>,
+    /// The number of ghosts that cost a search nothing, or that it has paid for.
+    ghosts_paid: AtomicU32,
     no_op: &'static SharedEntry<AnyReaction>,
     /// All reactions, by their numbers.
     numbered: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
@@ -128,6 +135,7 @@ impl StepCache {
             envelopes: InternTable::new(salt),
             histories: InternTable::new(salt),
             ghosts: InternTable::new(salt),
+            ghosts_paid: AtomicU32::new(FREE_GHOSTS),
             no_op,
             numbered: Mutex::new(vec![no_op]),
             frees_values: AtomicBool::new(false),
@@ -142,11 +150,28 @@ impl StepCache {
         }
     }
 
+    /// The number of ghosts that have been added since the last call, beyond the free ones.
+    pub(crate) fn take_unpaid_ghosts(&self) -> u32 {
+        let count = self.ghosts.len();
+        // Threads share the counter, so the usual case only reads it.
+        if count <= self.ghosts_paid.load(Ordering::Relaxed) {
+            return 0;
+        }
+        count.saturating_sub(self.ghosts_paid.fetch_max(count, Ordering::Relaxed))
+    }
+
     /// # Safety
     ///
     /// No interned value may be read once this cache is dropped.
     pub(crate) unsafe fn free_values_on_drop(&self) {
         self.frees_values.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_partial_hash(&self) -> bool {
+        self.nodes.has_partial_hash()
+            || self.envelopes.has_partial_hash()
+            || self.histories.has_partial_hash()
+            || self.ghosts.has_partial_hash()
     }
 
     pub(crate) fn record_kind(&self, kind: u64, reacts: bool, name: impl FnOnce() -> String) {

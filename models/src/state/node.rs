@@ -27,6 +27,10 @@
 //! the persist but before the messages leave looks like their loss. Answers to clients are not lost
 //! on their way, hence the last part of condition 3.
 //!
+//! Condition 4 must also hold after any later input, which one step cannot show. So a check uses
+//! this reduction only for a `Protocol` without an `on_saved` of its own, and for a system that
+//! [vouches for it](crate::ModelSystem::VOUCHES_FOR_REDUCTIONS). A simulation never does.
+//!
 //! # What invariants may see
 //!
 //! A machine's memory runs ahead of its disk: it may hold a decision that nobody has heard of and
@@ -148,6 +152,9 @@ pub(crate) struct NodeEffects<M: Machine> {
     pub(crate) passed: Vec<Shared<M::Durable>>,
     pub(crate) left: Vec<Departure<M>>,
     pub(crate) timers: Vec<TimerRequest<M>>,
+    /// If rules about steps need it: the machine before and after each call that has changed it.
+    /// There is none before a start.
+    pub(crate) changes: Option<Vec<(Option<M>, M)>>,
 }
 
 impl<M: Machine> NodeEffects<M> {
@@ -157,6 +164,7 @@ impl<M: Machine> NodeEffects<M> {
             passed: Vec::new(),
             left: Vec::new(),
             timers: Vec::new(),
+            changes: None,
         }
     }
 
@@ -193,8 +201,16 @@ impl<M: Machine> Node<M> {
     /// Starts a node for the first time.
     pub fn start(clock: Clock, host: Host<'_, M>) -> Reaction<M> {
         let mut effects = NodeEffects::none();
-        let node = Self::recovered(M::Durable::default().into(), clock, host, &mut effects);
+        let node = Self::start_in_place(clock, host, &mut effects);
         effects.into_reaction(node)
+    }
+
+    pub(crate) fn start_in_place(
+        clock: Clock,
+        host: Host<'_, M>,
+        effects: &mut NodeEffects<M>,
+    ) -> Self {
+        Self::recovered(M::Durable::default().into(), clock, host, effects)
     }
 
     /// The machine, unless outputs are still waiting.
@@ -283,8 +299,8 @@ impl<M: Machine> Node<M> {
             Stimulus::Input(input) => {
                 match &input {
                     Input::Timer(timer) => _ = self.timers.remove(timer),
-                    // Messages of that session do not leave in a later one.
-                    Input::Link { peer, up: false } => self.forget_held(*peer),
+                    // A message leaves only in the session in which it was sent.
+                    Input::Link { peer, .. } => self.forget_held(*peer),
                     _ => {}
                 }
                 NodeStepper::new(self, host, effects).step(input);
@@ -328,6 +344,10 @@ impl<M: Machine> Node<M> {
         let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
         let config = host.config;
         let machine = M::recover(Context { config, clock }, &durable, &mut outputs);
+        if let Some(changes) = &mut effects.changes {
+            changes.push((None, machine.clone()));
+        }
+
         let mut node = Node {
             machine,
             durable,
@@ -379,8 +399,15 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
     }
 
     fn step(&mut self, input: Input<M>) {
+        let before = (self.effects.changes.is_some()).then(|| self.node.machine.clone());
         let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
         self.node.machine.step(self.context(), input, &mut outputs);
+
+        if let Some(changes) = &mut self.effects.changes
+            && before.as_ref() != Some(&self.node.machine)
+        {
+            changes.push((before, self.node.machine.clone()));
+        }
         self.handle_outputs(outputs.take());
     }
 

@@ -5,6 +5,7 @@
 //!
 //! - A search repeats no judgement for states with the same core ([`crate::state::delta`]), unless
 //!   it has read [`Parts::BEYOND_CORE`].
+//! - A search takes no shortcut that a judgement could notice ([`crate::reductions::shortcuts`]).
 //! - A simulation repeats a judgement after the steps that change one of its parts.
 
 use std::cell::Cell;
@@ -12,7 +13,7 @@ use std::ops::{BitOr, BitOrAssign};
 
 /// A set of parts of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Parts(u8);
+pub(crate) struct Parts(pub(crate) u16);
 
 impl Parts {
     pub(crate) const NONE: Parts = Parts(0);
@@ -23,14 +24,19 @@ impl Parts {
     pub(crate) const GHOST: Parts = Parts(1 << 3);
     /// The clients' history.
     pub(crate) const CLIENTS: Parts = Parts(1 << 4);
-    /// The network and the budgets.
-    pub(crate) const BEYOND_CORE: Parts = Parts(1 << 5);
+    pub(crate) const MESSAGES: Parts = Parts(1 << 5);
     /// Which nodes have stopped, and whether there was a fault. They change seldom, so every
     /// judgement counts as one that reads them.
     pub(crate) const FAULTS: Parts = Parts(1 << 6);
     /// Those parts beyond the core that a bound of "any number" changes.
     pub(crate) const COUNTS: Parts = Parts(1 << 7);
-    pub(crate) const ALL: Parts = Parts(u8::MAX);
+    pub(crate) const BUDGETS: Parts = Parts(1 << 8);
+    /// Whether there was a fault, if a judgement really asks.
+    pub(crate) const HAD_FAULTS: Parts = Parts(1 << 9);
+    /// Whether any client has a result. Unlike the rest of the history, no shortcut changes that.
+    pub(crate) const ANY_RESULT: Parts = Parts(1 << 10);
+    pub(crate) const BEYOND_CORE: Parts = Parts(Parts::MESSAGES.0 | Parts::BUDGETS.0);
+    pub(crate) const ALL: Parts = Parts(u16::MAX);
 
     pub(crate) fn overlaps(self, other: Parts) -> bool {
         self.0 & other.0 != 0
@@ -64,9 +70,9 @@ pub(crate) fn record_read(part: Parts) {
     READ.set(Parts(READ.get().0 | part.0));
 }
 
-/// Does some work, and reports the parts that it has read.
+/// Does some work, and reports the parts that it has read. They do not count for any work around it.
 pub(crate) fn track_reads<T>(work: impl FnOnce() -> T) -> (T, Parts) {
-    READ.set(Parts::FAULTS);
+    let earlier = READ.replace(Parts::FAULTS);
     let done = work();
-    (done, READ.get())
+    (done, READ.replace(earlier))
 }

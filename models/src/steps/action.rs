@@ -168,16 +168,20 @@ impl ModelStep {
         }
     }
 
-    /// Whether it is a request with only these outputs, which tell its client nothing: a refusal,
-    /// or an answer that the client no longer needs.
+    /// Whether it is a request with only these outputs, which tell its client nothing: a refusal, or
+    /// an answer that the client no longer needs. A first request that gets no answer is not: its
+    /// client waits from then on.
     pub(crate) fn is_told_nothing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
         let Self::Request { operation, .. } = *self else {
             return false;
         };
-        let is_late = state.ops()[usize::from(operation)].stage.result().is_some();
-        let is_futile =
-            |output: &AnyOutput| output.answer().is_some_and(|it| is_late || it.refuses);
-        outputs.iter().all(is_futile)
+        let operation = usize::from(operation);
+        let is_late = state.ops()[operation].stage.result().is_some();
+        let is_futile = |output: &AnyOutput| {
+            let own = output.answer().filter(|it| it.operation == operation);
+            own.is_some_and(|answer| is_late || answer.refuses)
+        };
+        (is_late || !outputs.is_empty()) && outputs.iter().all(is_futile)
     }
 
     /// Takes messages from the network, or changes its sessions. What a node sends is left out.
@@ -274,6 +278,18 @@ impl Action {
         matches!(
             self.reaction.as_deref(),
             Some(AnyReaction::Effect { answers: true, .. })
+        )
+    }
+
+    /// Whether the node breaks a rule about steps, if that applies here.
+    #[inline]
+    pub(crate) fn breaks_rule(&self) -> bool {
+        matches!(
+            self.reaction.as_deref(),
+            Some(AnyReaction::Effect {
+                breaks_rule: true,
+                ..
+            })
         )
     }
 

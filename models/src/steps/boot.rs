@@ -53,7 +53,7 @@ impl AnyCluster {
         let sent = sent.iter();
         network.send_all(sent.filter(|it| !dead || !system.is_dead(it, &nodes[index(it.to)])));
         let (ghost, broken) = system.observe_start(&nodes, &outputs);
-        AnyCluster {
+        let mut state = AnyCluster {
             nodes: nodes.into_iter().map(Into::into).collect(),
             network,
             history: system.first_history().into(),
@@ -64,6 +64,12 @@ impl AnyCluster {
             broken: broken.map(|(_, broken)| broken.into()),
             salt,
             touched: ALL_TOUCHED,
+        };
+
+        let mut rules = outputs.iter().filter_map(AnyOutput::broken_rule);
+        if let Some(violation) = rules.find(|it| system.applies(it.property, &state)) {
+            state.broken.get_or_insert(violation.clone().into());
         }
+        state
     }
 }

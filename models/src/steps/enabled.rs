@@ -1,14 +1,18 @@
 //! The actions that a state enables.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use tribunal_machine::{ClockUse, NodeId};
 
 use crate::definition::bounds::Limit;
 use crate::erased::dyn_system::{AnyClientOp, AnyOutput};
+use crate::reductions::shortcuts::Shortcut;
+use crate::reductions::unlimited::NeedsNumbers;
 use crate::state::clients::{OpProgress, Stage};
 use crate::state::cluster::AnyCluster;
 use crate::state::labels::{AnyEnvelope, SetTimer, TimerName};
+use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::Shared;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
@@ -16,89 +20,85 @@ use crate::steps::react::ATTEMPTS_MAX;
 
 struct ActionSink<'a> {
     actions: &'a mut Vec<Action>,
-    /// Whether anything but a fault can happen, or could with a larger budget.
-    can_step: bool,
-    /// The same, even if every message in the bag is lost. Also true if no client waits.
-    can_serve: bool,
+    prospects: Prospects,
     /// Whether the network is too full for some action.
     full: bool,
-    is_stuck: bool,
+}
+
+/// What can happen besides faults, or could with a larger budget. Only steps with an effect count, so
+/// this is the same with every reduction.
+#[derive(Clone, Copy, Default)]
+struct Prospects {
+    /// A step that the nodes take by themselves, such as a timeout.
+    by_itself: bool,
+    /// The arrival of a message that may as well be lost.
+    by_message: bool,
+    by_request: bool,
+    /// Whether all nodes refuse one of the planned operations.
+    has_refused_operation: bool,
 }
 
 /// The actions that do not depend on the messages in flight.
 pub(crate) struct LocalActions {
     /// Their places in the thread's store of actions.
     places: Range<usize>,
-    is_stuck: bool,
+    prospects: Prospects,
 }
 
 impl<'a> ActionSink<'a> {
     fn new(actions: &'a mut Vec<Action>) -> Self {
         ActionSink {
             actions,
-            can_step: false,
-            can_serve: false,
+            prospects: Prospects::default(),
             full: false,
-            is_stuck: false,
         }
     }
 }
 
 impl AnyModel {
     pub(crate) fn list_enabled(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
-        let mut offers = self.deliveries(state, actions);
+        let mut offers = ActionSink::new(actions);
+        self.offer_deliveries(state, &mut offers);
         self.offer_local(state, &mut offers);
         self.offer_losses(state, &mut offers);
         self.offer_stuck(state, offers);
     }
 
-    /// The same, reusing the [`LocalActions`] of a state with the same core and budgets. Requires
-    /// [`AnyModel::can_cache_actions`]. `known` looks it up by two more facts: whether a message
-    /// can be delivered, and whether the network is empty. New lists are appended to `store`.
+    /// The same, reusing the [`LocalActions`] of a state with the same core and budgets, which `known`
+    /// looks up. Requires [`AnyModel::can_cache_actions`]. New lists are appended to `store`.
     pub(crate) fn enabled_cached<'a>(
         &self,
         state: &AnyCluster,
         actions: &mut Vec<Action>,
         store: &mut Vec<Action>,
-        known: impl FnOnce([bool; 2], &mut dyn FnMut() -> LocalActions) -> &'a LocalActions,
+        known: impl FnOnce(&mut dyn FnMut() -> LocalActions) -> &'a LocalActions,
     ) {
-        let mut offers = self.deliveries(state, actions);
-        let key = [offers.can_step, state.network.is_empty()];
-        let (can_step, can_serve) = (offers.can_step, offers.can_serve);
-        let local = known(key, &mut || {
+        let mut offers = ActionSink::new(actions);
+        self.offer_deliveries(state, &mut offers);
+        let local = known(&mut || {
             let first = store.len();
-            let mut offers = ActionSink {
-                can_step,
-                can_serve,
-                ..ActionSink::new(store)
-            };
+            let mut offers = ActionSink::new(store);
             self.offer_local(state, &mut offers);
             LocalActions {
-                is_stuck: offers.is_stuck,
+                prospects: offers.prospects,
                 places: first..store.len(),
             }
         });
 
         let stored = &store[local.places.clone()];
         offers.actions.extend_from_slice(stored);
-        offers.is_stuck = local.is_stuck;
+        offers.prospects = Prospects {
+            by_message: offers.prospects.by_message,
+            ..local.prospects
+        };
         self.offer_stuck(state, offers);
     }
 
     /// Whether all actions except deliveries follow from what [`AnyModel::enabled_cached`] knows.
     pub(crate) fn can_cache_actions(&self, state: &AnyCluster) -> bool {
         let is_bounded = self.settings.bounds.get(Limit::InFlight) > 0;
-        let is_loss_step = !self.settings.reductions.loss;
-        state.network.is_bag() && self.synchrony.is_none() && !is_bounded && !is_loss_step
-    }
-
-    fn deliveries<'a>(&self, state: &AnyCluster, actions: &'a mut Vec<Action>) -> ActionSink<'a> {
-        let mut offers = ActionSink {
-            can_serve: !state.is_awaited(),
-            ..ActionSink::new(actions)
-        };
-        self.offer_deliveries(state, &mut offers);
-        offers
+        let has_free_messages = state.network.is_bag() && self.synchrony.is_none() && !is_bounded;
+        has_free_messages && self.uses(Shortcut::Losses) && !self.are_nodes_alike(state)
     }
 
     fn offer_local(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
@@ -110,8 +110,6 @@ impl AnyModel {
         }
         self.offer_sessions(state, offers);
         self.offer_ticks(state, offers);
-        // Everything below is a fault, which resolves nothing.
-        offers.is_stuck = !offers.can_step || !offers.can_serve;
         self.offer_crashes(state, offers);
         self.offer_damages(state, offers);
         self.offer_halts(state, offers);
@@ -121,27 +119,59 @@ impl AnyModel {
         if !self.stats.has_owed_step() && !self.system.may_end(state) {
             self.stats.mark_owed_step();
         }
+        if !offers.prospects.by_itself && self.is_stuck(state, offers.prospects) {
+            offers.actions.push(Action::new(ModelStep::Stuck));
+        }
+    }
+
+    /// Judges a state in which the nodes do nothing by themselves.
+    fn is_stuck(&self, state: &AnyCluster, prospects: Prospects) -> bool {
+        let is_awaited = state.is_awaited();
+        let lives_on_requests = is_awaited || prospects.has_refused_operation;
+        if prospects.by_request && !lives_on_requests {
+            return false;
+        }
 
         // If nobody asks for anything, nothing has to start.
         let is_idle = || self.plan.is_empty() && *state == self.start;
-        if offers.is_stuck && !self.system.may_end(state) && !is_idle() {
-            offers.actions.push(Action::new(ModelStep::Stuck));
+        let (may_end, read) = track_reads(|| self.system.may_end(state));
+        self.note_read(read);
+        if may_end || is_idle() {
+            return false;
         }
+
+        if prospects.by_request {
+            // The cluster is stuck if that request was used up earlier, by a refusal or a crash.
+            self.note_read(Parts::CLIENTS);
+            return false;
+        }
+
+        // Any message may be lost, so no client may depend on its arrival.
+        let has_clients = is_awaited || state.ops().iter().any(|it| it.stage == Stage::Planned);
+        let lives_on_messages = prospects.by_message && !has_clients;
+        if lives_on_messages && self.is_set {
+            self.stats
+                .mark_needs_numbers(NeedsNumbers::OnlyMessagesRemain);
+        }
+        !lives_on_messages
     }
 
     fn offer_deliveries(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         let bag = state.network.is_bag();
         // If time waits for a message, it does not equal a lost one.
         let may_stay = bag && self.synchrony.is_none();
-        let can_serve = offers.can_serve;
+        let skips_ignored = self.uses(Shortcut::IgnoredMessages);
         for (slot, envelope) in state.network.deliverable() {
             let to = envelope.to;
             let deliver = |copy| self.action(state, ModelStep::Deliver { slot, to, copy });
             let action = deliver(false);
             let idle = action.is_no_op();
-            if idle && may_stay && self.settings.reductions.no_ops {
+            offers.prospects.by_itself |= !may_stay;
+            offers.prospects.by_message |= !idle;
+            if idle && may_stay && skips_ignored {
                 continue;
             }
+
             if self.is_set {
                 let step = ModelStep::Deliver {
                     slot,
@@ -152,19 +182,16 @@ impl AnyModel {
                 continue;
             }
             self.offer(state, action, offers);
-            if bag && !idle && self.may_spend(state, Limit::Duplicates) {
+            if bag && !(idle && skips_ignored) && self.may_spend(state, Limit::Duplicates) {
                 self.offer(state, deliver(true), offers);
             }
-        }
-        // An undelivered message also represents a lost one, so nothing may rely on its arrival.
-        if may_stay {
-            offers.can_serve = can_serve;
         }
     }
 
     fn offer_persists(&self, state: &AnyCluster, node: NodeId, offers: &mut ActionSink<'_>) {
         for count in 1..=state.node(node).outstanding {
             let action = self.action(state, ModelStep::Persist { node, count });
+            offers.prospects.by_itself = true;
             self.offer(state, action, offers);
         }
     }
@@ -178,19 +205,17 @@ impl AnyModel {
                 continue;
             }
             let spent = state.budget.left(limit) == 0;
-            if spent && self.stats.is_hit(limit) && offers.can_step && offers.can_serve {
+            if spent && self.stats.is_hit(limit) && offers.prospects.by_itself {
                 continue;
             }
             let action = self.action(state, ModelStep::Expire { node, timer, limit });
-            if self.settings.reductions.timers && action.is_no_op() {
+            if action.is_no_op() && self.uses(Shortcut::IdleTimeouts) {
                 continue;
             }
-            let can_serve = offers.can_serve || !action.is_no_op();
-            offers.can_step = true;
+            offers.prospects.by_itself |= !action.is_no_op();
             if self.may_spend(state, limit) {
                 self.offer(state, action, offers);
             }
-            offers.can_serve = can_serve;
         }
     }
 
@@ -217,12 +242,18 @@ impl AnyModel {
             if !self.may_request(state, index) || again && !self.may_spend(state, Limit::Retries) {
                 continue;
             }
+
+            let mut is_accepted = false;
             for node in state.running() {
                 let action = self.action(state, ModelStep::request(index, node, again));
-                if !self.settings.reductions.no_ops || !action.is_futile_request(state) {
+                let is_futile = action.is_futile_request(state);
+                is_accepted |= !is_futile;
+                if !(is_futile && self.uses(Shortcut::Refusals)) {
                     self.offer(state, action, offers);
                 }
             }
+            offers.prospects.by_request |= is_accepted;
+            offers.prospects.has_refused_operation |= !is_accepted;
         }
     }
 
@@ -274,10 +305,8 @@ impl AnyModel {
                 if action.is_no_op() || !self.may_spend(state, limit) {
                     continue;
                 }
-                let before = (offers.can_step, offers.can_serve);
+                // No operator has to act, so this is no prospect.
                 self.offer(state, action, offers);
-                // No operator has to act, so this cannot resolve anything.
-                (offers.can_step, offers.can_serve) = before;
             }
         }
     }
@@ -289,6 +318,7 @@ impl AnyModel {
         for (node, peer, up) in state.network.link_events() {
             if state.may_notify(node, peer, up) {
                 let action = self.action(state, ModelStep::Tell { node, peer, up });
+                offers.prospects.by_itself = true;
                 self.offer(state, action, offers);
             }
         }
@@ -301,14 +331,14 @@ impl AnyModel {
     }
 
     fn offer_ticks(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
-        // A node notices time only when a timer wakes it. Its clock may wait for a slower one.
+        // A node notices time only when a timer or a request wakes it. Its clock may wait for a
+        // slower one.
         let is_noticed = state.running().any(|id| !state.node(id).timers.is_empty());
         for node in state.running() {
             if !self.may_tick(state, node) {
                 continue;
             }
-            offers.can_step = true;
-            offers.can_serve |= is_noticed;
+            offers.prospects.by_itself |= is_noticed || !state.is_awaited();
             if self.may_spend(state, Limit::Ticks) {
                 let tick = self.action(state, ModelStep::Tick { node });
                 offers.actions.push(tick);
@@ -355,7 +385,7 @@ impl AnyModel {
         if spent && self.stats.is_hit(Limit::Crashes) {
             return;
         }
-        let may_skip = self.settings.reductions.no_ops && state.network.is_bag();
+        let may_skip = self.uses(Shortcut::IdleCrashes) && state.network.is_bag();
         for action in self.crashes(state, false) {
             if !(may_skip && action.is_no_op()) && self.may_spend(state, Limit::Crashes) {
                 self.offer(state, action, offers);
@@ -390,7 +420,7 @@ impl AnyModel {
 
     fn offer_losses(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         let lossless = self.synchrony.is_some();
-        if lossless || self.settings.reductions.loss && !offers.full {
+        if lossless || self.uses(Shortcut::Losses) && !offers.full {
             return;
         }
         let losses = state.network.distinct();
@@ -402,8 +432,6 @@ impl AnyModel {
     /// answer, also adds that variant.
     #[inline(always)]
     fn offer(&self, state: &AnyCluster, action: Action, offers: &mut ActionSink<'_>) {
-        offers.can_step = true;
-        offers.can_serve = true;
         if !self.has_room(state, &action) {
             self.stats.mark_hit(Limit::InFlight);
             offers.full = true;
@@ -425,10 +453,22 @@ impl AnyModel {
         if room == 0 {
             return true;
         }
-        let is_accepted = |it: &&Shared<AnyEnvelope>| state.network.accepts(it.from, it.to);
+        if action.sent().next().is_none() {
+            return true;
+        }
+
+        // A step that ends or begins a session decides which of its own messages are lost.
+        let mut network = Cow::Borrowed(&state.network);
+        if matches!(
+            action.step,
+            ModelStep::Tell { .. } | ModelStep::Crash { .. }
+        ) {
+            action.step.apply_to(network.to_mut());
+        }
+        let is_accepted = |it: &&Shared<AnyEnvelope>| network.accepts(it.from, it.to);
         let sent = action.sent().filter(is_accepted).count();
         let is_taken = matches!(action.step, ModelStep::Deliver { copy: false, .. });
-        sent == 0 || state.network.len() - usize::from(is_taken) + sent <= room
+        sent == 0 || network.len() - usize::from(is_taken) + sent <= room
     }
 
     /// Whether a client would retry without the answers among these outputs.

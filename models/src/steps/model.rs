@@ -22,6 +22,7 @@
 //! [`Model::interning`] makes it fast without changing its states.
 
 use std::cell::{RefCell, RefMut};
+use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -47,6 +48,7 @@ use crate::state::cluster::{AnyCluster, Cluster};
 use crate::state::intern_table::InternTable;
 use crate::state::labels::{AnyEnvelope, AnyNode};
 use crate::state::memo::StepCache;
+use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::Shared;
 use crate::steps::action::Action;
 
@@ -86,6 +88,10 @@ pub(crate) struct AnyModel {
     pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
     /// Whether it is a violation if a dead message that stays in the network has an effect.
     pub(crate) judges_dead: bool,
+    /// The parts that judgements are known to read. No shortcut may hide them.
+    pub(crate) read: Parts,
+    /// [`ModelSystem::VOUCHES_FOR_REDUCTIONS`].
+    pub(crate) is_vouched_for: bool,
     /// It belongs to the cache, which remembers nodes in this form.
     pub(crate) held: HeldMessages,
     // Only the main search of a check has the rest; copies do not.
@@ -126,6 +132,8 @@ impl AnyModel {
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
             judges_dead: true,
+            read: Parts::NONE,
+            is_vouched_for: spec.vouches_for_reductions,
             held: HeldMessages::AsSent,
             is_set: false,
             symmetry: None,
@@ -203,7 +211,8 @@ impl AnyModel {
         if self.is_stopped() || state.broken.is_some() {
             return false;
         }
-        let is_beyond = self.system.is_beyond(&self.start, state);
+        let (is_beyond, read) = track_reads(|| self.system.is_beyond(&self.start, state));
+        self.note_read(read);
         if is_beyond {
             self.stats.mark_own_bound();
         }
@@ -211,7 +220,7 @@ impl AnyModel {
     }
 
     /// A handle to a value, interned in one of the tables if there is a cache.
-    pub(crate) fn intern<T: Hash + Eq + Clone>(
+    pub(crate) fn intern<T: Hash + Eq + Clone + Debug>(
         &self,
         table: fn(&StepCache) -> &InternTable<T>,
         value: T,
@@ -300,6 +309,9 @@ impl stateright::Model for AnyModel {
 }
 
 /// The bounded cluster of a system, with typed states.
+///
+/// It takes the reductions of its settings on trust. Only a check verifies them, and does without
+/// those that a property could notice.
 pub struct Model<S: ModelSystem> {
     model: AnyModel,
     system: PhantomData<fn() -> S>,

@@ -8,6 +8,7 @@ use crate::state::cluster::AnyCluster;
 use crate::state::delta::{CoreDelta, NetworkDelta, SentMessages};
 use crate::state::labels::{AnyEnvelope, AnyNode};
 use crate::state::memo::AnyReaction;
+use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::Shared;
 use crate::steps::action::{Action, ModelStep, NodeOutcome};
 use crate::steps::model::AnyModel;
@@ -36,6 +37,9 @@ impl AnyModel {
         {
             audit.note_reaction((id, state.node(id)), reaction);
         }
+        if let Some(meetings) = &self.meetings {
+            meetings.note_step(state, action);
+        }
         match action.step {
             ModelStep::Crash { .. } | ModelStep::Break { .. } => effect.had_faults = true,
             ModelStep::Halt { node } => {
@@ -60,7 +64,24 @@ impl AnyModel {
         if self.is_set {
             effect.merge_sent(action);
         }
+        if action.breaks_rule() {
+            self.check_rules(state, effect, action.outputs());
+        }
         self.observe(state, effect, action);
+    }
+
+    /// Reports the first rule that a step from this state breaks, among those that apply there.
+    fn check_rules(&self, state: &AnyCluster, effect: &mut CoreDelta, outputs: &[AnyOutput]) {
+        for violation in outputs.iter().filter_map(AnyOutput::broken_rule) {
+            let (applies, read) = track_reads(|| self.system.applies(violation.property, state));
+            self.note_read(read);
+            if applies {
+                self.break_property(effect, violation.clone());
+            } else {
+                // It may apply to the same step of a node that still waits for its disk.
+                self.note_read(Parts::MACHINES);
+            }
+        }
     }
 
     /// Reports a message that has an effect although the system declared it dead.

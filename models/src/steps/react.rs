@@ -71,6 +71,9 @@ impl AnyModel {
         {
             raw.node = Some(self.system.arrange_held(new, self.held)).filter(|it| *it != **node);
         }
+        if let Some(new) = &raw.node {
+            self.require_few_writes(new);
+        }
         if raw.node.is_none() && raw.outputs.is_empty() {
             return (AnyReaction::NoOp, raw.timers);
         }
@@ -87,6 +90,7 @@ impl AnyModel {
             changed: new.is_some(),
             node: new.unwrap_or_else(|| node.clone()),
             answers: left.iter().any(|left| matches!(left, AnyOutput::Answer(_))),
+            breaks_rule: left.iter().any(|left| left.broken_rule().is_some()),
             left,
         };
         (reaction, raw.timers)

@@ -145,6 +145,7 @@ impl ModelSystem for PaxosSystem {
 
     const NAME: &'static str = Paxos::NAME;
     const ABOUT: &'static str = Paxos::ABOUT;
+    const VOUCHES_FOR_REDUCTIONS: bool = true;
     /// They take about as long as the written searches.
     const GENERATED_STATES: Option<u64> = Some(7_500_000);
     const UNSEARCHED: Option<&'static str> =

@@ -169,6 +169,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
 
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
+    const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
     const GENERATED_STATES: Option<u64> = Some(features::BUDGET);
     const UNSEARCHED: Option<&'static str> = Some("a second key, sessions that run out");

@@ -45,6 +45,7 @@ impl ModelSystem for SingleDecreeSystem {
 
     const NAME: &'static str = SingleDecree::NAME;
     const ABOUT: &'static str = SingleDecree::ABOUT;
+    const VOUCHES_FOR_REDUCTIONS: bool = true;
 
     fn default_bounds() -> Bounds {
         Bounds::of(3)

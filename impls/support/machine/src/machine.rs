@@ -241,8 +241,8 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// nothing else.
     ///
     /// If handling [`Input::Persisted`] does nothing more than this, which the host checks, a
-    /// persist may complete in the step that requested it. A machine without such a list keeps the
-    /// default.
+    /// persist may complete in the step that requested it. A search does so only for a system that
+    /// vouches for its reductions. A machine without such a list keeps the default.
     fn forget_outstanding(&mut self, count: usize) {
         let _ = count;
     }

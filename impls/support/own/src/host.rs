@@ -23,7 +23,8 @@ pub(crate) const ABORTED: &str = "aborted: ";
 ///   [`Channel::Fifo`](crate::Channel::Fifo), messages arrive once and in order, but the connection
 ///   between two nodes can break.
 /// - [`Host::send_now`], [`Host::answer_now`] and [`Host::redirect`] do not wait for the disk. The
-///   messages of a [`Subprotocol`](crate::Subprotocol) always do.
+///   messages of a [`Subprotocol`](crate::Subprotocol) always do. But no output overtakes another, so
+///   these three also wait if an earlier message or answer of the node does.
 /// - A node can crash between any two steps. It then knows only what had reached its disk.
 /// - A timer expires once, at any time after it was set. Its [`Span`] gives its length only in
 ///   `simulate` and `run`. `--timers` bounds the timeouts of every span.
@@ -36,6 +37,8 @@ pub struct Host<'a, P: Protocol> {
     pub(crate) setup: &'a Setup,
     pub(crate) clock: Clock,
     pub(crate) outputs: &'a mut Outputs<Node<P>>,
+    /// Set by the default of [`Protocol::on_saved`], and by nothing else.
+    pub(crate) has_ignored_save: bool,
 }
 
 impl<'a, P: Protocol> Host<'a, P> {
@@ -83,6 +86,8 @@ impl<'a, P: Protocol> Host<'a, P> {
     }
 
     /// Sends a message without waiting for the disk. It must stay correct after a crash.
+    ///
+    /// It does not overtake an earlier message or answer that waits.
     pub fn send_now(&mut self, to: NodeId, message: P::Message) {
         self.outputs.send_gated(to, message, Gate::Now);
     }

@@ -33,6 +33,17 @@ fn host<'a, P: Protocol>(
         setup: context.config,
         clock: context.clock,
         outputs,
+        has_ignored_save: false,
+    }
+}
+
+impl<P: Protocol> Node<P> {
+    /// Whether the protocol has no [`Protocol::on_saved`] of its own.
+    pub(crate) fn ignores_saves(&self, context: Context<'_, Self>) -> bool {
+        let mut outputs = Outputs::limited_to(0);
+        let mut host = host(context, &mut outputs);
+        self.0.clone().on_saved(1, &mut host);
+        host.has_ignored_save
     }
 }
 

@@ -5,14 +5,14 @@ use std::marker::PhantomData;
 use std::sync::{Mutex, PoisonError};
 
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::{Clock, ClockUse, Machine, NodeId, View};
+use tribunal_machine::machine::{Clock, ClockUse, Context, Machine, NodeId, View};
 use tribunal_search::bounds::{Bounds, Limit, Profile, SETTINGS_MAX, Setting, settings};
 use tribunal_search::features::Feature;
 use tribunal_search::judge::NO_STUCK_STATE;
 use tribunal_search::object;
 use tribunal_search::system::{
-    self, Check, ClientOp, Draft, Growth, IS_ANSWERED, Judgement, LEFT_BEHIND, ModelSystem,
-    NodeEvent, Recovery, SeedParams, Violation, WorkloadOp,
+    self, Check, ClientOp, Growth, IS_ANSWERED, Judgement, LEFT_BEHIND, ModelSystem, Recovery,
+    SeedParams, Violation, WorkloadOp,
 };
 
 use crate::library::HEARTBEATS;
@@ -95,7 +95,10 @@ pub struct Model<P> {
 /// | `result(place)` | `Option<&ReturnOf<P>>`: the answer to the operation at this position; writes come first, then reads |
 /// | `operations()` | a slice with the progress of each operation |
 /// | `messages()` | all messages in transit, with `from`, `to` and `message` |
-/// | `size()`, `is_halted(node)`, `had_faults()` | the number of nodes; whether a node has stopped forever; whether there was a fault |
+/// | `size()`, `is_halted(node)`, `had_faults()` | the number of nodes; whether a node has stopped forever; whether there was a crash, a halt or a broken session |
+///
+/// A search skips only states that your properties could not tell from others. So the less they read,
+/// the further it gets. `messages()` costs the most, since every loss then becomes a step.
 pub type Cluster<P> = tribunal_search::Cluster<Model<P>>;
 /// Checks a cluster. An error describes the violation.
 pub type StateCheck<P> = fn(&Model<P>, &Cluster<P>) -> Judgement;
@@ -195,6 +198,9 @@ impl<P: Protocol> Property<P> {
 
     /// A property of every step of a node. The check gets the state before, unless the node has
     /// just started, and the state now.
+    ///
+    /// It sees each start, and each call of a handler that changes the node, also while the node waits
+    /// for its disk. As in TLA+'s `[][A]_v`, a step that changes nothing is always allowed.
     pub fn of_steps(name: &'static str, about: &'static str, check: StepCheck<P>) -> Self {
         Property {
             steps: Some(check),
@@ -203,7 +209,10 @@ impl<P: Protocol> Property<P> {
     }
 
     /// Adds the condition under which the property applies: one about leaders is not tested while
-    /// there is no leader. A check in which the condition never holds is not valid.
+    /// there is no leader. If the condition never holds, a default check is invalid. Within your own
+    /// bounds, the report lists it as not tested.
+    ///
+    /// A property of steps applies to the steps that begin in such a state.
     pub fn when(self, when: ClusterPredicate<P>) -> Self {
         Property {
             when: Some(when),
@@ -461,20 +470,28 @@ impl<P: Protocol> ModelSystem for Model<P> {
         Limit::Timers
     }
 
-    fn observe(
-        &self,
-        _: &mut Draft<'_, ()>,
-        seen: NodeEvent<'_, Node<P>>,
-        broken: &mut Vec<Violation>,
-    ) {
-        let NodeEvent::Shown { before, after, .. } = seen else {
-            return;
-        };
+    fn has_step_rules(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    fn judge_step(&self, before: Option<&Node<P>>, after: &Node<P>) -> Vec<Violation> {
+        let mut broken = Vec::new();
         for (name, check) in &self.steps {
             if let Err(why) = check(self, before.map(|node| &node.0), &after.0) {
                 broken.push(Violation::new(name, why));
             }
         }
+        broken
+    }
+
+    fn condition(&self, property: &str) -> Option<ClusterPredicate<P>> {
+        let mut properties = P::properties().into_iter();
+        properties.find(|it| it.name == property)?.when
+    }
+
+    fn ignores_persists(&self, node: NodeId, machine: &Node<P>) -> bool {
+        let (config, clock) = (self.setup_of(node), self.clock_at_start(node));
+        machine.ignores_saves(Context { config, clock })
     }
 
     fn brief_view(&self, node: NodeId, machine: &Node<P>) -> View {
@@ -536,10 +553,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
             name: "a client is answered",
             about: "an operation takes effect, and its client receives the response",
             needs: &[(Limit::Operations, 1)],
-            reached: |_, cluster: &Cluster<P>| {
-                let mut operations = 0..cluster.operations().len();
-                operations.any(|operation| cluster.result(operation).is_some())
-            },
+            reached: |_, cluster: &Cluster<P>| cluster.has_any_result(),
         }];
         all.extend(P::properties().into_iter().filter_map(Property::goal));
         all.extend(P::goals());
@@ -554,11 +568,13 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn may_end(&self, cluster: &Cluster<P>) -> bool {
-        let is_over = cluster.had_faults() || cluster.is_everything_answered();
+        if cluster.has_served_clients() {
+            return true;
+        }
         let running = Vec::from_iter(cluster.running());
         let must_answer =
             P::must_answer(cluster, &running) && P::is_enough(&self.setups[0], &running);
-        is_over && !cluster.is_awaited() || !must_answer || P::may_wait(cluster)
+        !must_answer || P::may_wait(cluster)
     }
 
     fn must_progress(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {

@@ -82,7 +82,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
 
     /// Called when the oldest `count` pending records are saved. Messages and answers wait anyway.
     fn on_saved(&mut self, count: usize, host: &mut Host<'_, Self>) {
-        let _ = (count, host);
+        let _ = count;
+        host.has_ignored_save = true;
     }
 
     /// Called when the session with a peer begins or breaks. Only with [`Channel::Fifo`].

@@ -10,8 +10,8 @@ use tribunal_search::system::{
 pub(crate) fn for_property(property: &str) -> Option<&'static str> {
     Some(match property {
         NO_STUCK_STATE | IS_ANSWERED => {
-            "any message can be lost, so send it again from a timer, or refuse the request. If a \
-             client may wait here, say so in `Protocol::may_wait` or `Protocol::must_answer`"
+            "any message can be lost, so send it again from a timer, or refuse a request that \
+             waits for it. If a client may wait here, or be refused forever, say so in `Protocol::may_wait` or `Protocol::must_answer`"
         }
         PROGRESS => {
             "any message can be lost, so send it again from a timer. If these nodes need not serve \

@@ -178,6 +178,7 @@ impl ModelSystem for TwoPhaseSystem {
 
     const NAME: &'static str = TwoPhase::NAME;
     const ABOUT: &'static str = TwoPhase::ABOUT;
+    const VOUCHES_FOR_REDUCTIONS: bool = true;
     /// They take less time than the written searches.
     const GENERATED_STATES: Option<u64> = Some(2_000_000);
     const UNSEARCHED: Option<&'static str> = Some("a fourth key, retries of clients");

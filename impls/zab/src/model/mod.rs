@@ -182,6 +182,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
 
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
+    const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
     /// Enough for every pair of features to meet. The last is a write with a snapshot in chunks.
     const GENERATED_STATES: Option<u64> = match A::PART_OF {

@@ -122,7 +122,7 @@ impl<'a> CalmSearch<'a> {
 
             let place = self.trail.len();
             self.trail.push((hash, before));
-            if known.get(hash) == Some(true) || model.system.is_to(self.check.index, &state) {
+            if known.get(hash) == Some(true) || self.check.is_target(&state) {
                 self.record_path(place);
                 return true;
             }

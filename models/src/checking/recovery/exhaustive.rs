@@ -93,7 +93,7 @@ impl<'a> RecoverySearch<'a> {
         self.hashes.push(hash);
         let known = self.check.known.get(hash);
         let system = &self.check.model.system;
-        let status = if known == Some(true) || system.is_to(self.check.index, &state) {
+        let status = if known == Some(true) || self.check.is_target(&state) {
             PathStatus::Reaches
         } else if known.is_none() && system.is_beyond(&self.start, &state) {
             PathStatus::Open

@@ -40,6 +40,9 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
 
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement {
         let (system, cluster) = (&self.system, Cluster::from_ref(state));
+        if !self.is_condition_met(index, state) {
+            return Ok(());
+        }
         match (&self.properties[index].check, nodes) {
             (Check::Cluster(check), []) => check(system, cluster),
             (Check::Node(check), [node]) => check(system, cluster, *node),
@@ -48,13 +51,29 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         }
     }
 
+    fn conditional_rules(&self) -> Vec<&'static str> {
+        let properties = self.properties.iter().zip(&self.conditions);
+        let rules = properties.filter(|(property, condition)| {
+            matches!(property.check, Check::Observed) && condition.is_some()
+        });
+        rules.map(|(property, _)| property.name).collect()
+    }
+
+    fn applies(&self, property: &str, state: &AnyCluster) -> bool {
+        let index = self.properties.iter().position(|it| it.name == property);
+        index.is_none_or(|index| self.is_condition_met(index, state))
+    }
+
     fn shows(&self, feature: &str, state: &AnyCluster) -> bool {
         self.system.shows(feature, Cluster::from_ref(state))
     }
 
     fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
-            Check::Recoverable(recovery) => (recovery.from)(&self.system, Cluster::from_ref(state)),
+            Check::Recoverable(recovery) => {
+                self.is_condition_met(index, state)
+                    && (recovery.from)(&self.system, Cluster::from_ref(state))
+            }
             _ => false,
         }
     }
@@ -115,6 +134,12 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             memory: content_size(node.machine()) + size_of_val(node.timers()),
             disk: content_size(node.durable()),
         }
+    }
+}
+
+impl<S: ModelSystem> TypedSystem<S> {
+    fn is_condition_met(&self, index: usize, state: &AnyCluster) -> bool {
+        self.conditions[index].is_none_or(|holds| holds(&self.system, Cluster::from_ref(state)))
     }
 }
 

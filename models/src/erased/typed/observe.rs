@@ -27,6 +27,9 @@ const LONG_HISTORY_LIMITS: Limits = Limits {
     threads: 1,
 };
 
+/// The most open operations of a history that a debug build judges twice.
+const COMPARED_OPEN_MAX: usize = 6;
+
 impl<S: ModelSystem> DynObserver for TypedSystem<S> {
     fn is_initial(&self, ghost: &AnyValue) -> bool {
         *ghost.get::<S::Ghost>() == S::Ghost::default()
@@ -179,7 +182,16 @@ impl<S: ModelSystem> TypedSystem<S> {
             true => whole()?,
             false => history.is_linearizable(),
         };
-        debug_assert_eq!(Some(is_linearizable), whole(), "{history:?}");
+
+        // The plain search never gives up, so it is a second opinion only where it is quick.
+        if cfg!(debug_assertions) {
+            let stages = history.operations().iter().map(|it| &it.stage);
+            let open = stages.filter(|it| matches!(it, Stage::Open { .. })).count();
+            assert!(
+                open > COMPARED_OPEN_MAX || Some(is_linearizable) == whole(),
+                "{history:?}"
+            );
+        }
 
         let violation = (!is_linearizable).then(|| self.name_violation(history, only));
         Some(violation.flatten().map_or(Ok(()), Err))
@@ -323,7 +335,7 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
     fn observe_outputs(&mut self, left: &[AnyOutput]) {
         for (index, left) in (1..).zip(left) {
             match left {
-                AnyOutput::Durable(_) => {}
+                AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => {}
                 AnyOutput::Send(envelope) => {
                     let message = &envelope.typed::<S::Machine>().message;
                     let (from, to) = (envelope.from, envelope.to);

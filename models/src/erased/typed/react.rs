@@ -79,20 +79,15 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
     fn start(&self, id: NodeId, settings: &Settings) -> RawReaction {
         let clock = self.system.clock_at_start(id);
         let describe = || format!("{id} has not returned from its first start");
-        let start = || Node::start(clock, self.host(id, settings));
-        let started = run_watched((S::NAME, self.bug), &describe, start);
-        let effects = NodeEffects {
-            wrote: false,
-            passed: started.passed,
-            left: started.left,
-            timers: started.timers,
-        };
-        self.erase_reaction(id, None, started.node, effects)
+        let mut effects = self.no_effects();
+        let start = || Node::start_in_place(clock, self.first_host(id, settings), &mut effects);
+        let node = run_watched((S::NAME, self.bug), &describe, start);
+        self.erase_reaction(id, None, node, effects)
     }
 
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction {
         let (id, before) = (at.0, at.1.typed::<S::Machine>());
-        let (mut node, mut effects) = (before.clone(), NodeEffects::none());
+        let (mut node, mut effects) = (before.clone(), self.no_effects());
         self.react_in_place(id, &mut node, input, settings, &mut effects);
         self.erase_reaction(id, Some(before), node, effects)
     }
@@ -111,7 +106,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let ids = (1..=self.configs.len() as u8).map(NodeId);
         let mut turns = Vec::new();
         for id in ids.clone() {
-            let host = self.host(id, settings);
+            let host = self.first_host(id, settings);
             let mut reaction = Node::start(self.system.clock_at_start(id), host);
             turns.push(to_transition(id, Event::Start, &reaction));
             for peer in ids.clone().filter(|peer| has_sessions && *peer != id) {
@@ -127,7 +122,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let (id, node) = (at.0, at.1.typed());
         let stimulus = self.stimulus(node, input);
         let event = to_event(&stimulus, id);
-        match catch_panic(|| node.react(&stimulus, self.host(id, settings))) {
+        match catch_panic(|| node.react(&stimulus, self.host_for(id, input, settings))) {
             Ok(reaction) => to_transition(id, event, &reaction),
             Err(_) => Transition {
                 node: id,
@@ -149,6 +144,12 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
     fn leads(&self, id: NodeId, node: &AnyNode) -> bool {
         let machine: &S::Machine = node.typed().machine();
         self.system.leads(id, machine)
+    }
+
+    fn ignores_persists(&self, (id, node): NodeRef<'_>) -> bool {
+        let describe = || format!("{id} has not returned from handling the end of a disk write");
+        let ask = || self.system.ignores_persists(id, node.typed().machine());
+        catch_panic(|| run_watched((S::NAME, self.bug), &describe, ask)).unwrap_or(false)
     }
 
     fn is_dead(&self, envelope: &AnyEnvelope, node: &AnyNode) -> bool {
@@ -174,6 +175,34 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
+    /// The host of a start from a disk that no earlier state has shown: a new one, or a damaged one.
+    /// No other state could then stand for the node's wait for its first write.
+    fn first_host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
+        let mut host = self.host(id, settings);
+        host.reductions.at_once &= S::VOUCHES_FOR_REDUCTIONS;
+        host
+    }
+
+    fn host_for(
+        &self,
+        id: NodeId,
+        input: AnyInput<'_>,
+        settings: &Settings,
+    ) -> Host<'_, S::Machine> {
+        match input {
+            // The first sessions are part of the start.
+            AnyInput::Damage(_) | AnyInput::Link(..) => self.first_host(id, settings),
+            _ => self.host(id, settings),
+        }
+    }
+
+    pub(super) fn no_effects(&self) -> NodeEffects<S::Machine> {
+        NodeEffects {
+            changes: self.system.has_step_rules().then(Vec::new),
+            ..NodeEffects::none()
+        }
+    }
+
     pub(super) fn react_in_place(
         &self,
         id: NodeId,
@@ -182,7 +211,10 @@ impl<S: ModelSystem> TypedSystem<S> {
         settings: &Settings,
         effects: &mut NodeEffects<S::Machine>,
     ) {
-        let (stimulus, host) = (self.stimulus(node, input), self.host(id, settings));
+        let (stimulus, host) = (
+            self.stimulus(node, input),
+            self.host_for(id, input, settings),
+        );
         let timer = match stimulus {
             Stimulus::Input(Input::Timer(timer)) => Some(timer),
             _ => None,
@@ -319,6 +351,10 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
         for departure in effects.left.drain(..) {
             outputs.extend(self.erase_output(id, clock, departure));
+        }
+        for (before, after) in effects.changes.iter_mut().flat_map(|all| all.drain(..)) {
+            let broken = self.system.judge_step(before.as_ref(), &after).into_iter();
+            outputs.extend(broken.map(|violation| AnyOutput::BrokenRule(violation.into())));
         }
         for (timer, span) in effects.timers.drain(..) {
             timers.push((TimerName::of(&timer), span));

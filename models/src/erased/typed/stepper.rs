@@ -40,11 +40,11 @@ impl<S: ModelSystem> TypedStepper<S> {
         };
         TypedStepper {
             copies: vec![none; system.configs.len()],
+            effects: system.no_effects(),
             system,
             has_changed: false,
             was_shown: false,
             is_crash: false,
-            effects: NodeEffects::none(),
         }
     }
 

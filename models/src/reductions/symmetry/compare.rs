@@ -188,6 +188,11 @@ impl Symmetry {
 
     /// Call it for every effect on the core of a state.
     pub(crate) fn compare_effect(&self, state: &AnyCluster, action: &Action, effect: &CoreDelta) {
+        // The condition of a rule may read any part of the state.
+        if action.breaks_rule() {
+            return self.learn_effect(state, action, effect);
+        }
+
         let observations = match self.is_promised {
             true => [
                 (effect.ghost.as_ref()).map(|it| Observation::NewGhost(it.number())),
@@ -306,17 +311,22 @@ fn observations(state: &AnyCluster, action: &Action) -> [Option<Observation>; 2]
     [Some(of_ghost), concerns_clients.then_some(of_clients)]
 }
 
-/// The facts about a reaction that decide which actions it gives: whether it has panicked or changed the
-/// node, and what it tells which client.
+/// The facts about a reaction that decide which actions it gives: whether it has panicked, changed the
+/// node or broken a rule, and what it tells which client.
 fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
     match reaction {
         AnyReaction::NoOp => None,
-        AnyReaction::Panic(_) => Some((true, false, Vec::new())),
-        AnyReaction::Effect { changed, left, .. } => {
+        AnyReaction::Panic(_) => Some(([true, false, false], Vec::new())),
+        AnyReaction::Effect {
+            changed,
+            left,
+            breaks_rule,
+            ..
+        } => {
             let answers = left.iter().filter_map(AnyOutput::answer);
             let mut answers = Vec::from_iter(answers.map(|it| (it.operation, it.refuses)));
             answers.sort_unstable();
-            Some((false, *changed, answers))
+            Some(([false, *changed, *breaks_rule], answers))
         }
     }
 }

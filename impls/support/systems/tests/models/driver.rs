@@ -113,6 +113,7 @@ impl ModelSystem for Pings {
     type Ghost = u8;
     const NAME: &'static str = "pings";
     const ABOUT: &'static str = "pings, for tests";
+    const VOUCHES_FOR_REDUCTIONS: bool = true;
 
     fn default_bounds() -> Bounds {
         Bounds::of(2)
@@ -214,11 +215,9 @@ impl ModelSystem for Pings {
         self.bug == Some("buries") && *pings > 0
     }
 
-    /// Nobody asks again for what is lost, so what is under way is waited for, unless nobody
-    /// heeds it.
+    /// Nobody asks again for what is lost, so only the version that heeds no ping promises an answer.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
-        let is_waited_for = self.bug != Some("mute") && cluster.messages().next().is_some();
-        is_waited_for || cluster.had_faults() || cluster.is_everything_answered()
+        self.bug != Some("mute") || cluster.had_faults() || cluster.is_everything_answered()
     }
 }
 

@@ -160,7 +160,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_decision_told_too_early_breaks_agreement() {
-        only_the_staged_host_refutes::<Commitment>(commitment(), "Agreement", 7);
+        only_the_staged_host_refutes::<Commitment>(commitment(), "Agreement", 10);
     }
 
     #[test]
@@ -173,7 +173,7 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run all"]
     fn the_right_versions_are_valid_and_have_so_many_states() {
         assert_eq!(states::<Decree>(decree()), [40318, 40318]);
-        assert_eq!(states::<Commitment>(commitment()), [39070, 52184]);
+        assert_eq!(states::<Commitment>(commitment()), [40207, 83865]);
         assert_eq!(states::<Leased>(Leased::default_bounds()), [39593, 39593]);
     }
 

@@ -1,0 +1,84 @@
+//! The events that really happen on the paths of a search. Its bounds only say what may.
+
+use serde::{Deserialize, Serialize};
+
+use crate::definition::bounds::{ANY, Bounds, Limit};
+use crate::state::clients::Stage;
+use crate::state::cluster::AnyCluster;
+use crate::steps::model::AnyModel;
+
+/// The number of events of each kind on one path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EventCounts([u8; Limit::ALL.len()]);
+
+impl EventCounts {
+    pub(crate) fn get(self, limit: Limit) -> u8 {
+        self.0[limit as usize]
+    }
+
+    #[inline]
+    fn covers(self, other: EventCounts) -> bool {
+        // Without an early exit, this is a single vector instruction.
+        let pairs = self.0.into_iter().zip(other.0);
+        pairs.fold(true, |covers, (own, theirs)| covers & (own >= theirs))
+    }
+}
+
+/// The counts of those paths that no other path exceeds in every kind of event.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct MostEvents(Vec<EventCounts>);
+
+impl MostEvents {
+    /// Returns whether no known path had as many events.
+    #[inline]
+    pub(crate) fn add(&mut self, counts: EventCounts) -> bool {
+        if self.0.iter().any(|known| known.covers(counts)) {
+            return false;
+        }
+        self.0.retain(|known| !counts.covers(*known));
+        self.0.push(counts);
+        true
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &EventCounts> {
+        self.0.iter()
+    }
+
+    /// The bounds of a search, lowered to the events of each of these paths. No state counts the
+    /// events of which there may be any number, so those stay if they are among `spent`.
+    pub(crate) fn lower(&self, bounds: Bounds, spent: &[Limit]) -> Vec<Bounds> {
+        let mut paths = self.0.clone();
+        // Threads find them in any order.
+        paths.sort_by_key(|counts| counts.0);
+
+        let lowered = |counts: EventCounts| {
+            let events = Limit::ALL.into_iter().filter(|it| *it != Limit::InFlight);
+            events.fold(bounds, |lowered, limit| {
+                let is_any = limit.is_unlimited(bounds.get(limit)) && spent.contains(&limit);
+                lowered.with(limit, if is_any { ANY } else { counts.get(limit) })
+            })
+        };
+        paths.into_iter().map(lowered).collect()
+    }
+}
+
+impl AnyModel {
+    /// The events on the path to a state. Of a prefix, only the requests count, as in the bounds.
+    #[inline]
+    pub(crate) fn events_before(&self, state: &AnyCluster) -> EventCounts {
+        let spent = |limit: Limit| self.settings.bounds.get(limit) - state.budget.left(limit);
+        let mut counts = Limit::ALL.map(spent);
+
+        // Operations follow a plan, and spend no budget. One that was refused has tested nothing.
+        for (progress, planned) in state.ops().iter().zip(&*self.plan) {
+            let limit = if planned.read {
+                Limit::Reads
+            } else {
+                Limit::Operations
+            };
+            let is_made = !matches!(progress.stage, Stage::Planned | Stage::Failed);
+            counts[limit as usize] += u8::from(is_made);
+        }
+        EventCounts(counts)
+    }
+}
