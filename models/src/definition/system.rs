@@ -223,15 +223,21 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     }
 
     /// Whether [`ModelSystem::judge_step`] has any rule. The machine is then copied at every step.
-    #[doc(hidden)] // for `Protocol`
+    #[doc(hidden)] // for `Protocol` and the built-in systems
     fn has_step_rules(&self) -> bool {
         false
     }
 
-    /// Judges a start, or a call of [`Machine::step`] that has changed the machine.
-    #[doc(hidden)] // for `Protocol`
-    fn judge_step(&self, before: Option<&Self::Machine>, after: &Self::Machine) -> Vec<Violation> {
-        let _ = (before, after);
+    /// Judges a start, or a call of [`Machine::step`] that has changed the machine. Unlike
+    /// [`NodeEvent::Shown`], it also sees the steps of a node that waits for its disk.
+    #[doc(hidden)] // for `Protocol` and the built-in systems
+    fn judge_step(
+        &self,
+        node: NodeId,
+        before: Option<&Self::Machine>,
+        after: &Self::Machine,
+    ) -> Vec<Violation> {
+        let _ = (node, before, after);
         Vec::new()
     }
 
@@ -260,6 +266,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// - [`Check::Node`] and [`Check::Pair`] read no more than their documentation allows;
     /// - if [`Machine::forget_outstanding`] is all that the end of a persist does straight after the
     ///   step that requested it, then it makes no difference whether later inputs come first.
+    ///
+    /// With sessions, the last promise has a gap: if a session breaks, its messages no longer wait for
+    /// the disk, so later ones can leave before the persist completes. Only simulations have that.
     const VOUCHES_FOR_REDUCTIONS: bool = false;
 
     /// [`Machine::view`], but only `epoch`, `leads`, `applied` and `digest` are read. Properties and
@@ -619,8 +628,8 @@ pub enum NodeEvent<'a, M: Machine> {
     Shown {
         /// The node.
         node: NodeId,
-        /// The machine before the action, if it was visible then. `None` also at a start and after
-        /// a crash.
+        /// The machine before the action, if it was visible then. So it is `None` after a wait for
+        /// the disk, and also at a start and after a crash.
         before: Option<&'a M>,
         /// The machine after the action.
         after: &'a M,

@@ -57,9 +57,6 @@ pub(super) fn observe(
             after,
             clock,
         } => {
-            if let Some(before) = before {
-                recorder.check_monotonic(node, before, after);
-            }
             recorder.check_lease(node, after, clock);
             recorder.record_decisions(node, before, after);
             if before.is_none_or(|before| before.snapshot() != after.snapshot()) {
@@ -128,21 +125,6 @@ impl PaxosRecorder<'_, '_> {
                 self.ledger.vote(slot, ballot, node);
             }
         }
-    }
-
-    /// Nothing Goes Back: promises, decisions and compacted slots of a running node only grow.
-    fn check_monotonic(&mut self, node: NodeId, before: &Paxos, after: &Paxos) {
-        let (old, new) = (before.promised(), after.promised());
-        let slots = |paxos: &Paxos| [paxos.decided(), paxos.snapshot().head, paxos.log().base()];
-        let mut pairs = slots(before).into_iter().zip(slots(after));
-        let why = if new < old {
-            format!("{node} has promised {old}, but went back to {new}")
-        } else if let Some((old, new)) = pairs.find(|(old, new)| new < old) {
-            format!("{node} knew all decisions up to slot {old}, but went back to slot {new}")
-        } else {
-            return;
-        };
-        self.report("Nothing Goes Back", why);
     }
 
     /// A Lease Is Kept: its holder does not step down before it ends, in whichever ballot.

@@ -10,6 +10,7 @@ mod liveness;
 mod prefixes;
 mod profiles;
 mod properties;
+mod steps;
 
 use crate::bugs::LATER_BUGS;
 use crate::{BUGS, Command, Config, Durable, Message, Paxos, Request, Timer, Wrong, margin};
@@ -290,6 +291,14 @@ impl ModelSystem for PaxosSystem {
         broken: &mut Vec<Violation>,
     ) {
         ghost::observe(self, ghost, seen, broken);
+    }
+
+    fn has_step_rules(&self) -> bool {
+        true
+    }
+
+    fn judge_step(&self, node: NodeId, before: Option<&Paxos>, after: &Paxos) -> Vec<Violation> {
+        Vec::from_iter(before.and_then(|before| steps::judge(node, before, after)))
     }
 
     fn brief_view(&self, node: NodeId, machine: &Paxos) -> View {

@@ -3,7 +3,7 @@
 use crate::{Command, Entry, Head, Membership, Message, Position, Raft, Snapshot};
 use tribunal_machine::machine::{NodeId, Outcome};
 
-use super::{RaftModel, Scope, steps};
+use super::{RaftModel, Scope};
 use tribunal_machine::sorted::{Map, Set};
 use tribunal_search::system::{Draft, Judgement, NodeEvent, Violation};
 
@@ -111,12 +111,6 @@ pub(super) fn observe<A: Scope>(
             ..
         } => {
             judge("Election Safety", record_leader(ghost, node, after));
-            if let Some(before) = before {
-                for (name, _, check) in steps::active_rules(judges_votes) {
-                    let judgement = check(before, after);
-                    judge(*name, judgement.map_err(|why| format!("{node} {why}")));
-                }
-            }
             let commits = record_commits(ghost, node, before, after);
             judge("State Machine Safety", commits);
             let snapshot = check_snapshot(system, ghost, node, before, after);

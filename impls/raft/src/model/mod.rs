@@ -326,6 +326,17 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         ghost::observe(self, ghost, seen, broken);
     }
 
+    fn has_step_rules(&self) -> bool {
+        true
+    }
+
+    fn judge_step(&self, node: NodeId, before: Option<&Raft>, after: &Raft) -> Vec<Violation> {
+        let only_votes = A::JUDGES_VOTES || self.is_election_only;
+        before.map_or(Vec::new(), |before| {
+            steps::judge(only_votes, node, before, after)
+        })
+    }
+
     fn brief_view(&self, _: NodeId, machine: &Raft) -> View {
         machine.view_without_members()
     }

@@ -6,7 +6,7 @@ use crate::{Command, Leadership, Log, Raft, Role};
 
 use super::{RaftModel, Scope};
 use tribunal_machine::NodeId;
-use tribunal_search::system::{Judgement, Property};
+use tribunal_search::system::{Judgement, Property, Violation};
 
 /// A name, a description, and a check that compares a node before and after a step.
 type StepRule = (&'static str, &'static str, fn(&Raft, &Raft) -> Judgement);
@@ -72,7 +72,7 @@ static RULES: [StepRule; 10] = [
 ];
 
 /// Checks of elections include only the rule about votes.
-pub(super) fn active_rules(only_votes: bool) -> impl Iterator<Item = &'static StepRule> {
+fn active_rules(only_votes: bool) -> impl Iterator<Item = &'static StepRule> {
     let is_active = move |name| !only_votes || name == VOTE_STAYS;
     RULES.iter().filter(move |(name, ..)| is_active(*name))
 }
@@ -81,6 +81,14 @@ pub(super) fn properties<A: Scope>(
     only_votes: bool,
 ) -> impl Iterator<Item = Property<RaftModel<A>>> {
     active_rules(only_votes).map(|(name, about, _)| Property::observed(name, about))
+}
+
+pub(super) fn judge(only_votes: bool, node: NodeId, before: &Raft, after: &Raft) -> Vec<Violation> {
+    let broken = active_rules(only_votes).filter_map(|(name, _, check)| {
+        let why = check(before, after).err()?;
+        Some(Violation::new(name, format!("{node} {why}")))
+    });
+    broken.collect()
 }
 
 fn keeps_leading(before: &Raft, after: &Raft) -> bool {

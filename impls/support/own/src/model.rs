@@ -474,7 +474,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         !self.steps.is_empty()
     }
 
-    fn judge_step(&self, before: Option<&Node<P>>, after: &Node<P>) -> Vec<Violation> {
+    fn judge_step(&self, _: NodeId, before: Option<&Node<P>>, after: &Node<P>) -> Vec<Violation> {
         let mut broken = Vec::new();
         for (name, check) in &self.steps {
             if let Err(why) = check(self, before.map(|node| &node.0), &after.0) {

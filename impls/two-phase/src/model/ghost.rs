@@ -6,8 +6,7 @@
 //! anything.
 
 use crate::{
-    Committed, CoordinatorState, Durable, Message, ParticipantState, Reason, TwoPhase, TxnId,
-    Value, Vote, Writes,
+    Committed, CoordinatorState, Durable, Message, Reason, TwoPhase, TxnId, Value, Vote, Writes,
 };
 use tribunal_machine::machine::{NodeId, Outcome};
 
@@ -57,15 +56,7 @@ pub(super) fn observe(
     };
     match seen {
         NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
-        NodeEvent::Shown {
-            node,
-            before,
-            after,
-            ..
-        } => {
-            if let Some(before) = before {
-                recorder.check_prepares(node, before, after);
-            }
+        NodeEvent::Shown { after, .. } => {
             for (txn, coordinated) in after.coordinated() {
                 if let CoordinatorState::Executing { operations, .. } = coordinated {
                     recorder.identify(*txn, plan_index(operations));
@@ -140,23 +131,6 @@ impl TxnRecorder<'_, '_> {
         for (txn, commit) in gone {
             self.ghost.prepared.remove(&(txn, node));
             self.record_decision(txn, node, commit);
-        }
-    }
-
-    /// Locks Are Held Throughout: the prepared execution is the one that the coordinator counted.
-    fn check_prepares(&mut self, node: NodeId, before: &TwoPhase, after: &TwoPhase) {
-        for (txn, part) in after.participations() {
-            if let ParticipantState::Prepared(prepared) = part
-                && let Some(ParticipantState::Executed { execution, .. }) =
-                    before.participations().get(txn)
-                && prepared.execution != *execution
-            {
-                let why = format!(
-                    "{node} votes for execution {:?} of {txn}, but holds the locks of {execution:?}",
-                    prepared.execution
-                );
-                self.report("Locks Are Held Throughout", why);
-            }
         }
     }
 

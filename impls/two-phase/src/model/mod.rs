@@ -8,6 +8,7 @@ mod prefixes;
 mod profiles;
 mod properties;
 mod specification;
+mod steps;
 
 use std::collections::BTreeSet;
 
@@ -311,6 +312,19 @@ impl ModelSystem for TwoPhaseSystem {
         broken: &mut Vec<Violation>,
     ) {
         ghost::observe(self, ghost, seen, broken);
+    }
+
+    fn has_step_rules(&self) -> bool {
+        true
+    }
+
+    fn judge_step(
+        &self,
+        node: NodeId,
+        before: Option<&TwoPhase>,
+        after: &TwoPhase,
+    ) -> Vec<Violation> {
+        before.map_or(Vec::new(), |before| steps::judge(node, before, after))
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

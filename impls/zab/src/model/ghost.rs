@@ -9,7 +9,7 @@ use crate::{Epoch, History, Message, Promise, Reply, Snapshot, Txn, Zab, Zxid};
 use tribunal_machine::machine::{NodeId, Outcome};
 use tribunal_machine::object::{Answer, Call, Store};
 
-use super::{Scope, ZabModel, steps};
+use super::{Scope, ZabModel};
 use tribunal_machine::sorted::{Map, Set};
 use tribunal_search::register::KEY;
 use tribunal_search::system::{Draft, ModelSystem as _, NodeEvent, Violation};
@@ -69,13 +69,6 @@ pub(super) fn observe<A: Scope>(
             after,
             ..
         } => {
-            if A::BEGINS_BEHIND_ELECTION
-                && !system.is_election_only
-                && let Some(Err(why)) = before.map(|before| steps::check(before, after))
-            {
-                let violation = Violation::new(steps::MONOTONIC, format!("{node} {why}"));
-                recorder.broken.push(violation);
-            }
             if after.is_established() {
                 recorder.record_leader(node, after);
             }

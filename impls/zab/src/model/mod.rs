@@ -189,8 +189,10 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         None => Some(5_000_000),
         Some(_) => None,
     };
-    const UNSEARCHED: Option<&'static str> =
-        Some("a second key, sessions that run out, most pairs with settle-late");
+    const UNSEARCHED: Option<&'static str> = Some(
+        "a second key, sessions that run out, most pairs with settle-late, most links that break \
+         during a disk write",
+    );
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
@@ -351,6 +353,14 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         broken: &mut Vec<Violation>,
     ) {
         ghost::observe(self, ghost, seen, broken);
+    }
+
+    fn has_step_rules(&self) -> bool {
+        A::BEGINS_BEHIND_ELECTION && !self.is_election_only
+    }
+
+    fn judge_step(&self, node: NodeId, before: Option<&Zab>, after: &Zab) -> Vec<Violation> {
+        Vec::from_iter(before.and_then(|before| steps::judge(node, before, after)))
     }
 
     /// A view does not depend on the name in the configuration.

@@ -3,9 +3,10 @@
 use crate::Zab;
 
 use super::{Scope, ZabModel};
-use tribunal_search::system::{Judgement, Property};
+use tribunal_machine::NodeId;
+use tribunal_search::system::{Judgement, Property, Violation};
 
-pub(super) const MONOTONIC: &str = "Nothing Goes Back";
+const MONOTONIC: &str = "Nothing Goes Back";
 
 pub(super) fn property<A: Scope>() -> Property<ZabModel<A>> {
     Property::observed(
@@ -16,8 +17,13 @@ pub(super) fn property<A: Scope>() -> Property<ZabModel<A>> {
     )
 }
 
+pub(super) fn judge(node: NodeId, before: &Zab, after: &Zab) -> Option<Violation> {
+    let why = check(before, after).err()?;
+    Some(Violation::new(MONOTONIC, format!("{node} {why}")))
+}
+
 /// Compares a node before and after a step.
-pub(super) fn check(before: &Zab, after: &Zab) -> Judgement {
+fn check(before: &Zab, after: &Zab) -> Judgement {
     let (was, is) = (before.accepted(), after.accepted());
     if is.epoch < was.epoch || is.epoch == was.epoch && is.to != was.to {
         return Err(format!(

@@ -353,7 +353,10 @@ impl<S: ModelSystem> TypedSystem<S> {
             outputs.extend(self.erase_output(id, clock, departure));
         }
         for (before, after) in effects.changes.iter_mut().flat_map(|all| all.drain(..)) {
-            let broken = self.system.judge_step(before.as_ref(), &after).into_iter();
+            let broken = self
+                .system
+                .judge_step(id, before.as_ref(), &after)
+                .into_iter();
             outputs.extend(broken.map(|violation| AnyOutput::BrokenRule(violation.into())));
         }
         for (timer, span) in effects.timers.drain(..) {
