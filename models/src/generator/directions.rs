@@ -39,6 +39,10 @@ const SETTING_FACTOR: u64 = 6;
 /// The factor for a search that is expected to have no other states than a narrower one.
 const IDLE_FACTOR: u64 = 16;
 
+/// The price doubles for each so many percent of the kinds of steps that a search is expected to lack. More
+/// writes without any election lead to many states, but to nothing new.
+const MISSING_KINDS_TO_DOUBLE: u32 = 10;
+
 /// Bases of a system's own do their work already, and have many features. Nearly all mistakes that
 /// we planted there needed only two at once, so each further one has this factor.
 const THIRD_FEATURE_FACTOR: u64 = 16;
@@ -106,6 +110,7 @@ impl Ingredients {
             let is_staged = self.directions_to(mix).contains(&Direction::Staged);
             factors.extend(is_staged.then_some(STAGED_FACTOR));
             factors.extend(prediction.seems_idle.then_some(IDLE_FACTOR));
+            factors.push(1 << (prediction.missing_kinds / MISSING_KINDS_TO_DOUBLE));
         }
         factors
             .into_iter()

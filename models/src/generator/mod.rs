@@ -15,14 +15,16 @@
 //! - The price of a search is its expected number of states. Most published bugs need a few operations
 //!   and timeouts, and at most one fault. So a fault multiplies the price, and so does a third write
 //!   or a fourth timeout.
+//! - The price also grows with the kinds of steps that a search is expected to lack. More writes without
+//!   any election lead to many states, but to nothing new.
 //! - A written search gets one more election, timeout or crash, or the settings of real servers.
 //! - Each setting of a `Protocol` is tried at its least value, and at one above its default.
 //! - A search that was cut can find a violation, but counts for nothing else.
 //!
 //! # The budget
 //!
-//! The usual budget is 20 million states. Costly steps and recoveries count as several states, and
-//! written searches use up to three quarters of it.
+//! The usual budget is 20 million states. Costly steps, recoveries and ghosts count as several states,
+//! and written searches use up to three quarters of it.
 //!
 //! Most of the budget goes to the usual size of the cluster. Half of that goes to searches with few
 //! messages in flight, which get several events further. Smaller shares go to the other sizes that
@@ -39,8 +41,8 @@
 //! A bound that allows a crash is not enough: the crash must happen. A pair that never met is
 //! reported, and does not change the verdict.
 //!
-//! A random mix has up to five features. If a check is sharded, the first part follows the rule, and
-//! each part has its own mixes.
+//! A random mix has up to five features. If a check is sharded, its parts share the bases among them,
+//! and each part has its own mixes.
 //!
 //! # Files
 //!
@@ -78,7 +80,7 @@ pub use self::ingredients::Ingredients;
 use self::mix::{Direction, Mix, Origin};
 use self::pairs::MetPairs;
 pub use self::pairs::PairCoverage;
-use self::queue::{MixQueue, Waiting};
+use self::queue::{FULL_SHARE, MixQueue, Waiting};
 use self::sizes::{Complete, Prediction, Sizes};
 use self::unlimited::{FailedTrials, Trial};
 use crate::checking::extras::{SearchExtras, SearchOutcome};
@@ -120,6 +122,10 @@ const SERVER_GROWTH: u64 = 8;
 
 /// A random mix gets this part of all states so far, so mixes get deeper as time goes by.
 const RANDOM_DIVISOR: u64 = 1_000;
+
+/// A part of a check gets this much of its share of the budget. In a whole check, a base that needs less
+/// than its share leaves the rest to the others, which parts cannot.
+const SHARD_PERCENT: u64 = 130;
 
 /// A search to run, and to hand back to [`Generator::record`].
 #[derive(Clone, Debug)]
@@ -194,6 +200,8 @@ pub struct Generator {
     met: MetPairs,
     failed_trials: FailedTrials,
     budget: u64,
+    /// The budget of all parts of the check together.
+    whole_budget: u64,
     are_all_atomic: bool,
     /// The states that were spent when the budget ran out. Its last batch can exceed it by far.
     exhausted_at: Option<u64>,
@@ -211,6 +219,7 @@ impl Generator {
 
         let mut generator = Generator {
             budget: ingredients.budget.unwrap_or(usual),
+            whole_budget: ingredients.budget.unwrap_or(usual),
             met: MetPairs::none_of(ingredients.features.len()),
             ingredients,
             queue: MixQueue::default(),
@@ -256,7 +265,7 @@ impl Generator {
 
     /// Replaces the budget, before the first batch.
     pub fn set_budget(&mut self, states: u64) {
-        self.budget = states;
+        (self.budget, self.whole_budget) = (states, states);
     }
 
     /// The part of the budget that the searches so far have taken, or have reserved.
@@ -269,6 +278,40 @@ impl Generator {
         self.are_all_atomic = true;
     }
 
+    /// Keeps the share of one of several parts, counted from 1, before the first batch. Each base belongs
+    /// to one part, and each part widens the written searches that it `has_run`.
+    pub fn keep_share(&mut self, (number, count): (usize, usize), has_run: impl Fn(&str) -> bool) {
+        let Ingredients { bases, written, .. } = &self.ingredients;
+        let mut loads = vec![0; count];
+        let mut owners = vec![0; bases.len()];
+        let mut largest_first = Vec::from_iter(0..bases.len());
+        largest_first.sort_by_key(|index| Reverse(bases[*index].parts));
+        for index in largest_first {
+            let least = (0..count).min_by_key(|part| loads[*part]).unwrap_or(0);
+            loads[least] += bases[index].parts;
+            owners[index] = least + 1;
+        }
+
+        self.queue.retain(|mix| match mix.origin {
+            Origin::Base(index) => owners[index] == number,
+            Origin::Written(index) | Origin::WrittenAsInServers(index) => {
+                has_run(written[index].name)
+            }
+        });
+
+        // The written searches have two full shares: with atomic persists, and with staged ones.
+        let of_written = if written.is_empty() {
+            0
+        } else {
+            2 * FULL_SHARE
+        };
+        let own = loads[number - 1] + of_written.div_ceil(count as u64);
+        let all = loads.iter().sum::<u64>() + of_written;
+        self.budget = self
+            .budget
+            .min(self.budget / all * own * SHARD_PERCENT / 100);
+    }
+
     /// Leaves the searches of the rule to another host. Only random mixes remain.
     pub fn skip_rule(&mut self) {
         self.queue = MixQueue::default();
@@ -276,7 +319,7 @@ impl Generator {
 
     /// Lifts the budget, and adds random mixes of up to five features.
     pub fn go_on(&mut self, seed: u64) {
-        self.budget = u64::MAX;
+        self.set_budget(u64::MAX);
         self.random = Some(ChaCha8Rng::seed_from_u64(seed));
         // They may fit now.
         for (states, mix) in std::mem::take(&mut self.closed) {
@@ -388,6 +431,7 @@ impl Generator {
                 let complete = Complete {
                     states: outcome.report.states_unique + outcome.surcharge,
                     limits_hit: outcome.report.limits_hit.clone(),
+                    step_kinds: Some(outcome.step_kinds),
                 };
                 (Size::Complete(complete), 0)
             }
@@ -414,7 +458,7 @@ impl Generator {
 
     /// The most states of one search.
     fn largest(&self) -> u64 {
-        (self.budget / LARGEST_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX)
+        (self.whole_budget / LARGEST_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX)
     }
 
     /// With bases of a system's own, pairs that have not met get half a budget more, for one search of

@@ -77,6 +77,12 @@ impl MixQueue {
         share.waiting.pop_first()
     }
 
+    pub(super) fn retain(&mut self, keeps: impl Fn(&Mix) -> bool) {
+        for share in self.0.values_mut() {
+            share.waiting.retain(|waiting| keeps(&waiting.mix));
+        }
+    }
+
     pub(super) fn charge(&mut self, mix: &Mix, states: u64) {
         self.share_of(mix).spent += states;
     }

@@ -33,13 +33,19 @@ pub(super) struct Complete {
     pub(super) states: u64,
     /// The limits that kept it from further states.
     pub(super) limits_hit: Vec<Limit>,
+    /// The number of different kinds of steps that it has taken, if that is known.
+    pub(super) step_kinds: Option<u32>,
 }
 
 impl Complete {
     /// A search of which only the size is known.
     pub(super) fn with_size(states: u64) -> Self {
         let limits_hit = Limit::ALL.to_vec();
-        Complete { states, limits_hit }
+        Complete {
+            states,
+            limits_hit,
+            step_kinds: None,
+        }
     }
 }
 
@@ -49,30 +55,41 @@ pub(super) struct Prediction {
     pub(super) states: u64,
     /// Whether one of its directions has had no effect in any search that is one step narrower.
     pub(super) seems_idle: bool,
+    /// By how many percent its narrower searches fall short of the most kinds of steps on their base.
+    pub(super) missing_kinds: u32,
 }
 
 impl Prediction {
     pub(super) fn of_size(states: u64) -> Self {
-        let seems_idle = false;
-        Prediction { states, seems_idle }
+        Prediction {
+            states,
+            seems_idle: false,
+            missing_kinds: 0,
+        }
     }
 }
 
 /// The complete searches.
 #[derive(Default)]
-pub(super) struct Sizes(BTreeMap<Mix, Complete>);
+pub(super) struct Sizes {
+    searches: BTreeMap<Mix, Complete>,
+    /// The most kinds of steps in a search of each origin.
+    most_kinds: BTreeMap<Origin, u32>,
+}
 
 impl Sizes {
     pub(super) fn add(&mut self, mix: Mix, search: Complete) {
-        self.0.insert(mix, search);
+        let most = self.most_kinds.entry(mix.origin).or_default();
+        *most = search.step_kinds.unwrap_or(0).max(*most);
+        self.searches.insert(mix, search);
     }
 
     pub(super) fn has(&self, mix: &Mix) -> bool {
-        self.0.contains_key(mix)
+        self.searches.contains_key(mix)
     }
 
     fn states(&self, mix: &Mix) -> Option<u64> {
-        Some(self.0.get(mix)?.states)
+        Some(self.searches.get(mix)?.states)
     }
 
     /// `None` until all searches that are one step narrower are complete. So a search that was cut
@@ -103,7 +120,16 @@ impl Sizes {
         if matches!(mix.origin, Origin::Written(_)) && mix.features.len() == 1 {
             prediction.states *= NEIGHBOUR_GROWTH;
         }
+        prediction.missing_kinds = self.missing_kinds(mix, &directions).unwrap_or(0);
         Some(prediction)
+    }
+
+    fn missing_kinds(&self, mix: &Mix, directions: &[Direction]) -> Option<u32> {
+        let kinds_of =
+            |direction: &Direction| self.searches.get(&mix.narrower(*direction)?)?.step_kinds;
+        let kinds = directions.iter().filter_map(kinds_of).max()?;
+        let most = *self.most_kinds.get(&mix.origin)?;
+        (100 * (most - kinds)).checked_div(most)
     }
 
     /// The states before and after a step in `direction`, in the search that lacks one in `other`.
@@ -118,7 +144,9 @@ impl Sizes {
         mix.counts().find_map(|(index, _)| {
             let feature = &ingredients.features[index];
             let limit = feature.event.filter(|it| EXACT_LIMITS.contains(it))?;
-            let narrower = self.0.get(&mix.narrower(Direction::Feature(index))?)?;
+            let narrower = self
+                .searches
+                .get(&mix.narrower(Direction::Feature(index))?)?;
             let is_only_event = feature.needs.is_empty() && feature.settings.is_empty();
             (is_only_event && !narrower.limits_hit.contains(&limit)).then(|| narrower.clone())
         })

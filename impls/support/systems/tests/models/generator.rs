@@ -74,6 +74,30 @@ fn a_written_search_gets_its_neighbours() {
 }
 
 #[test]
+fn the_parts_of_a_check_share_its_first_searches() {
+    let first_searches = |part: Option<usize>| {
+        let ingredients = named("single-decree").ingredients().unwrap();
+        let mut generator = Generator::new(ingredients, |_| None);
+        part.inspect(|part| generator.keep_share((*part, 3), |_| false));
+
+        // A search without an outcome leads to no other, so these are the bases.
+        let mut bases = Vec::new();
+        while let batch @ [_, ..] = &generator.next_batch()[..] {
+            batch.iter().for_each(|it| generator.record(it, None));
+            bases.extend(batch.iter().map(|it| format!("{:?}", it.profile)));
+        }
+        bases
+    };
+
+    let parts = [1, 2, 3].map(|part| first_searches(Some(part)));
+    assert!(parts.iter().all(|bases| !bases.is_empty()));
+    let (mut together, mut whole) = (parts.concat(), first_searches(None));
+    together.sort();
+    whole.sort();
+    assert_eq!(together, whole);
+}
+
+#[test]
 fn a_limit_on_states_cuts_a_search_at_the_same_place_each_time() {
     let search = |states_max| {
         let options = CheckOptions {
