@@ -19,6 +19,7 @@ pub use crate::checking::error::CheckError;
 pub(crate) use crate::checking::error::CheckResult;
 pub use crate::checking::extras::{Omissions, SearchExtras, SearchOutcome};
 #[doc(hidden)] // for the program
+pub use crate::checking::journal::SearchJournal;
 
 use crate::checking::attempts::Lessons;
 use crate::checking::check_run::{CheckRun, SHORTENING_TIME_MAX};

@@ -9,6 +9,7 @@
 //! | `events` | the events that really happen on its paths |
 //! | `extras` | further options and results of a search |
 //! | `handlers` | the watch for a handler that does not return |
+//! | `journal` | the outcomes of finished searches, for a check that starts again |
 //! | `meetings` | the features that occur together |
 //! | [`judge`] | the judgement of states |
 //! | [`limits`] | limits on time and memory |
@@ -24,6 +25,7 @@ pub(crate) mod error;
 pub(crate) mod events;
 pub(crate) mod extras;
 pub(crate) mod handlers;
+mod journal;
 pub mod judge;
 pub mod limits;
 pub(crate) mod meetings;

@@ -26,6 +26,7 @@ mod examples;
 mod explore;
 mod generator;
 mod interning;
+mod journal;
 mod long_sweeps;
 #[path = "../../../../paxos/tests/model.rs"]
 mod paxos;
