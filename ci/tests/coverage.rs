@@ -100,7 +100,6 @@ fn a_verdict_names_any_number_of_duplicates_and_crashes() {
     assert!(text.contains("crashes any, duplicates any"), "{text}");
     assert!(text.contains("any number of duplicates"), "{text}");
     assert!(text.contains("any number of crashes"), "{text}");
-    assert!(text.contains("No Stuck State, with any"), "{text}");
 }
 
 #[test]

@@ -44,6 +44,9 @@ pub struct ShardResult<S = Summary> {
     pub states: u64,
     /// Goals that no search of this part reached. It is enough if another part does.
     pub missed: BTreeSet<String>,
+    /// Whether a search of this part has made a request, if any allowed one. It is enough if one part has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_requests: Option<bool>,
     #[serde(flatten)]
     pub summary: S,
     /// Valid results by name. A soak only counts its valid runs.
@@ -72,6 +75,7 @@ impl<S: Serialize> ShardResult<S> {
             pieces: 0,
             states: 0,
             missed: BTreeSet::new(),
+            has_requests: None,
             summary,
             valid: Vec::new(),
             earlier_violations: Vec::new(),

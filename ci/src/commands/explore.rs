@@ -24,7 +24,7 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, OutputFormat};
 
 use self::explored_path::ExploredPath;
-use super::check::{BoundArgs, CheckArgs, host_parser};
+use super::check::{BoundArgs, ModelChoice, host_parser};
 
 /// `tribunal explore`.
 #[derive(Args, Debug)]
@@ -84,32 +84,35 @@ pub fn run(args: &ExploreArgs, format: OutputFormat) -> anyhow::Result<Conclusio
 }
 
 /// `check --explore`.
-pub fn serve_check(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
-    let address = args.explore.clone();
-    site::serve(
-        ExploredPath::new(args, None)?,
-        address.as_deref(),
-        false,
-        format,
-    )
+pub fn serve_check(
+    model: ModelChoice,
+    address: &str,
+    format: OutputFormat,
+) -> anyhow::Result<Conclusion> {
+    site::serve(ExploredPath::new(model)?, Some(address), false, format)
 }
 
 impl ExploreArgs {
     fn walk(&self) -> anyhow::Result<ExploredPath> {
-        let mut args = CheckArgs::plain(&self.system);
-        (args.bug, args.profile) = (self.bug.clone(), self.profile.clone());
-        (args.host, args.bounds) = (self.host, self.bounds.clone());
-        args.from = self.from.clone();
+        let model = ModelChoice {
+            system: self.system.clone(),
+            bug: self.bug.clone(),
+            host: self.host,
+            bounds: self.bounds.clone(),
+            profile: self.profile.clone(),
+            from: self.from.clone(),
+            property: None,
+        };
         let file = Path::new(&self.system);
         let is_name = file.extension().is_none() && !file.exists();
         if is_name
             || tribunal_catalog::names().contains(&&*self.system)
             || tribunal_catalog::is_manifest(file)
         {
-            args.property = self.property.clone();
-            return ExploredPath::new(args, None);
+            let property = self.property.clone();
+            return ExploredPath::new(ModelChoice { property, ..model });
         }
-        if !args.model_flags("").is_empty() {
+        if !model.flags("").is_empty() {
             let file = &self.system;
             refuse!(
                 "{file} determines the version, the bounds and the start; leave out those flags"

@@ -245,6 +245,7 @@ impl MergeReport {
         };
         let missed = parts.iter().map(|(_, part)| &part.missed).cloned();
         let missed = missed.reduce(|one, other| &one & &other);
+        let has_requests = parts.iter().filter_map(|(_, part)| part.has_requests).max();
         let is_check = parts.iter().any(|(_, part)| part.states > 0);
         split.states = is_check.then(|| parts.iter().map(|(_, part)| part.states).sum());
         let mut assertions = Vec::new();
@@ -262,7 +263,13 @@ impl MergeReport {
         }
         // A search or run that is missing might have reached it.
         let is_valid = is_whole && split.verdicts.total() == split.verdicts.valid;
+        let lacks_requests = has_requests == Some(false);
+        let missed = match lacks_requests {
+            true => Some(BTreeSet::from(["a node takes a request".to_owned()])),
+            false => missed,
+        };
         let (kind, verdict) = match is_check {
+            true if lacks_requests => ("this happened in no search", Conclusion::Unknown),
             true => ("a goal was never reached", Conclusion::Invalid),
             false => ("a kind of fault never took effect", Conclusion::Unknown),
         };

@@ -574,7 +574,7 @@ mod tests {
                 else {
                     panic!("not `check`")
                 };
-                if let Err(error) = args.options(system.model.as_ref()) {
+                if let Err(error) = args.model().options(system.model.as_ref()) {
                     panic!("{}: {error}", bug.name);
                 }
                 checked += 1;

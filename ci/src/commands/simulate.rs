@@ -24,9 +24,7 @@ use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::{Time, in_range, with_commas};
 use tribunal_workload::WorkloadInfo;
 
-use super::check::{
-    CheckArgs, check_error, check_settings, parse_setting, setting_flags, time_and_left,
-};
+use super::check::{check_error, check_settings, parse_setting, setting_flags, time_and_left};
 use super::watchdog::{Findings, Watchdog};
 
 const SEEDS: Seeds = Seeds {
@@ -139,17 +137,25 @@ fn simulate(
     Ok(answer.verdict)
 }
 
-/// Runs these seeds for a check, with its wrong version and its threads.
+/// What all seeds of a check have in common.
+pub struct SeedSource<'a> {
+    pub system: &'a str,
+    pub bug: Option<&'a str>,
+    pub threads: usize,
+    pub shorten: Option<Time>,
+}
+
+/// Runs these seeds for a check.
 pub fn for_check(
-    args: &CheckArgs,
+    source: &SeedSource<'_>,
     seeds: Seeds,
     limit: Option<Duration>,
     stage: &str,
     findings: &Findings,
 ) -> anyhow::Result<SeedRun> {
     let args = SimulateArgs {
-        system: args.system.clone(),
-        bug: args.bug.clone(),
+        system: source.system.to_owned(),
+        bug: source.bug.map(str::to_owned),
         seeds,
         seed: None,
         seed_count: None,
@@ -157,10 +163,10 @@ pub fn for_check(
         workload: None,
         set: Vec::new(),
         timeout: limit.map(Time),
-        shorten: args.shorten,
+        shorten: source.shorten,
         html: None,
         events: None,
-        threads: args.threads,
+        threads: u16::try_from(source.threads).ok(),
     };
     let system = args.model()?;
     let options = args.options(&*system)?;
@@ -181,12 +187,14 @@ pub struct SeedRun {
 }
 
 impl SeedRun {
-    /// Its verdict, if a seed failed or Ctrl-C ended it. Without clients nothing is answered.
-    pub fn objection(&self) -> Option<&Verdict> {
-        let Report { verdict, time, .. } = &self.report;
+    pub fn has_failed(&self) -> bool {
+        self.report.verdict == Verdict::Invalid
+    }
+
+    /// Whether Ctrl-C has ended it.
+    pub fn is_interrupted(&self) -> bool {
         let are_all = self.report.seeds_run == self.report.seeds.count();
-        let is_interrupted = !are_all && *time < self.limit;
-        (*verdict == Verdict::Invalid || is_interrupted).then_some(verdict)
+        !are_all && !self.has_failed() && self.report.time < self.limit
     }
 }
 

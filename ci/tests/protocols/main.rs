@@ -6,6 +6,7 @@ mod abd;
 mod actors;
 #[path = "../../../docs/examples/chain/src/chain.rs"]
 mod chain;
+mod claims;
 mod forwards;
 mod gaps;
 #[path = "../../../docs/examples/lease/src/lease.rs"]

@@ -11,18 +11,15 @@ use tribunal_terminal::output::{Detail, joined};
 use tribunal_terminal::units::{HumanTime, with_commas};
 
 use super::generated::GeneratedRun;
+use super::results::CheckResults;
 use super::show::{bounds_reached, bounds_text, own_bound_text};
-use super::stages::CheckResults;
 use crate::commands::simulate::show::judged_line;
 
 /// The pairs that a summary names, about three lines of them.
 const PAIRS_SHOWN_MAX: usize = 8;
 
 /// What no search of a cluster checks; `docs/reference/model-checking.md` says why.
-const ALWAYS_EXEMPT: &str =
-    "any node while it waits for its disk; livelocks, which only simulations find";
-
-const EXEMPT_IN_SETS: &str = "No Stuck State, with any number of duplicates: not while nobody waits and an old message has an effect";
+const ALWAYS_EXEMPT: &str = "a node that waits for its disk, in properties that read `shown`; livelocks, which only simulations find";
 
 /// A heading and its text.
 pub type Row = (&'static str, String);
@@ -41,11 +38,11 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     let report = &results.report;
     let generated = results.further_searches().map(generated_text);
     let mut rows = Vec::from_iter(generated.map(|text| ("generated", text)));
-    if *results.verdict() == Verdict::Invalid {
+    if results.verdict() == Verdict::Invalid {
         return rows;
     }
 
-    if let Some(frontier) = &results.frontier {
+    if let Some(frontier) = results.widened_frontier() {
         rows.extend(under_heading(
             "frontier",
             frontier.lines(&report.limits_hit, detail),
@@ -82,9 +79,6 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
             rows.push(("reductions", joined(omissions.reductions.iter(), ", ")));
         }
         exempt.push(ALWAYS_EXEMPT.to_owned());
-    }
-    if omissions.reductions.contains("copies") {
-        exempt.push(EXEMPT_IN_SETS.to_owned());
     }
     rows.extend(
         omissions

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use tribunal_search::bounds::Setting;
-use tribunal_search::{Bounds, Granularity, Limit};
+use tribunal_search::{Bounds, Granularity, Limit, Report};
 use tribunal_terminal::output::{Detail, joined, object};
 
 use super::show::limit_nouns;
@@ -44,7 +44,8 @@ const USUAL_EVENTS: [Limit; 8] = [
 const NAMED_IN_SUMMARY: usize = 2;
 const NAMED_IN_FULL: usize = 12;
 
-/// A search that has visited all its states, and has judged all properties.
+/// A search that has visited all its states. In a frontier, its bounds are lowered to the events that
+/// have happened together on one of its paths.
 #[derive(Clone, Copy, Debug)]
 pub struct CompleteSearch {
     pub bounds: Bounds,
@@ -83,7 +84,7 @@ impl Frontier {
     }
 
     /// Whether any complete search had an event of this kind.
-    pub fn has_any(&self, limit: Limit) -> bool {
+    fn has_any(&self, limit: Limit) -> bool {
         self.searches.iter().any(|it| it.bounds.get(limit) > 0)
     }
 
@@ -265,6 +266,15 @@ impl Frontier {
 }
 
 impl CompleteSearch {
+    pub fn of(bounds: Bounds, report: &Report) -> Self {
+        CompleteSearch {
+            bounds,
+            host: report.host,
+            from: report.from,
+            states: report.states_unique,
+        }
+    }
+
     fn has_few_messages(&self) -> bool {
         self.bounds.get(Limit::InFlight) > 0
     }

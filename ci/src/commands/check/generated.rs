@@ -1,5 +1,6 @@
 //! Runs the searches of a [`Generator`], one on each core. An unreached goal is no violation here.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -19,11 +20,15 @@ use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::with_commas;
 
+use super::bound_args::{BoundArgs, BoundSet};
 use super::eta::EtaCache;
-use super::frontier::{CompleteSearch, Frontier};
-use super::searches::has_violation;
-use super::stages::{CheckPlan, CheckResults};
-use super::{BoundArgs, BoundSet, CheckArgs, check_error, profile_options, time_and_left};
+use super::frontier::CompleteSearch;
+use super::model_choice::{ModelChoice, profile_options};
+use super::request::CheckCommand;
+use super::results::CheckResults;
+use super::searches::{has_violation, search_once};
+use super::stages::CheckPlan;
+use super::{check_error, time_and_left};
 
 /// The most searches that may leave a recovery undecided. Each takes seconds and the verdict is
 /// unknown already, but a later search may refute the property.
@@ -45,8 +50,6 @@ pub struct GeneratedRun {
     pub whole_states: u64,
     pub seconds: f64,
     pub pairs: PairCoverage,
-    #[serde(skip)]
-    has_tried_write: bool,
     /// The reason why they ended before the time of `--for` was up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_early: Option<String>,
@@ -62,11 +65,16 @@ type SearchResult = Result<SearchOutcome, CheckError>;
 
 /// The generated searches of one check.
 pub struct Generation<'a> {
-    plan: &'a CheckPlan<'a>,
+    plan: CheckPlan<'a>,
     generator: Generator,
     run: GeneratedRun,
-    frontier: Frontier,
+    has_tried_write: bool,
+    has_complete_write: bool,
     undecided: usize,
+    /// Whether a time ends the searches, and no budget.
+    ends_in_time: bool,
+    /// The properties that were violated only on a path with too many repeats.
+    dismissed: BTreeSet<&'static str>,
     /// The error of the first search that had no end of states.
     endless: Option<CheckError>,
     /// The error of the first search whose bounds the system has refused.
@@ -74,15 +82,17 @@ pub struct Generation<'a> {
 }
 
 impl<'a> Generation<'a> {
-    /// `written` is the report of the written searches. `None` for a model without a cluster.
-    pub fn new(plan: &'a CheckPlan<'a>, written: &Report) -> anyhow::Result<Option<Self>> {
-        let Some(mut ingredients) = plan.system.ingredients() else {
-            return Ok(None);
-        };
-        let (bounds, is_declared) = (&plan.args.bounds, ingredients.is_declared());
+    /// `written` is the report of the written searches.
+    pub fn new(plan: CheckPlan<'a>, written: &Report) -> anyhow::Result<Self> {
+        let mut ingredients = plan
+            .system
+            .ingredients()
+            .expect("only a cluster has this stage");
+        let model = &plan.request.command.model;
+        let (bounds, is_declared) = (&model.bounds, ingredients.is_declared());
         if bounds.are_given() {
             // The flags were accepted for the default bounds, so they are for any.
-            bounds.apply_to(plan.options.bounds, plan.system)?;
+            bounds.apply_to(plan.request.options.bounds, plan.system)?;
             ingredients.fix_bounds(|own| bounds.apply_to(own, plan.system).unwrap_or(own));
         }
 
@@ -95,24 +105,29 @@ impl<'a> Generation<'a> {
         };
 
         let mut generator = Generator::new(ingredients, states_of);
-        if plan.args.host == Granularity::Atomic {
+        if model.host == Granularity::Atomic {
             generator.make_all_atomic();
-        }
-        if plan.args.shard_number() > 1 {
-            generator.skip_rule();
         }
         if bounds.base == BoundSet::Narrow && !is_declared {
             generator.set_budget(generator.budget() / NARROW_DIVISOR);
         }
-        Ok(Some(Generation {
+        if let Some(shard) = &plan.request.shard {
+            let has_run = |name: &str| written.profiles.iter().any(|search| search.name == name);
+            generator.keep_share((shard.number, shard.count), has_run);
+        }
+
+        Ok(Generation {
             plan,
             generator,
             run: GeneratedRun::default(),
-            frontier: plan.written_frontier(written),
+            has_tried_write: false,
+            has_complete_write: false,
             undecided: 0,
+            ends_in_time: false,
+            dismissed: BTreeSet::new(),
             endless: None,
             refusal: None,
-        }))
+        })
     }
 
     /// Replaces the budget with a smaller one.
@@ -123,8 +138,8 @@ impl<'a> Generation<'a> {
 
     /// Widens until the budget is spent. If a limit ends that earlier, the check is not complete.
     pub fn run_usual(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
-        if let Some(why) = self.run_batches(self.plan.options.timeout, results)? {
-            results.doubt(format!("generated searches: {why}"));
+        if let Some(why) = self.run_batches(self.plan.request.options.timeout, results)? {
+            results.gaps.limit = Some(why);
             results.notes.extend(self.advice_on_time());
             results.report.is_cut_short = true;
             results.goes_on = false;
@@ -136,16 +151,16 @@ impl<'a> Generation<'a> {
     }
 
     fn advice_on_time(&self) -> Option<String> {
-        let is_late = self.plan.began.elapsed() >= self.plan.options.timeout?;
-        let is_usual = self.plan.args.bounds.base == BoundSet::Usual;
+        let is_late = self.plan.began.elapsed() >= self.plan.request.options.timeout?;
+        let is_usual = self.plan.request.command.model.bounds.base == BoundSet::Usual;
         let advice = "a check widens for about a minute; `--bounds narrow` is quicker";
         (is_late && is_usual).then(|| advice.to_owned())
     }
 
     /// A verdict needs a complete search in which something can be wrong.
     fn require_substance(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
-        let has_no_write = !self.frontier.has_any(Limit::Operations);
-        let lacks_write = results.is_all_generated && has_no_write && self.run.has_tried_write;
+        let lacks_write =
+            results.is_all_generated && self.has_tried_write && !self.has_complete_write;
         match self.endless.take() {
             Some(error) if lacks_write => return Err(check_error(error)),
             Some(error) => {
@@ -162,11 +177,8 @@ impl<'a> Generation<'a> {
             return Err(check_error(error));
         }
         let is_work = |(kind, count): &(ActionKind, u64)| *count > 0 && WORK.contains(kind);
-        if lacks_write {
-            results.doubt("every search with a write was cut".to_owned());
-        } else if !results.report.actions.iter().any(is_work) {
-            results.doubt("nothing but faults can happen within these bounds".to_owned());
-        }
+        results.gaps.lacks_write = lacks_write;
+        results.gaps.lacks_work = !results.report.actions.iter().any(is_work);
         Ok(())
     }
 
@@ -176,9 +188,10 @@ impl<'a> Generation<'a> {
         time: Duration,
         results: &mut CheckResults<'_>,
     ) -> anyhow::Result<()> {
-        let args = self.plan.args;
+        let request = self.plan.request;
         self.generator
-            .go_on(args.salt.rotate_left(32) ^ args.shard_number() as u64);
+            .go_on(request.options.salt.rotate_left(32) ^ request.part().0 as u64);
+        self.ends_in_time = true;
 
         let mut why = self.run_batches(Some(time), results)?;
         if self.undecided >= UNDECIDED_MAX {
@@ -213,8 +226,8 @@ impl<'a> Generation<'a> {
             let batch = Batch {
                 plan: self.plan,
                 so_far: &self.run,
-                headline: self.frontier.headline(),
-                end: self.expected_end(began, spent),
+                headline: results.frontier.headline(),
+                end: self.expected_end(began, spent, time),
                 searches: &searches,
                 time,
                 interrupt: &interrupt,
@@ -232,20 +245,22 @@ impl<'a> Generation<'a> {
         self.run.pairs = self.generator.coverage();
         if self.run.searches > 0 {
             results.generated = Some(self.run.clone());
-            results.frontier = Some(self.frontier.clone());
         }
         if results.is_all_generated {
             // The searches have run next to each other.
             results.report.time = Duration::from_secs_f64(self.run.seconds);
-            if let Some(largest) = self.frontier.largest() {
+            if let Some(largest) = results.frontier.largest() {
                 results.report.bounds = largest.bounds.named(results.report.settings);
             }
         }
         Ok(limit)
     }
 
-    /// When the budget will be spent, if this much of it has been since `began`.
-    fn expected_end(&self, began: Instant, spent: u64) -> Option<Instant> {
+    /// When the searches will end, if this much of the budget has been spent since `began`.
+    fn expected_end(&self, began: Instant, spent: u64, time: Option<Duration>) -> Option<Instant> {
+        if self.ends_in_time {
+            return self.plan.began.checked_add(time?);
+        }
         let seconds = began.elapsed().as_secs_f64() * self.generator.budget() as f64 / spent as f64;
         began.checked_add(Duration::try_from_secs_f64(seconds).ok()?)
     }
@@ -260,7 +275,8 @@ impl<'a> Generation<'a> {
         use CheckError::{Bounds, Endless, PrefixDoesNotFit, PrefixNeeds};
 
         self.generator.record(search, result.as_ref().ok());
-        self.run.has_tried_write |= search.profile.bounds.get(Limit::Operations) > 0;
+        let has_write = search.profile.bounds.get(Limit::Operations) > 0;
+        self.has_tried_write |= has_write;
         let outcome = match result {
             Ok(outcome) => outcome,
             Err(Bounds(_) | Endless { .. }) if search.is_trial() => return Ok(None),
@@ -278,7 +294,7 @@ impl<'a> Generation<'a> {
             Err(error) => return Err(check_error(error)),
         };
         let report = outcome.report;
-        let command = || command_of(self.plan.system, self.plan.args, search);
+        let command = || command_of(self.plan.system, &self.plan.request.command, search);
         self.run.searches += 1;
         self.run.states += report.states_unique;
 
@@ -292,15 +308,26 @@ impl<'a> Generation<'a> {
             properties.find(|it| it.result == PropertyResult::Unknown && it.why.is_some());
         if let Some(property) = undecided {
             self.undecided += 1;
-            results.doubt(format!(
-                "{} could not be decided in `{}`",
-                property.name,
+            let undecided = &mut results.gaps.undecided;
+            undecided.get_or_insert_with(|| (property.name, command()));
+        }
+        if let Some(property) = outcome.dismissed.filter(|it| self.dismissed.insert(it)) {
+            results.notes.push(format!(
+                "{property} is violated after dozens of duplicates or crashes, as when a counter \
+                 overflows. That does not count here; `{}` shows it",
                 command()
             ));
         }
 
         if !report.is_cut_short {
-            self.count_complete(search, &report);
+            self.count_complete(&report);
+            self.has_complete_write |= has_write;
+            let complete = CompleteSearch::of(search.profile.bounds, &report);
+            results.add_complete(
+                complete,
+                &outcome.reached,
+                search.profile.property.is_none(),
+            );
             results.omissions.add(outcome.omissions);
         }
         let limit = match &report.verdict {
@@ -322,26 +349,17 @@ impl<'a> Generation<'a> {
         Ok(limit)
     }
 
-    fn count_complete(&mut self, search: &GeneratedSearch, report: &Report) {
+    fn count_complete(&mut self, report: &Report) {
         self.run.whole += 1;
         self.run.scripted += u64::from(report.from.is_some());
         self.run.atomic += u64::from(report.host == Granularity::Atomic);
         self.run.whole_states += report.states_unique;
-
-        if search.profile.property.is_none() {
-            self.frontier.add(CompleteSearch {
-                bounds: search.profile.bounds,
-                host: report.host,
-                from: report.from,
-                states: report.states_unique,
-            });
-        }
     }
 }
 
 /// Tiny searches end before they look at their limits.
 fn reached_limit(
-    plan: &CheckPlan<'_>,
+    plan: CheckPlan<'_>,
     time: Option<Duration>,
     interrupt: &Interrupt,
 ) -> Option<String> {
@@ -356,7 +374,7 @@ fn reached_limit(
 
 /// Searches that run at the same time.
 struct Batch<'a> {
-    plan: &'a CheckPlan<'a>,
+    plan: CheckPlan<'a>,
     so_far: &'a GeneratedRun,
     /// The events of a wide search that is complete.
     headline: Option<String>,
@@ -393,7 +411,7 @@ impl Batch<'_> {
             }
         };
         thread::scope(|scope| {
-            for _ in 0..self.plan.options.threads.min(self.searches.len()) {
+            for _ in 0..self.plan.request.options.threads.min(self.searches.len()) {
                 scope.spawn(work);
             }
         });
@@ -413,11 +431,11 @@ impl Batch<'_> {
     fn search(&self, index: usize) -> SearchResult {
         let (system, search) = (self.plan.system, &self.searches[index]);
         let options = CheckOptions {
-            granularity: host_of(search, self.plan.args),
+            granularity: host_of(search, self.plan.request.options.granularity),
             threads: 1,
             timeout: self.time_left(),
             spill: None,
-            ..profile_options(&search.profile, self.plan.options)
+            ..profile_options(&search.profile, &self.plan.request.options)
         };
         let mut extras = search.extras.clone();
         if !registered::is_own(system.name()) {
@@ -425,29 +443,30 @@ impl Batch<'_> {
             unsafe { extras.free_states() };
         }
 
-        system.search(&options, &extras, &mut |progress| {
-            if progress.phase == Phase::Shortening {
-                let repeat = command_of(system, self.plan.args, search);
-                self.plan.findings.keep_violation(None, repeat);
-            }
-            self.show_progress(index);
-            if !self.is_needed(index) {
-                return ControlFlow::Break(());
-            }
-            self.interrupt.flow()
-        })
+        search_once(
+            self.plan.journal,
+            system,
+            &options,
+            &extras,
+            &mut |progress| {
+                if progress.phase == Phase::Shortening {
+                    let repeat = command_of(system, &self.plan.request.command, search);
+                    self.plan.findings.keep_violation(None, repeat);
+                }
+                self.show_progress(index);
+                if !self.is_needed(index) {
+                    return ControlFlow::Break(());
+                }
+                self.interrupt.flow()
+            },
+        )
     }
 
     fn show_progress(&self, index: usize) {
         let mut line = self.line.lock().expect("no thread has panicked");
         line.show(|| {
             let number = with_commas(self.so_far.searches + index as u64 + 1);
-            let left = match self.plan.args.goes_on {
-                Some(_) => self.time_left(),
-                None => self
-                    .end
-                    .map(|end| end.saturating_duration_since(Instant::now())),
-            };
+            let left = (self.end).map(|end| end.saturating_duration_since(Instant::now()));
             let time = time_and_left(self.plan.began.elapsed(), left);
             let complete = self.headline.iter().map(|it| format!("; complete: {it}"));
             format!("search {number}{time}{}", String::from_iter(complete))
@@ -455,43 +474,35 @@ impl Batch<'_> {
     }
 }
 
-fn host_of(search: &GeneratedSearch, args: &CheckArgs) -> Granularity {
+fn host_of(search: &GeneratedSearch, chosen: Granularity) -> Granularity {
     if search.is_atomic {
         return Granularity::Atomic;
     }
-    args.host
+    chosen
 }
 
-/// The command that runs one generated search.
-fn command_of(system: &dyn System, args: &CheckArgs, search: &GeneratedSearch) -> String {
-    let args = CheckArgs {
+/// The command that runs one generated search of a check.
+fn command_of(system: &dyn System, check: &CheckCommand, search: &GeneratedSearch) -> String {
+    let own_property = search.profile.property.map(str::to_owned);
+    let model = ModelChoice {
         bounds: BoundArgs::of(system, &search.profile.bounds),
         from: search.profile.from.map(str::to_owned),
-        property: args
-            .property
-            .clone()
-            .or(search.profile.property.map(str::to_owned)),
-        seeds: None,
-        host: host_of(search, args),
-        ..args.clone()
+        property: check.model.property.clone().or(own_property),
+        host: host_of(search, check.model.host),
+        ..check.model.clone()
     };
-    args.command_line("")
+    let command = CheckCommand {
+        model,
+        seeds: None,
+        ..check.clone()
+    };
+    command.line("")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn command(words: &[&str]) -> CheckArgs {
-        use clap::Parser;
-
-        #[derive(Parser)]
-        struct Command {
-            #[command(flatten)]
-            args: CheckArgs,
-        }
-        Command::parse_from([&["check"], words].concat()).args
-    }
+    use crate::commands::check::tests::request;
 
     #[test]
     fn the_command_of_a_search_repeats_it() {
@@ -500,14 +511,12 @@ mod tests {
             let mut generator = Generator::new(system.ingredients().unwrap(), |_| Some(1));
             generator.go_on(1);
 
-            let plain = command(&[name, "--seed-count", "5"]);
+            let plain = request(&format!("{name} --seed-count 5")).unwrap();
             for search in generator.next_batch() {
-                let line = command_of(&*system, &plain, &search);
-                let again = command(&Vec::from_iter(line.split(' ').skip(2)));
-                again.validate().unwrap();
-
-                let again = again.options(&*system).unwrap();
-                let first = profile_options(&search.profile, &plain.options(&*system).unwrap());
+                let line = command_of(&*system, &plain.command, &search);
+                let again = request(line.strip_prefix("tribunal check ").unwrap());
+                let again = again.unwrap().options;
+                let first = profile_options(&search.profile, &plain.options);
                 let [first, again] = [first, again]
                     .map(|it| (it.bounds.named(system.settings()), it.from, it.property));
                 assert_eq!(first, again, "{line}");
@@ -518,9 +527,9 @@ mod tests {
     /// Combinations that once refuted a right version.
     #[test]
     fn what_no_system_promises_is_not_asked_of_it() {
-        let alone = ["erasure", "--damages=1", "--set=keepers=1", "--host=atomic"];
-        let system = tribunal_catalog::model(alone[0]).unwrap();
-        let options = command(&alone).options(system.as_ref()).unwrap();
+        let system = tribunal_catalog::model("erasure").unwrap();
+        let alone = request("erasure --damages=1 --set=keepers=1 --host=atomic");
+        let options = alone.unwrap().options;
         let report = system.check(&options, &mut |_| ControlFlow::Continue(()));
         let report = report.unwrap();
         assert_eq!(report.violated().count(), 0, "{report:?}");

@@ -5,18 +5,20 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tribunal_search::bounds::Profile;
-use tribunal_search::check::{Omissions, SearchExtras};
+use tribunal_search::check::{Omissions, SearchExtras, SearchJournal, SearchOutcome};
 use tribunal_search::registry::System;
 use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
 use tribunal_search::search::{Phase, Progress};
-use tribunal_search::{CheckError, CheckOptions, Report};
+use tribunal_search::{Bounds, CheckError, CheckOptions, Report};
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::with_commas;
 
 use super::eta::EtaCache;
-use super::{check_error, profile_options, time_and_left, time_left};
+use super::frontier::CompleteSearch;
+use super::model_choice::profile_options;
+use super::{check_error, time_and_left, time_left};
 use crate::commands::watchdog::Findings;
 
 /// A search of a whole check is given up at this many times its usual states. A mistake that makes
@@ -46,6 +48,7 @@ pub struct SearchPlan<'a> {
     pub may_give_up: bool,
     /// The states of all searches together, if the seeds before them have settled the verdict.
     pub states_max: Option<u64>,
+    pub journal: Option<&'a SearchJournal>,
     pub findings: &'a Findings,
     pub began: Instant,
 }
@@ -59,6 +62,16 @@ pub struct SearchResults {
     /// Whether the first search that left the verdict unknown was given up for its size.
     pub has_overgrown: bool,
     pub omissions: Omissions,
+    pub complete: Vec<CompleteProfile>,
+}
+
+/// A written search that has visited all its states.
+pub struct CompleteProfile {
+    pub search: CompleteSearch,
+    /// The events on its longest paths.
+    pub reached: Vec<Bounds>,
+    /// Whether it has judged all the properties of the check.
+    pub judges_all: bool,
 }
 
 /// The state of a check between its searches.
@@ -74,6 +87,7 @@ struct Searches<'a> {
     growth_max: u64,
     has_overgrown: bool,
     omissions: Omissions,
+    complete: Vec<CompleteProfile>,
 }
 
 pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
@@ -91,6 +105,7 @@ pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
         growth_max: GROWTH_MAX,
         has_overgrown: false,
         omissions: Omissions::default(),
+        complete: Vec::new(),
     };
 
     let unfit_prefix = searches.run_until_refuted()?;
@@ -198,7 +213,8 @@ impl Searches<'_> {
         let system = self.plan.system;
         let mut extras = SearchExtras::default();
         extras.skips_liveness = self.plan.profiles[index].skips_liveness;
-        let outcome = system.search(options, &extras, &mut |progress| {
+        let journal = self.plan.journal;
+        let outcome = search_once(journal, system, options, &extras, &mut |progress| {
             if progress.phase == Phase::Shortening {
                 let repeat = self.plan.commands[index].clone();
                 self.plan.findings.keep_violation(None, repeat);
@@ -221,6 +237,11 @@ impl Searches<'_> {
         if !report.is_cut_short {
             let command = self.plan.commands[index].clone();
             self.eta.record(command, report.states_unique, report.time);
+            self.complete.push(CompleteProfile {
+                search: CompleteSearch::of(options.bounds, &report),
+                reached: outcome.reached,
+                judges_all: self.plan.profiles[index].property.is_none(),
+            });
         } else if report.states_unique > states_max {
             self.give_up(index, &mut report);
         } else if report.states_unique > states_left {
@@ -323,7 +344,22 @@ impl Searches<'_> {
             refuting,
             has_overgrown: self.has_overgrown,
             omissions: self.omissions,
+            complete: self.complete,
         })
+    }
+}
+
+/// Runs a search, unless the journal has its outcome.
+pub fn search_once(
+    journal: Option<&SearchJournal>,
+    system: &dyn System,
+    options: &CheckOptions,
+    extras: &SearchExtras,
+    progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+) -> Result<SearchOutcome, CheckError> {
+    match journal {
+        Some(journal) => journal.search(system, options, extras, progress),
+        None => system.search(options, extras, progress),
     }
 }
 

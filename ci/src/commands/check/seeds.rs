@@ -5,22 +5,14 @@
 
 use std::time::{Duration, Instant};
 
-use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
+use tribunal_search::report::{PropertyReport, PropertyResult};
 use tribunal_search::simulate::JudgedSeeds;
-use tribunal_search::{Report, Seeds, System};
+use tribunal_search::{Report, Seeds};
 
-use super::{CheckArgs, has_bases, time_left};
-use crate::commands::simulate::{self, SeedRun};
+use super::request::CheckRequest;
+use super::time_left;
+use crate::commands::simulate::{self, SeedRun, SeedSource};
 use crate::commands::watchdog::Findings;
-
-/// The seeds with which a check ends, unless the user asks for another number.
-pub const LAST_SEEDS: u64 = 10_000;
-
-/// The same for a system with bases of its own. Its generated searches find more in that time.
-const LAST_SEEDS_WITH_BASES: u64 = 2_500;
-
-/// A check begins with a fifth as many seeds as it ends with, which take two seconds at most.
-const FIRST_DIVISOR: u64 = 5;
 
 /// The first seeds leave nine tenths of a time limit to the searches.
 const FIRST_TIME_DIVISOR: u32 = 10;
@@ -34,99 +26,118 @@ const SEEDS_OF_A_SALT: u64 = 1 << 32;
 
 /// The seeds that a check has run so far.
 pub struct CheckSeeds<'a> {
-    args: &'a CheckArgs,
+    request: &'a CheckRequest,
     findings: Findings,
     began: Instant,
-    /// The number of seeds with which the check ends.
-    last_count: u64,
     /// The lowest seed that is not given out yet, to this part or to another.
     next: u64,
+    /// The seeds that a time limit has kept from running.
+    owed: Vec<Seeds>,
     runs: Vec<SeedRun>,
 }
 
 impl<'a> CheckSeeds<'a> {
-    pub fn new(
-        args: &'a CheckArgs,
-        system: &dyn System,
-        findings: Findings,
-        began: Instant,
-    ) -> Self {
-        let usual = if has_bases(system) {
-            LAST_SEEDS_WITH_BASES
-        } else {
-            LAST_SEEDS
-        };
+    pub fn new(request: &'a CheckRequest, findings: Findings, began: Instant) -> Self {
         CheckSeeds {
-            args,
+            request,
             findings,
             began,
-            last_count: args.seeds.unwrap_or(usual),
             next: 1,
+            owed: Vec::new(),
             runs: Vec::new(),
         }
     }
 
-    pub fn run_first(&mut self) -> anyhow::Result<()> {
-        let limit = self.args.timeout.map(|all| all.0 / FIRST_TIME_DIVISOR);
-        self.run(
-            self.last_count / FIRST_DIVISOR,
-            limit,
-            "before the searches",
-        )
+    pub fn run_first(&mut self, count: u64) -> anyhow::Result<()> {
+        let limit = self.request.options.timeout;
+        if let Some(seeds) = self.take_next(count) {
+            let limit = limit.map(|all| all / FIRST_TIME_DIVISOR);
+            let rest = self.run(seeds, limit, "before the searches")?;
+            self.owed.extend(rest);
+        }
+        Ok(())
     }
 
-    pub fn run_last(&mut self) -> anyhow::Result<()> {
-        let limit = self.args.timeout.map(|all| time_left(all.0, self.began));
-        self.run(self.last_count, limit, "after the searches")
+    /// Begins with those of the first seeds for which there was no time.
+    pub fn run_last(&mut self, count: u64) -> anyhow::Result<()> {
+        let owed = std::mem::take(&mut self.owed);
+        for seeds in owed.into_iter().chain(self.take_next(count)) {
+            let limit = self.request.options.timeout;
+            let limit = limit.map(|all| time_left(all, self.began));
+            let rest = self.run(seeds, limit, "after the searches")?;
+            self.owed.extend(rest);
+        }
+        Ok(())
     }
 
     /// Goes on until all seeds of the check have taken this long, but for `left` at most.
     pub fn run_until(&mut self, share: Duration, left: Duration) -> anyhow::Result<()> {
         let limit = share.saturating_sub(self.time()).min(left);
-        if limit.is_zero() || self.last_count == 0 {
-            return Ok(());
-        }
-
-        self.next += self.args.salt % SALTS * SEEDS_OF_A_SALT;
-        self.run(ENDLESS_SEEDS, Some(limit), "with --for")
-    }
-
-    /// Runs this part's share of the next seeds.
-    fn run(&mut self, count: u64, limit: Option<Duration>, stage: &str) -> anyhow::Result<()> {
-        let (part, parts) = self.args.shard.unwrap_or((1, 1));
-        let before = |part: usize| (u128::from(count) * part as u128 / parts as u128) as u64;
-        let (first, end) = (self.next + before(part - 1), self.next + before(part));
-        self.next += count;
-
-        if first < end && self.objecting().is_none() {
-            let seeds = Seeds {
-                first,
-                last: end - 1,
-            };
-            let mut run = simulate::for_check(self.args, seeds, limit, stage, &self.findings)?;
-            // Its own words count only its own seeds, and may compare them with the endless ones.
-            if let Some(Verdict::Unknown(_)) = run.objection() {
-                run.report.verdict =
-                    Verdict::Unknown("the simulations were interrupted".to_owned());
-            }
-            self.runs.push(run);
+        self.next += self.request.options.salt % SALTS * SEEDS_OF_A_SALT;
+        if let Some(seeds) = self.take_next(ENDLESS_SEEDS).filter(|_| !limit.is_zero()) {
+            self.run(seeds, Some(limit), "with --for")?;
         }
         Ok(())
     }
 
-    /// The run in which a seed failed, or that Ctrl-C has ended.
-    fn objecting(&self) -> Option<&SeedRun> {
-        self.runs.iter().find(|run| run.objection().is_some())
+    /// This part's share of the next seeds, if it has any.
+    fn take_next(&mut self, count: u64) -> Option<Seeds> {
+        let (part, parts) = self.request.part();
+        let before = |part: usize| (u128::from(count) * part as u128 / parts as u128) as u64;
+        let (first, end) = (self.next + before(part - 1), self.next + before(part));
+        self.next += count;
+
+        let last = end - 1;
+        (first < end).then_some(Seeds { first, last })
     }
 
-    pub fn objection(&self) -> Option<&Verdict> {
-        self.objecting()?.objection()
+    /// Returns the seeds that have not run.
+    fn run(
+        &mut self,
+        seeds: Seeds,
+        limit: Option<Duration>,
+        stage: &str,
+    ) -> anyhow::Result<Option<Seeds>> {
+        if self.has_ended() {
+            return Ok(Some(seeds));
+        }
+
+        let source = SeedSource {
+            system: &self.request.command.model.system,
+            bug: self.request.options.bug.as_deref(),
+            threads: self.request.options.threads,
+            shorten: self.request.shorten,
+        };
+        let run = simulate::for_check(&source, seeds, limit, stage, &self.findings)?;
+        let first = seeds.first + run.report.seeds_run;
+        self.runs.push(run);
+        Ok((first <= seeds.last).then_some(Seeds { first, ..seeds }))
     }
 
-    /// The run that the report shows: one that objects, or else the one with the most seeds.
+    /// The run in which a seed has failed.
+    pub fn failed(&self) -> Option<&SeedRun> {
+        self.runs.iter().find(|run| run.has_failed())
+    }
+
+    pub fn is_interrupted(&self) -> bool {
+        self.runs.iter().any(SeedRun::is_interrupted)
+    }
+
+    /// Whether no further seed may run.
+    pub fn has_ended(&self) -> bool {
+        self.failed().is_some() || self.is_interrupted()
+    }
+
+    /// The number of seeds that belong to the check and have not run, if there are any.
+    pub fn unfinished(&self) -> Option<u64> {
+        let count: u64 = self.owed.iter().map(Seeds::count).sum();
+        (count > 0).then_some(count)
+    }
+
+    /// The run that the report shows: one that has failed, or else the one with the most seeds.
     pub fn main_run(&self) -> Option<&SeedRun> {
         let largest = || self.runs.iter().max_by_key(|run| run.report.seeds_run);
-        self.objecting().or_else(largest)
+        self.failed().or_else(largest)
     }
 
     /// The seeds of all runs in which each property of progress was judged.
@@ -144,12 +155,19 @@ impl<'a> CheckSeeds<'a> {
         sums
     }
 
-    pub fn note_on_hard_histories(&self) -> Option<String> {
-        let mut counts = self.judged().into_iter();
-        let count = counts.find(|it| it.name == JudgedSeeds::WHOLE_HISTORY)?;
+    /// Says in how many seeds the search for an order of the operations gave up, if in any.
+    pub fn unjudged_histories(&self) -> Option<String> {
+        let unjudged = |run: &SeedRun| {
+            let mut counts = run.report.judged().into_iter();
+            let count = counts.find(|it| it.name == JudgedSeeds::WHOLE_HISTORY)?;
+            Some(count.seeds - count.judged)
+        };
+        let first = self.runs.iter().find(|run| unjudged(run).is_some())?;
+        let count: u64 = self.runs.iter().filter_map(unjudged).sum();
         Some(format!(
-            "{} of the simulations had too many open operations to check their whole history",
-            count.seeds - count.judged
+            "{count} of the simulations had too many open operations to check their history; \
+             `{}` names the first",
+            first.repeat
         ))
     }
 
@@ -174,26 +192,20 @@ impl<'a> CheckSeeds<'a> {
             let is_same = |it: &PropertyReport| it.name == of_seed.name;
             of_seed.result == PropertyResult::Violated && search.violated().any(is_same)
         };
-        let is_refuted = search.violated().next().is_some();
-        self.runs.retain(|run| match run.objection() {
-            Some(Verdict::Invalid) => !run.report.properties.iter().any(is_found),
-            Some(_) => !is_refuted,
-            None => true,
-        });
+        self.runs
+            .retain(|run| !run.report.properties.iter().any(is_found));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::check::tests::request;
 
     /// The seed with which `--for` goes on.
     fn first_further_seed(salt: u64) -> u64 {
-        let system = tribunal_catalog::model("two-phase").unwrap();
-        let mut args = CheckArgs::plain("two-phase");
-        args.salt = salt;
-
-        let mut seeds = CheckSeeds::new(&args, &*system, Findings::default(), Instant::now());
+        let request = request(&format!("two-phase --salt {salt}")).unwrap();
+        let mut seeds = CheckSeeds::new(&request, Findings::default(), Instant::now());
         let limit = Duration::from_millis(1);
         seeds.run_until(limit, limit).unwrap();
         seeds.main_run().unwrap().report.seeds.first
@@ -204,5 +216,16 @@ mod tests {
         assert_eq!(first_further_seed(0), 1);
         assert_eq!(first_further_seed(1), 1 + SEEDS_OF_A_SALT);
         assert!(first_further_seed(u64::MAX) + ENDLESS_SEEDS < 1 << 53);
+    }
+
+    #[test]
+    fn seeds_for_which_there_was_no_time_stay_owed() {
+        let request = request("two-phase --time-limit 1ms").unwrap();
+        let mut seeds = CheckSeeds::new(&request, Findings::default(), Instant::now());
+        seeds.run_first(1_000_000).unwrap();
+        seeds.run_last(1_000_000).unwrap();
+
+        assert!(!seeds.has_ended());
+        assert_eq!(seeds.unfinished(), Some(2_000_000 - seeds.count()));
     }
 }

@@ -1,42 +1,101 @@
-//! The results of a part of a check, for `merge`.
+//! A part of a check: its results for `merge`, and what it needs to go on after a restart.
+
+use std::path::PathBuf;
 
 use tribunal_report::shard::ShardResult;
 use tribunal_report::summary::{FailureGroup, ResultRow, Summary, system_label};
+use tribunal_search::check::SearchJournal;
 use tribunal_search::report::{PropertyResult, Verdict};
-use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::exit::{Conclusion, write_error};
+use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 
-use super::CheckArgs;
+use super::request::{CheckCommand, CheckRequest, Shard};
+use super::results::CheckResults;
 use super::show::to_conclusion;
-use super::stages::CheckResults;
 
-/// A part that has just begun. `searches` are those of all parts. They have the same results each time,
-/// so another start repeats them.
-pub fn begin(
-    args: &CheckArgs,
-    shard: (usize, usize),
-    searches: &[String],
-) -> anyhow::Result<ShardResult> {
-    let command = args.command_line("");
+/// The name of the row for all seeds.
+const SEEDS: &str = "simulated seeds";
+
+pub struct Part<'a> {
+    shard: &'a Shard,
+    command: &'a CheckCommand,
+    /// What it has saved when it began.
+    begun: ShardResult,
+    journal_file: PathBuf,
+}
+
+impl<'a> Part<'a> {
+    /// `None` unless the check is one of several parts.
+    pub fn begin(request: &'a CheckRequest) -> anyhow::Result<Option<Self>> {
+        let (Some(shard), command) = (&request.shard, &request.command) else {
+            return Ok(None);
+        };
+        let begun = begin(command, shard)?;
+        begun.save(&shard.out)?;
+
+        let journal_file = begun.file_in(&shard.out).with_extension("searches");
+        Ok(Some(Part {
+            shard,
+            command,
+            begun,
+            journal_file,
+        }))
+    }
+
+    /// The searches that this part has finished.
+    pub fn open_journal(&self) -> anyhow::Result<SearchJournal> {
+        let journal = SearchJournal::open(&self.journal_file);
+        let journal = journal.map_err(|error| write_error(&self.journal_file, &error))?;
+        if let count @ 1.. = journal.earlier_count() {
+            eprintln!("note: an earlier start of this part has finished {count} of its searches");
+        }
+        Ok(journal)
+    }
+
+    /// Saves the results. Only a part that a limit or Ctrl-C has ended keeps its journal.
+    pub fn finish(self, results: &CheckResults<'_>) -> anyhow::Result<()> {
+        let Shard {
+            number, count, out, ..
+        } = self.shard;
+        finish(self.begun, self.command, results).save(out)?;
+
+        let seeds = &results.seeds;
+        let is_cut =
+            results.report.is_cut_short || seeds.is_interrupted() || seeds.unfinished().is_some();
+        if !is_cut || results.verdict() == Verdict::Invalid {
+            let removed = std::fs::remove_file(&self.journal_file);
+            removed.map_err(|error| write_error(&self.journal_file, &error))?;
+        }
+
+        let (program, out) = (program::name(), shell_path(out));
+        eprintln!("part {number} of {count}: join them with {program} merge {out} …");
+        Ok(())
+    }
+}
+
+/// The results of a part that has just begun.
+fn begin(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
+    let command = command.line("");
     let of = command.strip_prefix(&program::name()).unwrap_or(&command);
-    let plan = searches.join("\n");
+    let (plan, place) = (shard.searches.join("\n"), (shard.number, shard.count));
     let mut part = ShardResult {
         is_complete: false,
-        pieces: searches.len(),
-        ..ShardResult::new(of.trim().to_owned(), plan, Some(shard), Summary::default())
+        pieces: shard.searches.len(),
+        ..ShardResult::new(of.trim().to_owned(), plan, Some(place), Summary::default())
     };
 
-    if let Some(earlier) = part.read_earlier(&args.out)? {
+    if let Some(earlier) = part.read_earlier(&shard.out)? {
         part.keep_violations_of(earlier, |_| false);
     }
-    if let Some(note) = part.describe_earlier_violations(&args.out) {
+    if let Some(note) = part.describe_earlier_violations(&shard.out) {
         eprintln!("note: {note}");
     }
     Ok(part)
 }
 
 /// The same part when it has ended.
-pub fn finish(part: ShardResult, args: &CheckArgs, results: &CheckResults<'_>) -> ShardResult {
+fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>) -> ShardResult {
     let CheckResults { report, seeds, .. } = results;
     let time = results.time();
     let began_unix_ms = part.began_unix_ms;
@@ -57,7 +116,7 @@ pub fn finish(part: ShardResult, args: &CheckArgs, results: &CheckResults<'_>) -
         let row = ResultRow {
             name: search.name.to_owned(),
             seconds: search.time.as_secs_f64(),
-            replay: args.command_line(search.name),
+            replay: command.line(search.name),
             ..ResultRow::default()
         };
         let why = search.why.as_deref().unwrap_or_default();
@@ -68,32 +127,41 @@ pub fn finish(part: ShardResult, args: &CheckArgs, results: &CheckResults<'_>) -
         .profiles
         .iter()
         .all(|search| search.verdict == Verdict::Valid);
-    if are_written_valid && report.verdict != Verdict::Valid {
+    let verdict = results.verdict();
+    let is_refuted_by_search = report.violated().next().is_some();
+    let has_own_row = seeds.failed().is_some() && !is_refuted_by_search;
+    if are_written_valid && verdict != Verdict::Valid && !has_own_row {
+        let is_of_seeds = verdict != Verdict::Invalid
+            && results.gaps.limit.is_none()
+            && results.gaps.undecided.is_none();
         let row = ResultRow {
-            name: "generated searches".to_owned(),
+            name: if is_of_seeds {
+                SEEDS
+            } else {
+                "generated searches"
+            }
+            .to_owned(),
             replay: results.repeat.clone(),
             ..ResultRow::default()
         };
-        let why = match (&report.verdict, report.violated().next()) {
+        let why = match (&verdict, report.violated().next()) {
             (Verdict::Unknown(why), _) => why.clone(),
             (_, Some(property)) => format!("violates {}", property.name),
             (_, None) => "a search could not begin".to_owned(),
         };
-        enter(to_conclusion(&report.verdict), &why, row);
+        enter(to_conclusion(&verdict), &why, row);
     }
-    if let Some(seeds) = seeds.main_run().filter(|run| run.objection().is_some()) {
+    if let Some(seeds) = seeds.failed() {
         let mut properties = seeds.report.properties.iter();
         let broken = properties.find(|it| it.result == PropertyResult::Violated);
         let row = ResultRow {
             seed: seeds.report.failing.as_ref().map(|failing| failing.seed),
-            name: "simulated seeds".to_owned(),
+            name: SEEDS.to_owned(),
             seconds: seeds.report.time.as_secs_f64(),
             replay: seeds.repeat.clone(),
             ..ResultRow::default()
         };
-        let why = broken.map_or("interrupted".to_owned(), |it| {
-            format!("violates {}", it.name)
-        });
+        let why = format!("violates {}", broken.map_or("a property", |it| it.name));
         enter(to_conclusion(&seeds.report.verdict), &why, row);
     }
     let is_whole = summary.verdict().0 == Conclusion::Valid;
@@ -108,6 +176,10 @@ pub fn finish(part: ShardResult, args: &CheckArgs, results: &CheckResults<'_>) -
             .iter()
             .map(ToString::to_string)
             .collect(),
+        has_requests: results
+            .requests
+            .are_allowed
+            .then_some(results.requests.are_made),
         valid: summary.valid.clone(),
         summary,
         ..part

@@ -16,11 +16,11 @@ use tribunal_terminal::output::{self, CliOutput, Detail, joined, object};
 use tribunal_terminal::program;
 use tribunal_terminal::units::{HumanTime, times, with_commas};
 
-use super::ANY_WORD;
+use super::bound_args::ANY_WORD;
 use super::covered::{self, Exemption};
 use super::frontier::Frontier;
 use super::generated::GeneratedRun;
-use super::stages::CheckResults;
+use super::results::CheckResults;
 use super::summary;
 use crate::commands::simulate::SeedRun;
 use crate::commands::simulate::show as simulate;
@@ -80,8 +80,7 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         repeat,
         ..
     } = results;
-    let (seen, objects) = (seeds.main_run(), seeds.objection());
-    let refutes = seen.filter(|_| objects == Some(&Verdict::Invalid));
+    let (seen, refutes) = (seeds.main_run(), seeds.failed());
     let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
     let broken = broken.filter(|property| property.result == PropertyResult::Violated);
     let broken: Vec<&PropertyReport> = broken.collect();
@@ -116,7 +115,7 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         on_request: results.on_request(),
         unsearched: results.omissions.unsearched,
         reductions: Vec::from_iter(results.omissions.reductions.clone()),
-        frontier: results.frontier.as_ref().map(Frontier::to_json),
+        frontier: results.widened_frontier().map(Frontier::to_json),
         notes: notes(results),
         repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
         seeds_run: seeds.count(),
@@ -124,7 +123,7 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         generated: results.generated.clone(),
         go_on: go_on.map(str::to_owned),
     };
-    with_verdict("check", results.verdict(), results.time(), own)
+    with_verdict("check", &results.verdict(), results.time(), own)
 }
 
 fn profile_json(profile: &ProfileReport) -> Value {
@@ -141,7 +140,7 @@ fn profile_json(profile: &ProfileReport) -> Value {
 
 /// Remarks that are no violations.
 fn notes(results: &CheckResults<'_>) -> Vec<String> {
-    let mut notes = [results.notes.clone(), unheeded_messages(&results.report)].concat();
+    let mut notes = [results.notes.clone(), unheeded_messages(results)].concat();
     if let Some(why) = &results.omissions.asymmetry
         && registered::is_own(results.report.system)
     {
@@ -151,8 +150,9 @@ fn notes(results: &CheckResults<'_>) -> Vec<String> {
 }
 
 /// Notes on the messages of a user's own protocol that may lack a handler.
-fn unheeded_messages(report: &Report) -> Vec<String> {
-    if !registered::is_own(report.system) || report.verdict != Verdict::Valid {
+fn unheeded_messages(results: &CheckResults<'_>) -> Vec<String> {
+    let report = &results.report;
+    if !registered::is_own(report.system) || results.verdict() != Verdict::Valid {
         return Vec::new();
     }
     let unheeded = report.messages.iter().filter(|(_, reacts)| !reacts);
@@ -231,7 +231,7 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
     if detail == Detail::Full && report.profiles.len() > 1 {
         text += &table(profile_rows(report));
     }
-    if let (Some(Verdict::Invalid), Some(run)) = (seeds.objection(), seeds.main_run()) {
+    if let Some(run) = seeds.failed() {
         return text + &failed_seed_text(results, run, picture, detail);
     }
 
@@ -239,7 +239,7 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
         Detail::Summary => summary::to_text(results),
         Detail::Full => all_tables(report) + &summary::rows_text(&covered::rows(results, detail)),
     };
-    if *results.verdict() != Verdict::Invalid {
+    if results.verdict() != Verdict::Invalid {
         text += &covered::undecided_text(report);
     }
     for property in report.violated() {
@@ -253,13 +253,13 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
         covered += &format!(", and {count} simulations of larger clusters");
     }
     text += &footer(
-        results.verdict(),
+        &results.verdict(),
         &report.properties,
         &covered,
         repeat,
         picture,
     );
-    if *results.verdict() == Verdict::Valid {
+    if results.verdict() == Verdict::Valid {
         text += &not_covered(report);
     }
     if let Some(why) = results
@@ -622,45 +622,30 @@ pub(crate) fn footer(
 
 #[cfg(test)]
 mod tests {
-    use std::ops::ControlFlow::Continue;
     use std::time::Instant;
 
-    use tribunal_search::CheckOptions;
-
     use super::*;
-    use crate::commands::check::CheckArgs;
-    use crate::commands::check::seeds::CheckSeeds;
+    use crate::commands::check::stages::CheckPlan;
+    use crate::commands::check::tests::request;
 
     #[test]
     fn what_a_simulation_refutes_is_refuted_and_shown_by_its_seed() {
         let system = tribunal_catalog::model("raft").unwrap();
         let bounds = system.default_bounds().with(Limit::Elections, 0);
         let bounds = bounds.with(Limit::Operations, 0).with(Limit::Crashes, 0);
-        let report = system.check(&CheckOptions::new(bounds), &mut |_| Continue(()));
-        let mut report = report.unwrap();
-        report.verdict = Verdict::Valid;
+        let options = tribunal_search::CheckOptions::new(bounds);
+        let report = system.check(&options, &mut |_| std::ops::ControlFlow::Continue(()));
 
-        let mut args = CheckArgs::plain("raft");
-        args.bug = Some("vote-not-persisted".to_owned());
-        let mut seeds = CheckSeeds::new(&args, &*system, Default::default(), Instant::now());
-        seeds.run_first().unwrap();
-        let results = CheckResults {
-            not_begun: 0,
+        let plan = CheckPlan {
+            request: &request("raft --bug vote-not-persisted").unwrap(),
             system: &*system,
-            omissions: Default::default(),
-            without_liveness: Vec::new(),
-            of_one_property: Vec::new(),
-            report,
-            seeds,
-            is_all_generated: false,
-            frontier: None,
-            due_goals: Default::default(),
-            notes: Vec::new(),
-            generated: None,
-            repeat: "tribunal check raft".to_owned(),
-            missed_goals: Vec::new(),
-            goes_on: false,
+            journal: None,
+            findings: &Default::default(),
+            began: Instant::now(),
         };
+        let mut results = plan.no_results();
+        results.report = report.unwrap();
+        results.seeds.run_first(500).unwrap();
         let seen = results.seeds.main_run().unwrap();
 
         let answer = to_json(&results, None);

@@ -6,8 +6,8 @@ use tribunal_terminal::output::{Detail, joined, summary_width, wrap_line};
 use tribunal_terminal::units::{HumanTime, with_commas};
 
 use super::covered::{self, Row};
+use super::results::CheckResults;
 use super::show::has_only_missed_a_goal;
-use super::stages::CheckResults;
 
 /// The searches without a verdict that are named. After a time limit, all later ones are such.
 const UNKNOWN_SEARCHES_MAX: usize = 3;
@@ -39,7 +39,7 @@ pub fn to_text(results: &CheckResults<'_>) -> String {
     rows.extend(properties_text(report, PropertyKind::Always).map(|text| ("properties", text)));
     rows.extend(properties_text(report, PropertyKind::Sometimes).map(|text| ("goals", text)));
     rows.extend(covered::rows(results, Detail::Summary));
-    let details = match &results.frontier {
+    let details = match results.widened_frontier() {
         Some(_) => "--verbose lists each of these, and where a property was skipped",
         None => "--verbose lists each of these",
     };

@@ -11,13 +11,13 @@ use tribunal_search::registry::System;
 use tribunal_search::report::PathStep;
 use tribunal_search::script::Script;
 use tribunal_search::system::Violation;
-use tribunal_search::{Bounds, CheckOptions, Limit};
+use tribunal_search::{Bounds, CheckOptions, Limit, Reductions};
 use tribunal_terminal::output::{joined, object};
 use tribunal_terminal::program;
 
 use super::saved::SimulatedSeed;
 use crate::commands::check::show::bounds_text;
-use crate::commands::check::{BoundArgs, CheckArgs, check_error};
+use crate::commands::check::{BoundArgs, ModelChoice, check_error};
 
 /// Every system must tolerate any number of these, so only a flag limits them. Other events may need
 /// another configuration, or be more than the system promises to survive.
@@ -29,7 +29,7 @@ const UNLIMITED: [Limit; 6] = {
 pub struct ExploredPath {
     pub system: Box<dyn System>,
     pub exploration: Exploration,
-    pub args: CheckArgs,
+    pub model: ModelChoice,
     options: CheckOptions,
     /// The limits that a flag has set.
     pub given: Vec<Limit>,
@@ -53,17 +53,29 @@ struct TakenStep {
 
 impl ExploredPath {
     /// Begins at the end of the prefix, if there is one.
-    pub fn new(args: CheckArgs, seed: Option<SimulatedSeed>) -> anyhow::Result<ExploredPath> {
-        let system = tribunal_catalog::model(&args.system)?;
-        let options = args.single_search(&*system)?;
+    pub fn new(model: ModelChoice) -> anyhow::Result<ExploredPath> {
+        ExploredPath::with(model, None, Reductions::ALL)
+    }
+
+    /// The same for a path that was found in a seed, or with other reductions.
+    pub fn with(
+        model: ModelChoice,
+        seed: Option<SimulatedSeed>,
+        reductions: Reductions,
+    ) -> anyhow::Result<ExploredPath> {
+        let system = tribunal_catalog::model(&model.system)?;
+        let options = CheckOptions {
+            reductions,
+            ..model.single_search(&*system)?
+        };
         let operations = seed.as_ref().and_then(|seed| seed.operations.as_deref());
         let exploration = system.exploration(&options, operations);
         let exploration = exploration.map_err(check_error)?;
         let mut walk = ExploredPath {
-            given: args.bounds.given_limits(),
+            given: model.bounds.given_limits(),
             system,
             exploration,
-            args,
+            model,
             options,
             seed,
             was_undecided: false,
@@ -192,8 +204,7 @@ impl ExploredPath {
         if let Some(seed) = &self.seed {
             return seed.explore.clone();
         }
-        let command = format!("{} explore {}", program::name(), self.args.system);
-        joined([command].into_iter().chain(self.args.model_flags("")), " ")
+        self.model.command_line("explore", "")
     }
 
     fn start_name(&self) -> &str {
@@ -217,14 +228,14 @@ impl ExploredPath {
         let widen =
             |bounds: Bounds, limit| bounds.with(limit, bounds.get(limit).max(needed(limit)));
         let bounds = Limit::ALL.into_iter().fold(self.options.bounds, widen);
-        let args = CheckArgs {
+        let model = ModelChoice {
             bounds: BoundArgs::of(&*self.system, &bounds),
             profile: None,
             from: Some(self.start_name().to_owned()),
             property: self.options.property.clone(),
-            ..self.args.clone()
+            ..self.model.clone()
         };
-        args.command_line("")
+        model.command_line("check", "")
     }
 
     pub fn script(&self) -> Option<Script> {
@@ -259,9 +270,9 @@ impl ExploredPath {
         });
         json!({
             "heading": format!("A path of {} steps {result}", self.steps.len()),
-            "system": self.args.system,
-            "bug": self.args.bug,
-            "host": self.args.host.name(),
+            "system": self.model.system,
+            "bug": self.model.bug,
+            "host": self.model.host.name(),
             "from": self.start_name(),
             "bounds": object(self.options.bounds.named(self.system.settings())),
             "failing": self.seed.as_ref().map(|seed| &seed.failing),

@@ -22,7 +22,7 @@ pub struct Mistake {
 }
 
 pub fn mistake(walk: &ExploredPath) -> Option<Mistake> {
-    let name = walk.args.bug.as_deref()?;
+    let name = walk.model.bug.as_deref()?;
     let bug = walk.system.bugs().iter().find(|bug| bug.name == name)?;
     Some(Mistake {
         about: bug.about,
@@ -40,7 +40,7 @@ pub fn list_bugs_command(walk: &ExploredPath) -> Option<String> {
     Some(format!(
         "{} list bugs {}",
         program::name(),
-        walk.args.system
+        walk.model.system
     ))
 }
 
@@ -55,8 +55,8 @@ fn missing_flags(walk: &ExploredPath, bug: &Bug) -> Option<String> {
     let needed = needed.filter(|flag| flag[0] != "--property");
     let mut needed: Vec<String> = needed.map(shell_line).collect();
 
-    let given = walk.args.model_flags("");
-    let is_staged_only = !bug.hosts.contains(&"atomic") && walk.args.host == Granularity::Atomic;
+    let given = walk.model.flags("");
+    let is_staged_only = !bug.hosts.contains(&"atomic") && walk.model.host == Granularity::Atomic;
     if is_staged_only {
         needed.push("--host staged".to_owned());
     }
@@ -70,7 +70,11 @@ fn run_command(walk: &ExploredPath, bug: &Bug) -> Option<String> {
     if bug.hosts != RUN {
         return None;
     }
-    let words = [&["run", &walk.args.system, "--bug", bug.name], bug.run_args].concat();
+    let words = [
+        &["run", &walk.model.system, "--bug", bug.name],
+        bug.run_args,
+    ]
+    .concat();
     Some(format!("{} {}", program::name(), shell_line(&words)))
 }
 

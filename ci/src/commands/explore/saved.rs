@@ -7,13 +7,14 @@ use tribunal_catalog::lookup;
 use tribunal_catalog::lookup::NameKind;
 use tribunal_pages::path_page;
 use tribunal_report::saved_path::{FailingSeed, SavedPaths};
+use tribunal_search::report::PathStep;
 use tribunal_search::system::WorkloadOp;
-use tribunal_search::{Bounds, Granularity, Limit, System, bounds::START};
+use tribunal_search::{Bounds, Granularity, Limit, Reductions, System, bounds::START};
 use tribunal_terminal::output::{shell_flag, shell_path};
 use tribunal_terminal::program;
 
 use super::explored_path::ExploredPath;
-use crate::commands::check::{BoundArgs, CheckArgs};
+use crate::commands::check::{BoundArgs, ModelChoice};
 
 /// The seed in which a simulation found a path.
 #[derive(Clone)]
@@ -79,31 +80,59 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
             bounds = bounds.with(limit, usual.max((!is_fault).into()));
         }
     }
-    let mut args = CheckArgs::plain(&saved.system);
-    (args.bug, args.bounds) = (saved.bug.clone(), BoundArgs::of(&*system, &bounds));
     // These fields describe the last search of a check.
     let is_searched = seed.is_none();
     let from = saved.from.as_deref();
     let from = from.filter(|_| is_searched && paths.len() == 1);
-    args.from = Some(from.unwrap_or(START).to_owned());
     let host = saved.host.as_deref().filter(|_| is_searched);
-    let host = host.and_then(Granularity::named);
-    args.host = host.unwrap_or(args.host);
-    let follow = |args: &CheckArgs| {
-        let mut walk = ExploredPath::new(args.clone(), seed.clone())?;
-        walk.given.clear();
-        walk.go_to("")?;
-        walk.follow(steps).map_err(|_| saved.other_version())?;
-        Ok(walk)
+    let mut model = ModelChoice {
+        bug: saved.bug.clone(),
+        bounds: BoundArgs::of(&*system, &bounds),
+        from: Some(from.unwrap_or(START).to_owned()),
+        host: host
+            .and_then(Granularity::named)
+            .unwrap_or(Granularity::Staged),
+        ..ModelChoice::of(&saved.system)
     };
-    let walk = follow(&args)?;
-    let is_shown = walk.violations().any(|it| it.property == property.name);
-    if is_shown || property.why.is_none() || !phase.is_empty() {
+
+    let walk = follow(&model, seed.as_ref(), steps)?;
+    let is_shown = |walk: &ExploredPath| walk.violations().any(|it| it.property == property.name);
+    if let Some(walk) =
+        walk.filter(|it| is_shown(it) || property.why.is_none() || !phase.is_empty())
+    {
         return Ok(walk);
     }
-    // The property is judged only on request, or another violation of the same step hides it.
-    args.property = Some(property.name.clone());
-    follow(&args)
+
+    // The property is judged only on request, or another violation of the same step hides it. Or the
+    // search had more reductions, because it judged no other.
+    let mut properties = system.properties().into_iter();
+    if properties.any(|it| it.name == property.name) {
+        model.property = Some(property.name.clone());
+    }
+    follow(&model, seed.as_ref(), steps)?.ok_or_else(|| saved.other_version())
+}
+
+/// The model at the end of these steps. `None` if it cannot take them.
+fn follow(
+    model: &ModelChoice,
+    seed: Option<&SimulatedSeed>,
+    steps: &[PathStep],
+) -> anyhow::Result<Option<ExploredPath>> {
+    // With a reduction, some disk writes take no step of their own. A search may have done without it,
+    // and a simulation always does.
+    let choices = match seed {
+        Some(_) => &[Reductions::NONE][..],
+        None => &[Reductions::ALL, Reductions::NONE],
+    };
+    for reductions in choices {
+        let mut walk = ExploredPath::with(model.clone(), seed.cloned(), *reductions)?;
+        walk.given.clear();
+        walk.go_to("")?;
+        if walk.follow(steps).is_ok() {
+            return Ok(Some(walk));
+        }
+    }
+    Ok(None)
 }
 
 /// A model without a cluster has no script, so the bounds come from the report.

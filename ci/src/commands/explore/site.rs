@@ -36,9 +36,9 @@ pub fn serve(
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let processes = has_processes.then(|| follow_scripts(&*walk.system, walk.args.bug.clone()));
-    let bug = walk.args.bug.as_ref().map(|bug| format!(" with {bug}"));
-    let title = walk.args.system.clone() + &bug.unwrap_or_default();
+    let processes = has_processes.then(|| follow_scripts(&*walk.system, walk.model.bug.clone()));
+    let bug = walk.model.bug.as_ref().map(|bug| format!(" with {bug}"));
+    let title = walk.model.system.clone() + &bug.unwrap_or_default();
     let site = Arc::new(ExplorerSite {
         page: render(&walk, &title),
         walk: Mutex::new(walk),

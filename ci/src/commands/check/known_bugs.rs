@@ -1,0 +1,44 @@
+//! What is known about the seeded bugs that a plain check finds.
+
+use tribunal_catalog::registered;
+use tribunal_machine::bugs::{Bug, MODELS};
+use tribunal_search::Granularity;
+use tribunal_search::registry::System;
+use tribunal_terminal::program;
+
+/// The known mistakes of a built-in system that its default searches find.
+pub fn known_mistakes(system: &dyn System, host: Granularity) -> Option<String> {
+    let (name, program) = (system.name(), program::name());
+    let all = || system.bugs().iter().filter(|bug| is_in_model(bug));
+    let (found, all) = (
+        all()
+            .filter(|bug| is_found_by_usual_searches(system, bug) && shows_on(bug, host))
+            .count(),
+        all().count(),
+    );
+    (all > 0 && !registered::is_own(name)).then(|| {
+        format!(
+            "\nseeded bugs: these searches are known to find {found} of {all} ({program} list bugs {name})"
+        )
+    })
+}
+
+/// Staged persists have all behaviours of atomic ones.
+fn shows_on(bug: &Bug, host: Granularity) -> bool {
+    host == Granularity::Staged || bug.hosts.contains(&host.name())
+}
+
+fn is_in_model(bug: &Bug) -> bool {
+    bug.hosts.iter().any(|host| MODELS.contains(host))
+}
+
+/// A bug with bounds of its own is left to the generated searches.
+pub fn is_found_by_usual_searches(system: &dyn System, bug: &Bug) -> bool {
+    let is_written = bug.check_args.is_empty() || bug.check_args.contains(&"--profile");
+    is_in_model(bug) && (is_written || has_bases(system))
+}
+
+/// Whether the system declares the bases of generated searches.
+pub fn has_bases(system: &dyn System) -> bool {
+    system.ingredients().is_some_and(|all| all.is_declared())
+}

@@ -1,0 +1,167 @@
+//! What the stages of a check have found. Only [`super::verdict`] turns that into a verdict.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tribunal_search::check::Omissions;
+use tribunal_search::registry::System;
+use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
+use tribunal_search::{Bounds, Limit, Report};
+
+use super::frontier::{CompleteSearch, Frontier};
+use super::generated::GeneratedRun;
+use super::seeds::CheckSeeds;
+
+/// The results of all stages so far.
+pub struct CheckResults<'a> {
+    pub system: &'a dyn System,
+    /// The reports of all written searches as one, or that of a generated one with a violation.
+    pub report: Report,
+    /// Whether the report is that of all generated searches instead, because none is written.
+    pub is_all_generated: bool,
+    /// The widest complete searches.
+    pub frontier: Frontier,
+    pub requests: Requests,
+    pub gaps: Gaps,
+    /// The goals that some generated search was wide enough for, and has missed.
+    pub due_goals: BTreeSet<&'static str>,
+    /// Remarks that change no verdict.
+    pub notes: Vec<String>,
+    pub omissions: Omissions,
+    /// The number of written searches that never began, as after Ctrl-C or a violation.
+    pub not_begun: usize,
+    /// The written searches that judge no recovery property.
+    pub without_liveness: Vec<&'static str>,
+    /// The written searches that judge a single property.
+    pub of_one_property: Vec<&'static str>,
+    pub seeds: CheckSeeds<'a>,
+    pub generated: Option<GeneratedRun>,
+    /// The command that repeats the search with the violation, or else the check.
+    pub repeat: String,
+    /// The goals that no search of this shard has reached. Those of another shard may.
+    pub missed_goals: Vec<&'static str>,
+    /// Whether the user has chosen bounds, which may be too tight for anything.
+    pub has_own_bounds: bool,
+    /// Whether this is one of several parts, none of which need do everything.
+    pub is_shard: bool,
+    /// Whether the searches have left room for further stages.
+    pub goes_on: bool,
+}
+
+/// What clients have done in the complete searches.
+#[derive(Default)]
+pub struct Requests {
+    pub are_allowed: bool,
+    pub are_made: bool,
+}
+
+impl Requests {
+    pub fn are_missing(&self) -> bool {
+        self.are_allowed && !self.are_made
+    }
+}
+
+/// What the generated searches have left open.
+#[derive(Default)]
+pub struct Gaps {
+    /// The limit of the user or of the host that has ended them.
+    pub limit: Option<String>,
+    /// The first property that one could not decide, and the command of that search.
+    pub undecided: Option<(&'static str, String)>,
+    /// Whether there is no other search, and all with a write were too large.
+    pub lacks_write: bool,
+    /// Whether there is no other search, and nothing but faults happened in these.
+    pub lacks_work: bool,
+}
+
+impl CheckResults<'_> {
+    /// The frontier, if the check has widened. Otherwise the report names its few searches.
+    pub fn widened_frontier(&self) -> Option<&Frontier> {
+        self.generated.as_ref().map(|_| &self.frontier)
+    }
+
+    /// Counts a search that has visited all its states. `reached` are the events on its longest paths.
+    pub fn add_complete(&mut self, search: CompleteSearch, reached: &[Bounds], judges_all: bool) {
+        let has_requests = |it: &Bounds| it.get(Limit::Operations) > 0 || it.get(Limit::Reads) > 0;
+        // A model without a cluster has no events to count.
+        self.requests.are_allowed |= !reached.is_empty() && has_requests(&search.bounds);
+        self.requests.are_made |= reached.iter().any(has_requests);
+
+        let is_event = |it: &Bounds, limit| limit != Limit::InFlight && it.get(limit) > 0;
+        let has_events = |it: &&Bounds| Limit::ALL.into_iter().any(|limit| is_event(it, limit));
+        for &bounds in reached.iter().filter(|_| judges_all).filter(has_events) {
+            self.frontier.add(CompleteSearch { bounds, ..search });
+        }
+    }
+
+    /// The time of all stages.
+    pub fn time(&self) -> Duration {
+        let generated = self.further_searches().map_or(0.0, |run| run.seconds);
+        self.report.time + self.seeds.time() + Duration::from_secs_f64(generated)
+    }
+
+    /// The generated searches, unless the report counts them already.
+    pub fn further_searches(&self) -> Option<&GeneratedRun> {
+        self.generated.as_ref().filter(|_| !self.is_all_generated)
+    }
+
+    /// Replaces the results with the violation of a generated search.
+    pub fn refute(&mut self, report: Report, repeat: String) {
+        self.seeds.defer_to(&report);
+        self.report = report;
+        self.is_all_generated = false;
+        self.repeat = repeat;
+        self.goes_on = false;
+    }
+
+    /// The properties that a search judges only with `--property`, and that none has asked for.
+    pub fn on_request(&self) -> Vec<&'static str> {
+        let mut names = self.omissions.on_request.clone();
+        for judged in &self.report.properties {
+            names.remove(judged.name);
+        }
+        Vec::from_iter(names)
+    }
+
+    /// Marks the goals that were reached neither in a search nor in a seed. Unless all are due, a search
+    /// must have been wide enough for the goal.
+    pub fn require_goals(&mut self, are_all_due: bool) {
+        // The work that is missing might have reached them.
+        let gaps = &self.gaps;
+        let has_gaps = gaps.undecided.is_some() || gaps.lacks_write || gaps.lacks_work;
+        if has_gaps || self.seeds.unfinished().is_some() {
+            return;
+        }
+
+        for goal in &mut self.report.properties {
+            let is_missed =
+                (goal.kind, goal.result) == (PropertyKind::Sometimes, PropertyResult::NotTested);
+            let is_due = are_all_due || self.due_goals.contains(goal.name);
+            if is_missed && is_due && !self.seeds.has_reached(goal.name) {
+                goal.result = PropertyResult::NotReached;
+                self.goes_on = false;
+            }
+        }
+    }
+
+    /// Keeps the violation of a seed if the work that was to shorten it has failed.
+    pub fn outlast(&mut self, further_work: anyhow::Result<()>) -> anyhow::Result<()> {
+        match further_work {
+            Err(error) if self.seeds.failed().is_some() => {
+                self.notes
+                    .push(format!("the searches ended with an error: {error}"));
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.goes_on && !self.seeds.has_ended()
+    }
+
+    /// Whether a limit has ended a search before any violation was found.
+    pub fn can_resume(&self) -> bool {
+        self.report.is_cut_short && self.verdict() != Verdict::Invalid
+    }
+}
