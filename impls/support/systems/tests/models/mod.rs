@@ -7,6 +7,8 @@
 //! | `explore` | what is reachable, found without the driver |
 //! | `long_sweeps` | what takes too long for every day: `.ci/run long-sweeps` |
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
+//! | `plain` | the definition of what a cluster can do |
+//! | `comparison` | random protocols and the shipped systems, in the plain model and in the real one |
 //! | `random_rules` | protocols with random rules, with and without symmetry and unlimited repeats |
 //! | `readme` | a model in stateright's own hands |
 //! | `elections` | those of Raft and of Zab |
@@ -16,6 +18,7 @@
 mod after_faults;
 mod catalogue;
 mod checkpoints;
+mod comparison;
 mod dead_messages;
 #[path = "../../../../detectors/tests/model.rs"]
 mod detectors;
@@ -30,6 +33,7 @@ mod journal;
 mod long_sweeps;
 #[path = "../../../../paxos/tests/model.rs"]
 mod paxos;
+mod plain;
 #[path = "../../../../raft/tests/model.rs"]
 mod raft;
 #[path = "../../../../raft/tests/reductions.rs"]
