@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use parking_lot::Mutex;
 use rustc_hash::FxHashSet;
 
-use crate::checking::events::EventCounts;
 use crate::checking::extras::WatchedFeature;
+use crate::definition::bounds::Limit;
 use crate::erased::dyn_system::AnyOutput;
 use crate::state::cluster::AnyCluster;
 use crate::state::fact_cache::FactCache;
@@ -57,11 +57,11 @@ impl Meetings {
         }
     }
 
-    pub(crate) fn note(&self, model: &AnyModel, state: &AnyCluster, counts: EventCounts) {
+    pub(crate) fn note(&self, model: &AnyModel, state: &AnyCluster) {
         let mut occurring = 0;
         for feature in &self.watched {
             let mut events = feature.events.iter();
-            if events.all(|(limit, least)| counts.get(*limit) >= *least)
+            if events.all(|(limit, least)| event_count(model, state, *limit) >= *least)
                 && model.system.shows(&feature.name, state)
             {
                 occurring |= feature.bit;
@@ -73,6 +73,21 @@ impl Meetings {
             sets.push(occurring);
         }
     }
+}
+
+/// The number of such events on the path from the start of the search to this state. Unlike the frontier, it
+/// counts an operation that has failed, because an abort can be the very feature that is watched.
+fn event_count(model: &AnyModel, state: &AnyCluster, limit: Limit) -> u8 {
+    if !matches!(limit, Limit::Operations | Limit::Reads) {
+        return model.settings.bounds.get(limit) - state.budget.left(limit);
+    }
+
+    // Operations follow a plan, and spend no budget.
+    let is_counted = |index: &usize| {
+        let is_invoked = state.ops()[*index].attempts > model.start.ops()[*index].attempts;
+        is_invoked && model.plan[*index].read == (limit == Limit::Reads)
+    };
+    (0..model.plan.len()).filter(is_counted).count() as u8
 }
 
 /// Tells steps apart by what an observer could see without knowing the protocol: the kind of input, the

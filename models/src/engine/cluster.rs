@@ -252,7 +252,7 @@ impl AnyModel {
             self.stats.note_events(events);
         }
         if let Some(meetings) = &self.meetings {
-            meetings.note(self, state, events);
+            meetings.note(self, state);
         }
         if let Some(probe) = &self.probe {
             probe.count_state(self);
