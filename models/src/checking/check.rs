@@ -198,11 +198,12 @@ impl<'a> ClusterCheck<'a> {
         if extras.skips_liveness && self.model.only.is_none() {
             self.model.recoveries.clear();
         }
-        if extras.frees_states
-            && let Some(cache) = &self.model.cache
+        if let Some(cache) = &self.model.cache
+            && (cache.is_kept_by_states || extras.frees_states)
         {
             // SAFETY: this check owns the cache until it has its outcome, which contains no state.
-            // The caller of `free_states` has promised that the system keeps none either.
+            // A state that the system keeps holds the cache too, or else the caller of
+            // `free_states` has promised that there is none.
             unsafe { cache.free_values_on_drop() };
         }
         self

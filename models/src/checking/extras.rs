@@ -26,8 +26,8 @@ pub struct SearchExtras {
 }
 
 impl SearchExtras {
-    /// Frees the components of all states after the search. Otherwise they stay until the process
-    /// ends, which adds up over thousands of searches.
+    /// Frees the components of all states after the search. A search with one thread does that
+    /// anyway. With more, they otherwise stay until the process ends.
     ///
     /// # Safety
     ///

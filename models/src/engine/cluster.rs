@@ -24,9 +24,6 @@ use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::enabled::LocalActions;
 use crate::steps::model::AnyModel;
 
-/// A ghost and its remembered steps take about as much memory as this many states.
-const GHOST_STATES: u64 = 4;
-
 /// The store of actions is emptied at this length, which allows four for each slot of their cache.
 /// Twice as many made Raft's largest search no faster.
 const STORED_ACTIONS_MAX: usize = 1 << 17;
@@ -309,11 +306,12 @@ impl AnyModel {
             can_cache &= state.network.is_bag();
         }
 
-        // Recoveries can reach far more ghosts than the search has states.
+        // A limit on states alone does not bound the memory: a node can take kilobytes, and
+        // recoveries can reach far more ghosts than the search has states.
         if let Some(cache) = &self.cache {
-            let unpaid = u64::from(cache.take_unpaid_ghosts());
+            let unpaid = cache.take_unpaid_states();
             if unpaid > 0 {
-                self.stats.add_surcharge(unpaid * GHOST_STATES);
+                self.stats.add_surcharge(unpaid);
             }
         }
         (verdict, can_cache)

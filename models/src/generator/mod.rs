@@ -23,8 +23,8 @@
 //!
 //! # The budget
 //!
-//! The usual budget is 20 million states. Costly steps, recoveries and ghosts count as several states,
-//! and written searches use up to three quarters of it.
+//! The usual budget is 20 million states. Costly steps, recoveries and large values count as several
+//! states, and written searches use up to three quarters of it.
 //!
 //! Most of the budget goes to the usual size of the cluster. Half of that goes to searches with few
 //! messages in flight, which get several events further. Smaller shares go to the other sizes that

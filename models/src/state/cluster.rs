@@ -8,6 +8,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 use std::ops::Deref;
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 use tribunal_machine::{Clock, Machine, NodeId};
@@ -17,6 +18,7 @@ use crate::definition::system::{ModelSystem, Response, Violation};
 use crate::erased::opaque::AnyValue;
 use crate::state::clients::{OpProgress, Stage};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
+use crate::state::memo::StepCache;
 use crate::state::network::{Envelope, Network};
 use crate::state::read_tracking::{Parts, record_read, track_reads};
 use crate::state::shared::Shared;
@@ -38,6 +40,8 @@ pub struct AnyCluster {
     /// A bit set of the nodes that the last action touched, with [`GHOST`], or [`ALL_TOUCHED`] if
     /// everything must be judged. Not part of the state: it only says what was judged before.
     pub(crate) touched: u32,
+    /// Keeps the interned components alive, in a search with one thread. Not part of the state.
+    pub(crate) tables: Option<Arc<StepCache>>,
 }
 
 pub(crate) const ALL_TOUCHED: u32 = u32::MAX;
@@ -169,7 +173,7 @@ impl PartialEq for AnyCluster {
 
 impl Eq for AnyCluster {}
 
-/// Hashes every component except `touched`.
+/// Hashes every component except `touched` and `tables`.
 impl Hash for AnyCluster {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.salt.hash(state);

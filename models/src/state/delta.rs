@@ -134,6 +134,7 @@ impl AnyCluster {
             broken: effect.broken.clone(),
             salt: self.salt,
             touched,
+            tables: self.tables.clone(),
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::fmt::Debug;
 use std::hash::{BuildHasher, Hash};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use hashbrown::HashTable;
 use parking_lot::Mutex;
@@ -15,6 +15,10 @@ use thread_local::ThreadLocal;
 
 use crate::checking::panics::try_format;
 use crate::state::shared::{Shared, SharedEntry, content_hash};
+use crate::state::size::content_size;
+
+/// What even an empty value counts as.
+const ENTRY_BYTES: u64 = 64;
 
 /// Enough that two threads rarely need the same one.
 const SHARDS: usize = 64;
@@ -26,6 +30,7 @@ pub(crate) struct InternTable<T: 'static> {
     salt: u64,
     shards: Vec<Mutex<InternShard<T>>>,
     next: AtomicU32,
+    bytes: AtomicU64,
     has_partial_hash: AtomicBool,
 }
 
@@ -37,6 +42,7 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
             salt,
             shards: new_shards(),
             next: AtomicU32::new(0),
+            bytes: AtomicU64::new(0),
             has_partial_hash: AtomicBool::new(false),
         }
     }
@@ -70,6 +76,9 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
         }
 
         let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let bytes = ENTRY_BYTES + content_size(&value) as u64;
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+
         let entry = SharedEntry::leaked(hash, number, value);
         shard.insert_unique(hash, entry, |entry| entry.hash);
         Ok(Shared::interned(entry))
@@ -94,8 +103,15 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
         }
     }
 
-    pub(crate) fn len(&self) -> u32 {
-        self.next.load(Ordering::Relaxed)
+    /// The size of the content of all values. It does not depend on the allocator.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        let shards = self.shards.iter();
+        shards.map(|shard| shard.lock().len()).sum()
     }
 }
 

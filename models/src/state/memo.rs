@@ -12,7 +12,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::hash::Hash;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use thread_local::ThreadLocal;
@@ -92,21 +92,27 @@ pub(crate) struct NextValue<T: 'static> {
 /// The index of the first event that broke a property. Boxed, because it is rare.
 pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
 
-/// Most searches have fewer ghosts, which take about 20 MB.
-const FREE_GHOSTS: u32 = 20_000;
+/// So many bytes of interned values count as one state. With its allocations and remembered steps, a
+/// value takes about six times its content, so a million such states take about 200 MB.
+const BYTES_PER_STATE: u64 = 32;
+
+/// The interned values of most searches count as fewer states than this, and cost them nothing.
+const FREE_STATES: u64 = 150_000;
 
 pub(crate) struct StepCache {
     pub(crate) nodes: InternTable<AnyNode>,
     pub(crate) envelopes: InternTable<AnyEnvelope>,
     pub(crate) histories: InternTable<AnyHistory>,
     pub(crate) ghosts: InternTable<AnyValue>,
-    /// The number of ghosts that cost a search nothing, or that it has paid for.
-    ghosts_paid: AtomicU32,
+    /// The states for interned values that cost a search nothing, or that it has paid.
+    states_paid: AtomicU64,
     no_op: &'static SharedEntry<AnyReaction>,
     /// All reactions, by their numbers.
     numbered: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
     /// Whether the interned values end with this cache.
     frees_values: AtomicBool,
+    /// Whether each state holds a reference to this cache. Several threads would wait for its counter.
+    pub(crate) is_kept_by_states: bool,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
     recent: ThreadLocal<RefCell<DirectCache<&'static SharedEntry<AnyReaction>>>>,
     /// For a node, the messages that are dead.
@@ -135,10 +141,11 @@ impl StepCache {
             envelopes: InternTable::new(salt),
             histories: InternTable::new(salt),
             ghosts: InternTable::new(salt),
-            ghosts_paid: AtomicU32::new(FREE_GHOSTS),
+            states_paid: AtomicU64::new(FREE_STATES),
             no_op,
             numbered: Mutex::new(vec![no_op]),
             frees_values: AtomicBool::new(false),
+            is_kept_by_states: threads == 1,
             reactions: MemoTable::new(threads),
             recent: ThreadLocal::new(),
             dead_messages: FactCache::default(),
@@ -150,14 +157,18 @@ impl StepCache {
         }
     }
 
-    /// The number of ghosts that have been added since the last call, beyond the free ones.
-    pub(crate) fn take_unpaid_ghosts(&self) -> u32 {
-        let count = self.ghosts.len();
+    fn interned_bytes(&self) -> u64 {
+        self.nodes.bytes() + self.envelopes.bytes() + self.histories.bytes() + self.ghosts.bytes()
+    }
+
+    /// The states that the values interned since the last call count as, beyond the free ones.
+    pub(crate) fn take_unpaid_states(&self) -> u64 {
+        let count = self.interned_bytes() / BYTES_PER_STATE;
         // Threads share the counter, so the usual case only reads it.
-        if count <= self.ghosts_paid.load(Ordering::Relaxed) {
+        if count <= self.states_paid.load(Ordering::Relaxed) {
             return 0;
         }
-        count.saturating_sub(self.ghosts_paid.fetch_max(count, Ordering::Relaxed))
+        count.saturating_sub(self.states_paid.fetch_max(count, Ordering::Relaxed))
     }
 
     /// # Safety
@@ -220,6 +231,13 @@ impl Drop for StepCache {
             self.envelopes.free();
             self.histories.free();
             self.ghosts.free();
+        }
+
+        // The C library keeps freed memory for each thread, so the peaks of all threads would add up.
+        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        if self.interned_bytes() / BYTES_PER_STATE > FREE_STATES {
+            // SAFETY: it only releases pages that are not in use.
+            unsafe { libc::malloc_trim(0) };
         }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! - interned: a pointer into a [`super::intern_table::InternTable`], which holds every value once,
 //!   with its hash. Equal values have equal pointers, and reading takes no lock. Interned values
-//!   stay until the process ends, unless [`crate::check::SearchExtras::free_states`] is used.
+//!   stay until the process ends, unless a check [frees them](crate::check::SearchExtras::free_states).
 //! - owned: reference-counted, and compared and hashed by content.
 //!
 //! All handles of a model are of the same kind. The hash of an interned value depends only on its

@@ -64,6 +64,7 @@ impl AnyCluster {
             broken: broken.map(|(_, broken)| broken.into()),
             salt,
             touched: ALL_TOUCHED,
+            tables: None,
         };
 
         let mut rules = outputs.iter().filter_map(AnyOutput::broken_rule);

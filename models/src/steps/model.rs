@@ -253,6 +253,7 @@ impl AnyModel {
         copy.network = state.network.map_handles(intern);
         copy.history = self.intern(|it| &it.histories, (*state.history).clone());
         copy.ghost = self.intern(|it| &it.ghosts, (*state.ghost).clone());
+        copy.tables = self.cache.clone().filter(|it| it.is_kept_by_states);
         copy
     }
 }

@@ -8,7 +8,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tribunal_catalog::registered;
 use tribunal_search::check::SearchOutcome;
 use tribunal_search::coverage::ActionKind;
 use tribunal_search::generator::{GeneratedSearch, Generator, PairCoverage};
@@ -437,17 +436,11 @@ impl Batch<'_> {
             spill: None,
             ..profile_options(&search.profile, &self.plan.request.options)
         };
-        let mut extras = search.extras.clone();
-        if !registered::is_own(system.name()) {
-            // SAFETY: no built-in system keeps a state of its model.
-            unsafe { extras.free_states() };
-        }
-
         search_once(
             self.plan.journal,
             system,
             &options,
-            &extras,
+            search.extras.clone(),
             &mut |progress| {
                 if progress.phase == Phase::Shortening {
                     let repeat = command_of(system, &self.plan.request.command, search);

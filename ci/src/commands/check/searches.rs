@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use tribunal_catalog::registered;
 use tribunal_search::bounds::Profile;
 use tribunal_search::check::{Omissions, SearchExtras, SearchJournal, SearchOutcome};
 use tribunal_search::registry::System;
@@ -214,7 +215,7 @@ impl Searches<'_> {
         let mut extras = SearchExtras::default();
         extras.skips_liveness = self.plan.profiles[index].skips_liveness;
         let journal = self.plan.journal;
-        let outcome = search_once(journal, system, options, &extras, &mut |progress| {
+        let outcome = search_once(journal, system, options, extras, &mut |progress| {
             if progress.phase == Phase::Shortening {
                 let repeat = self.plan.commands[index].clone();
                 self.plan.findings.keep_violation(None, repeat);
@@ -354,12 +355,17 @@ pub fn search_once(
     journal: Option<&SearchJournal>,
     system: &dyn System,
     options: &CheckOptions,
-    extras: &SearchExtras,
+    mut extras: SearchExtras,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<SearchOutcome, CheckError> {
+    if !registered::is_own(system.name()) {
+        // SAFETY: no built-in system keeps a state of its model.
+        unsafe { extras.free_states() };
+    }
+
     match journal {
-        Some(journal) => journal.search(system, options, extras, progress),
-        None => system.search(options, extras, progress),
+        Some(journal) => journal.search(system, options, &extras, progress),
+        None => system.search(options, &extras, progress),
     }
 }
 

@@ -106,8 +106,6 @@ fn a_limit_on_states_cuts_a_search_at_the_same_place_each_time() {
         };
         let mut extras = SearchExtras::default();
         extras.states_max = states_max;
-        // SAFETY: Raft's model keeps no state.
-        unsafe { extras.free_states() };
         named("raft")
             .search(&options, &extras, &mut |_| ControlFlow::Continue(()))
             .unwrap()

@@ -13,7 +13,7 @@
 //! | `readme` | a model in stateright's own hands |
 //! | `elections` | those of Raft and of Zab |
 //! | `dead_messages` | Raft and Paxos with and without the messages that they declare dead |
-//! | `after_faults`, `driver`, `examples`, `generator`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
+//! | `after_faults`, `driver`, `examples`, `freeing`, `generator`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
 
 mod after_faults;
 mod catalogue;
@@ -27,6 +27,7 @@ mod elections;
 mod example_systems;
 mod examples;
 mod explore;
+mod freeing;
 mod generator;
 mod interning;
 mod journal;

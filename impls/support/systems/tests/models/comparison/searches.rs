@@ -112,8 +112,6 @@ fn search_real<P: RandomProtocol>(
     let mut extras = SearchExtras::default();
     extras.states_max = Some(4 * states_max as u64);
     extras.states_before_symmetry = Some(u64::from(case.salt % 3) * 10);
-    // SAFETY: the properties keep only texts.
-    unsafe { extras.free_states() };
     erased::<Model<P>>().search(&options, &extras, &mut |_| ControlFlow::Continue(()))
 }
 
