@@ -278,8 +278,12 @@ impl<'a> ClusterCheck<'a> {
         }
         let dismissed = dismissed.and_then(|path| self.model.verify_path(&path));
 
-        // A limit on states can end the search before its depth is looked at.
-        let is_endless = end.stop.is_some() && end.counts.depth > depth_max;
+        // A limit on states can end the search long before it gets too deep.
+        let is_deep = match stats.is_over_limit() && !self.options.bounds.has_unlimited() {
+            true => end.counts.depth > growth::SUSPICIOUS_DEPTH,
+            false => end.counts.depth > depth_max,
+        };
+        let is_endless = end.stop.is_some() && is_deep;
         if is_endless
             && path.is_none()
             && let Some(what) = growth::find_growth(&self.model.uncached())

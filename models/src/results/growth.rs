@@ -20,6 +20,9 @@ pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
     500 * (counted + 5)
 }
 
+/// A search that was cut at this depth is worth a walk. Those that end are rarely deeper than 50.
+pub(crate) const SUSPICIOUS_DEPTH: u64 = 250;
+
 const SAMPLES: usize = 4;
 const STEPS: usize = 250;
 
