@@ -224,8 +224,9 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_transaction_that_never_ends_is_left_behind() {
-        let (code, answer, _) =
-            answered(&["simulate", "two-phase", "--bug", "in-doubt-nobody-is-asked"]);
+        // In some earlier seeds, its locks also stop all progress.
+        let bug = "--bug=in-doubt-nobody-is-asked";
+        let (code, answer, _) = answered(&["simulate", "two-phase", bug, "--seeds=100..300"]);
         let mut properties = answer["properties"].as_array().unwrap().iter();
         let violated = properties.find(|it| it["result"] == "violated").unwrap();
         assert_eq!(

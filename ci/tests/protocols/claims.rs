@@ -44,7 +44,7 @@ impl Protocol for Doubts {
     const GENERATED_STATES: Option<u64> = Some(2_000);
     const BUGS: &'static [Bug] = &[Bug::new(
         "invents",
-        "a read of ten entries has one more",
+        "it refuses reads until there are nine entries, and then adds one",
         "Linearizability",
     )];
     type Message = ();
@@ -63,8 +63,14 @@ impl Protocol for Doubts {
         host.send_all(());
 
         let mut returned = List::perform(&mut self.0, &call);
+        if call == Call::Read && host.is("invents") {
+            // An earlier answer would tell the judge the order of some appends.
+            if returned.len() < 9 {
+                return host.refuse(request, "too early");
+            }
+            returned.push(u64::MAX);
+        }
         if call == Call::Read {
-            returned.extend((host.is("invents") && returned.len() >= 10).then_some(u64::MAX));
             return host.answer(request, returned);
         }
         host.save(self.0.clone());
@@ -94,7 +100,10 @@ fn a_search_without_room_for_any_request_is_unknown() {
 
 #[test]
 fn a_default_search_without_room_for_a_broadcast_accuses_nobody() {
-    assert_eq!(typed("check doubts --nodes 4 --timers 1 --operations 1"), 0);
+    assert_eq!(
+        typed("check doubts --nodes 4 --timers 1 --operations 1 --reads 1"),
+        0
+    );
 }
 
 #[test]

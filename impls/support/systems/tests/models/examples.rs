@@ -174,7 +174,8 @@ mod sweeps {
     fn the_right_versions_are_valid_and_have_so_many_states() {
         assert_eq!(states::<Decree>(decree()), [40318, 40318]);
         assert_eq!(states::<Commitment>(commitment()), [40207, 83865]);
-        assert_eq!(states::<Leased>(Leased::default_bounds()), [39593, 39593]);
+        // Only the staged search gets large enough to begin again with symmetry.
+        assert_eq!(states::<Leased>(Leased::default_bounds()), [39593, 32033]);
     }
 
     #[test]
