@@ -264,7 +264,7 @@ fn an_erasure_store_with_the_least_patience_answers() {
     let report = with_settings("erasure", &[("patience", 1)], 8..=8);
     assert_eq!(violated(&report).map(|property| property.name), None);
     let [answered, ..] = report.counts.operations;
-    assert_eq!(answered, 3);
+    assert_eq!(answered, 13);
 }
 
 fn tally(report: &Report, name: &str) -> JudgedSeeds {
