@@ -97,8 +97,11 @@ fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
     let Some(outcome) = action.outcome() else {
         return 0;
     };
+    let before = state.node(outcome.id);
     let input = match action.step {
         ModelStep::Deliver { slot, .. } => Some(state.network.at(slot).kind),
+        // A timeout that leaves its node as it is only sends something again.
+        ModelStep::Expire { .. } if before == outcome.node => return 0,
         ModelStep::Expire { timer, .. } => Some(content_hash(0, &timer)),
         ModelStep::Request { .. } => None,
         // Faults and disk writes have their own prices.
@@ -106,7 +109,6 @@ fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
     };
 
     let timers = |node: &AnyNode| Vec::from_iter(node.timers.iter().map(|it| it.name));
-    let before = state.node(outcome.id);
     let change = (timers(before), timers(outcome.node), before == outcome.node);
     let sent = BTreeSet::from_iter(action.sent().map(|it| it.kind));
     let answers = outcome.left.iter().filter_map(AnyOutput::answer);

@@ -123,6 +123,11 @@ const SERVER_GROWTH: u64 = 8;
 /// A random mix gets this part of all states so far, so mixes get deeper as time goes by.
 const RANDOM_DIVISOR: u64 = 1_000;
 
+/// Unless a system has bases of its own, only this part of a surcharge counts towards predictions. With all
+/// of it, a quorum register never gets two writes and two reads. With a quarter, Fast Paxos gets no timeout
+/// on four nodes, because too many searches are begun and cut.
+const SURCHARGE_DIVISOR: u64 = 2;
+
 /// A part of a check gets this much of its share of the budget. In a whole check, a base that needs less
 /// than its share leaves the rest to the others, which parts cannot.
 const SHARD_PERCENT: u64 = 130;
@@ -429,7 +434,7 @@ impl Generator {
                     self.met.add(*meeting);
                 }
                 let complete = Complete {
-                    states: outcome.report.states_unique + outcome.surcharge,
+                    states: self.size_of(outcome),
                     limits_hit: outcome.report.limits_hit.clone(),
                     step_kinds: Some(outcome.step_kinds),
                 };
@@ -454,6 +459,15 @@ impl Generator {
         }
         self.searched.insert(search.key(), size.clone());
         self.follow_up(&search.mix, size);
+    }
+
+    /// The size of a complete search, from which those of wider ones are predicted.
+    fn size_of(&self, outcome: &SearchOutcome) -> u64 {
+        let divisor = match self.ingredients.is_declared() {
+            true => 1,
+            false => SURCHARGE_DIVISOR,
+        };
+        outcome.report.states_unique + outcome.surcharge / divisor
     }
 
     /// The most states of one search.
