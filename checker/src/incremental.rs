@@ -44,6 +44,12 @@ const GUESS_DEAD_ENDS: u32 = 20_000;
 /// How far from its expected place each guess lets an open operation take effect.
 const GUESS_SLACKS: [usize; 5] = [0, 1, 2, 4, 8];
 
+/// The call of an operation, and its return if it has one.
+type CallAndReturn<'a, S> = (
+    &'a <S as Specification>::Call,
+    Option<&'a <S as Specification>::Return>,
+);
+
 /// A linearizability checker for one object that takes one event at a time. Cheap to clone.
 ///
 /// # Panics
@@ -310,7 +316,7 @@ impl<S: Specification> Incremental<S> {
     fn new_search<'a>(
         &'a self,
         dead_ends_max: u32,
-    ) -> SmallSearch<'a, S, impl Fn(usize) -> (&'a S::Call, Option<&'a S::Return>)> {
+    ) -> SmallSearch<'a, S, impl Fn(usize) -> CallAndReturn<'a, S>> {
         let all = self.live_ops();
         let mut search = SmallSearch::new(&self.specification, all, |index| {
             let TrackedOp { call, returned, .. } = self.operation(index);
