@@ -18,7 +18,6 @@ use crate::definition::system::{ModelSystem, Response, Violation};
 use crate::erased::opaque::AnyValue;
 use crate::state::clients::{OpProgress, Stage};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
-use crate::state::memo::StepCache;
 use crate::state::network::{Envelope, Network};
 use crate::state::read_tracking::{Parts, record_read, track_reads};
 use crate::state::shared::Shared;
@@ -41,7 +40,7 @@ pub struct AnyCluster {
     /// everything must be judged. Not part of the state: it only says what was judged before.
     pub(crate) touched: u32,
     /// Keeps the interned components alive, in a search with one thread. Not part of the state.
-    pub(crate) tables: Option<Arc<StepCache>>,
+    pub(crate) tables: Option<Arc<dyn Send + Sync>>,
 }
 
 pub(crate) const ALL_TOUCHED: u32 = u32::MAX;

@@ -253,7 +253,8 @@ impl AnyModel {
         copy.network = state.network.map_handles(intern);
         copy.history = self.intern(|it| &it.histories, (*state.history).clone());
         copy.ghost = self.intern(|it| &it.ghosts, (*state.ghost).clone());
-        copy.tables = self.cache.clone().filter(|it| it.is_kept_by_states);
+        let kept = self.cache.clone().filter(|it| it.is_kept_by_states);
+        copy.tables = kept.map(|cache| cache as Arc<dyn Send + Sync>);
         copy
     }
 }

@@ -105,7 +105,7 @@ fn search_real<P: RandomProtocol>(
     let options = CheckOptions {
         bug: case.has_bug.then(|| BUG.to_owned()),
         granularity: case.granularity,
-        engine: [Engine::Stateright, Engine::Compact][usize::from(case.salt % 4 == 0)],
+        engine: [Engine::Stateright, Engine::Compact][usize::from(case.salt.is_multiple_of(4))],
         threads: 1,
         ..CheckOptions::new(bounds)
     };
