@@ -67,16 +67,31 @@ pub fn library<L: Library>() -> Registration {
 /// tribunal::main_with([tribunal::actor!("abd", AbdActor, |_, peers| AbdActor { peers })])
 /// ```
 ///
+/// Two more arguments may follow, in this order: `first_value = '-'` for the value before the first
+/// write, and `assumes = [OrderedLinks, NoCrashes]` for each [`protocol::Assumption`].
+///
 /// To promise progress, implement [`protocol::actor::ActorSystem`] instead.
 #[macro_export]
 macro_rules! actor {
-    ($name:expr, $actor:ty, $new:expr $(,)?) => {{
+    (
+        $name:expr, $actor:ty, $new:expr
+        $(, first_value = $first:expr)?
+        $(, assumes = [$($assumption:expr),* $(,)?])?
+        $(,)?
+    ) => {{
         use $crate::protocol::actor as bridge;
 
         enum Named {}
         impl bridge::ActorSystem for Named {
             const NAME: &'static str = $name;
+            $(const FIRST_VALUE: char = $first;)?
             type Actor = $actor;
+
+            $(fn assumptions() -> Vec<$crate::protocol::Assumption> {
+                #[allow(unused_imports)]
+                use $crate::protocol::Assumption::*;
+                vec![$($assumption),*]
+            })?
 
             fn new(id: bridge::Id, peers: Vec<bridge::Id>) -> $actor {
                 let new: fn(bridge::Id, Vec<bridge::Id>) -> $actor = $new;
@@ -85,6 +100,60 @@ macro_rules! actor {
         }
         $crate::system::<bridge::ActorNode<Named>>()
     }};
+}
+
+/// Any actors of stateright, for [`main_with`]. Takes their name on the command line, their type, and a
+/// function from a number of nodes to your `ActorModel`, with its network and its properties.
+///
+/// ```ignore
+/// tribunal::main_with([tribunal::actors!("ring", RingActor, |nodes| ring_model(nodes))])
+/// ```
+///
+/// [`protocol::actor`] says what becomes of each part of the model.
+#[macro_export]
+macro_rules! actors {
+    ($name:expr, $actor:ty, $model:expr $(,)?) => {{
+        use $crate::protocol::actor as bridge;
+
+        enum Named {}
+        impl bridge::ModelledActors for Named {
+            const NAME: &'static str = $name;
+            type Actor = $actor;
+
+            fn models() -> &'static bridge::ActorModels<$actor> {
+                static MODELS: std::sync::OnceLock<bridge::ActorModels<$actor>> =
+                    std::sync::OnceLock::new();
+                MODELS.get_or_init(|| bridge::ActorModels::new($model))
+            }
+        }
+        $crate::system::<bridge::ModelledNode<Named>>()
+    }};
+}
+
+/// Any `stateright::Model`, for [`main_with`]. It gets `check` and a place in suites. Takes its
+/// name on the command line, and the model.
+///
+/// ```ignore
+/// tribunal::model!("counter", Counter::default())
+/// tribunal::model!("two-phase", |nodes| TwoPhase { managers: 0..nodes }, nodes = 3)
+/// tribunal::model!("pingers", pingers_model(), depth = 12)
+/// ```
+///
+/// With `nodes`, the second argument is a function from `--nodes` to the model, and the number is its
+/// default. `depth` is the most steps of a path, for a model without an end; `--set depth=N` changes it.
+#[macro_export]
+macro_rules! model {
+    (@register $name:expr, $build:expr, $nodes:expr, $depth:expr) => {{
+        enum Named {}
+        let system = || $crate::protocol::foreign_model($name, $nodes, $depth, $build);
+        $crate::Registration::of_model::<Named>($name, system)
+    }};
+    ($name:expr, $model:expr, nodes = $nodes:expr $(, depth = $depth:expr)? $(,)?) => {
+        $crate::model!(@register $name, $model, Some($nodes), 0 $(+ $depth)?)
+    };
+    ($name:expr, $model:expr $(, depth = $depth:expr)? $(,)?) => {
+        $crate::model!(@register $name, |_| $model, None, 0 $(+ $depth)?)
+    };
 }
 
 /// Runs the command line with the built-in systems.

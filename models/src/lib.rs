@@ -106,6 +106,7 @@
 //! | `explorer` | stepping through a model by hand | [`explorer`] |
 //!
 //! [`registry`] has all systems by name, and [`clusterless`] has models without a cluster.
+//! `observed.rs` judges properties in the states of a real run.
 //!
 //! Decisions that belong to a machine never belong here.
 
@@ -116,6 +117,8 @@ pub mod engine;
 mod erased;
 pub mod explorer;
 pub mod generator;
+#[doc(hidden)] // for `Protocol`
+pub mod observed;
 mod reductions;
 pub mod registry;
 mod results;
@@ -132,6 +135,8 @@ pub use steps::model;
 
 pub use bounds::{Bounds, Granularity, Limit, Reductions};
 pub use check::{CheckError, CheckOptions, check};
+#[doc(hidden)] // for the actors of stateright
+pub use checking::panics::catch_panic;
 pub use cluster::Cluster;
 pub use registry::System;
 pub use report::Report;

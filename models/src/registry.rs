@@ -13,7 +13,7 @@ use crate::checking::check::{
 use crate::checking::judge::BUILT_IN;
 use crate::checking::search::{OnProgress, SearchModel};
 use crate::definition::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use crate::definition::system::{ModelSystem, WorkloadOp};
+use crate::definition::system::{Clients, ModelSystem, WorkloadOp};
 use crate::erased::dyn_system::SystemSpec;
 use crate::explorer::{Exploration, explore_cluster};
 use crate::generator::Ingredients;
@@ -53,6 +53,11 @@ pub trait System: Send + Sync {
     fn lacks(&self, limit: Limit) -> Option<&'static str> {
         let _ = limit;
         None
+    }
+
+    /// All that its verdicts take for granted, each in a few words.
+    fn assumptions(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// Settings beyond the common bounds.
@@ -292,6 +297,10 @@ impl System for SystemSpec {
         self.lacks(limit)
     }
 
+    fn assumptions(&self) -> Vec<String> {
+        self.assumed()
+    }
+
     fn settings(&self) -> &'static [Setting] {
         (self.settings)()
     }
@@ -341,6 +350,7 @@ impl System for SystemSpec {
 
     fn use_workloads(&mut self, mut all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {
         let bounds = (self.default_bounds)();
+        all.retain(|_| self.clients != Clients::None);
         all.retain(|it| (self.build_for)(&bounds, None, &(it.draw)(0)).is_some());
         let all = &*all.leak();
         if !all.is_empty() {

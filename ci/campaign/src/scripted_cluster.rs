@@ -2,6 +2,9 @@
 //!
 //! Each process receives the events of its node in the order of the path. After each event, its state,
 //! its disk and its outputs must have the fingerprints that the model checker computed.
+//!
+//! On a path, a free choice is a step of its own. A process cannot pause in the middle of a handler, so
+//! it gets the cases together with the event that leads to them.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,7 +19,9 @@ use tribunal_machine::NodeId;
 use tribunal_machine::fingerprint::Fingerprint;
 use tribunal_plan::folder::node_folder;
 use tribunal_runtime::options::EXIT_PANIC;
-use tribunal_runtime::runtime::{ScriptedInput, ScriptedResult, SentOutput};
+use tribunal_runtime::runtime::{
+    ScriptedInput, ScriptedOrder, ScriptedReply, ScriptedResult, SentOutput,
+};
 use tribunal_runtime::{BULK, Bulk};
 use tribunal_search::registry::System;
 use tribunal_search::script::{Event, Script, Transition};
@@ -71,6 +76,8 @@ pub struct ScriptedCluster {
     pub taken: Vec<Option<Transition>>,
     /// The number of the current step.
     step: usize,
+    /// Whether the path has ended at a free choice, and a process has gone on with the first case.
+    is_ahead: bool,
 }
 
 impl ScriptedCluster {
@@ -85,25 +92,33 @@ impl ScriptedCluster {
             sent: Vec::new(),
             taken: Vec::new(),
             step: 0,
+            is_ahead: false,
         })
     }
 
     /// Starts all nodes with empty disks.
     pub fn restart(&mut self, script: &Script) -> anyhow::Result<()> {
         (self.processes, self.sent, self.taken, self.step) = Default::default();
+        self.is_ahead = false;
         let (model, bounds) = (self.model.to_owned(), script.bounds);
         self.config = serde_json::to_string(&ScriptedModel { model, bounds })?;
         let old = (1..=bounds.nodes).map(|node| node_folder(&self.folder, node));
         old.filter(|it| it.exists())
             .try_for_each(fs::remove_dir_all)?;
-        script.start.iter().try_for_each(|it| self.take_turn(it))
+
+        for (place, turn) in script.start.iter().enumerate() {
+            let later = script.start[place + 1..].iter();
+            self.take_turn(turn, later.chain(script.steps.iter().flatten()))?;
+        }
+        Ok(())
     }
 
     /// Takes the steps of the script that it has not taken yet.
     pub fn follow(&mut self, script: &Script) -> anyhow::Result<()> {
         for turn in &script.steps[self.taken.len()..] {
             self.step += 1;
-            let taken = turn.as_ref().map_or(Ok(()), |turn| self.take_turn(turn));
+            let later = script.steps[self.taken.len() + 1..].iter().flatten();
+            let taken = (turn.as_ref()).map_or(Ok(()), |turn| self.take_turn(turn, later));
             taken.with_context(|| format!("step {} differs on real processes", self.step))?;
             self.taken.push(turn.clone());
         }
@@ -113,26 +128,35 @@ impl ScriptedCluster {
     /// Follows a script, from the start unless it continues the steps so far.
     fn move_to_end(&mut self, script: &Script) -> anyhow::Result<()> {
         // A process cannot take a step back, and after an error its state is unknown.
-        if self.processes.is_empty() || !script.steps.starts_with(&self.taken) {
+        if self.processes.is_empty() || self.is_ahead || !script.steps.starts_with(&self.taken) {
             self.restart(script)?;
         }
         self.follow(script)
     }
 
-    /// Lets a node take its turn, and compares it with the path.
-    fn take_turn(&mut self, turn: &Transition) -> anyhow::Result<()> {
+    /// Lets a node take its turn, and compares it with the path. `later` is the rest of the path.
+    fn take_turn<'a>(
+        &mut self,
+        turn: &Transition,
+        later: impl Iterator<Item = &'a Transition>,
+    ) -> anyhow::Result<()> {
+        if turn.event.chosen_case().is_some() {
+            return Ok(());
+        }
+        let (turn, chosen) = &with_choices(turn, later);
         let Some(input) = self.prepare_input(turn)? else {
             return Ok(());
         };
-        let result = self.send(turn.node, &input);
+        let reply = self.send(input, chosen.clone());
 
         // The path has no state for a node that panics.
         if turn.state.is_none() {
-            return self.expect_panic(turn.node, result.is_ok());
+            return self.expect_panic(turn.node, reply.is_ok());
         }
 
-        let result = result?;
-        let difference = find_difference(turn, &result);
+        let ScriptedReply { result, is_ahead } = reply?;
+        self.is_ahead |= is_ahead;
+        let difference = find_difference(turn, &result).filter(|_| !is_ahead);
         self.add_sent(turn.node, result.left);
         match difference {
             Some(difference) => bail!("{} {difference} than on the path", turn.node),
@@ -156,7 +180,7 @@ impl ScriptedCluster {
             }
             Event::Start => self.start(node)?,
             Event::Crash { damaged, .. } => {
-                self.send(node, &input)?;
+                self.send(input.clone(), Vec::new())?;
                 // The process is killed where it stands.
                 drop(self.processes.remove(&node));
                 if *damaged {
@@ -249,13 +273,14 @@ impl ScriptedCluster {
         Ok(())
     }
 
-    fn send(&mut self, node: NodeId, input: &ScriptedInput) -> anyhow::Result<ScriptedResult> {
+    fn send(&mut self, input: ScriptedInput, chosen: Vec<u8>) -> anyhow::Result<ScriptedReply> {
+        let node = input.turn.node;
         let process = self.processes.get_mut(&node);
         let process = process.with_context(|| format!("{node} does not run"))?;
         let log = node_folder(&self.folder, node.0).join("log");
         let ended = || format!("{node} has ended; see {}", log.display());
 
-        let line = serde_json::to_string(input)? + "\n";
+        let line = serde_json::to_string(&ScriptedOrder { input, chosen })? + "\n";
         let written = process.inputs.write_all(line.as_bytes());
         written.with_context(ended)?;
 
@@ -287,6 +312,23 @@ impl ScriptedCluster {
         }
         kinds
     }
+}
+
+/// A turn together with the free choices that its node makes next, and their cases.
+fn with_choices<'a>(
+    turn: &Transition,
+    later: impl Iterator<Item = &'a Transition>,
+) -> (Transition, Vec<u8>) {
+    let (mut whole, mut chosen) = (turn.clone(), Vec::new());
+    for next in later.filter(|it| it.node == turn.node) {
+        let Some(case) = next.event.chosen_case() else {
+            break;
+        };
+        chosen.push(case);
+        (whole.state, whole.disk, whole.pending) = (next.state, next.disk, next.pending);
+        whole.left.extend(&next.left);
+    }
+    (whole, chosen)
 }
 
 /// The first way in which the result of a turn differs from the path.

@@ -127,12 +127,14 @@ fn simulate(
         written.map_err(|error| write_error(file, &error))?;
     }
     let repeat = args.command_for(&report);
-    let answer = show::to_json(&report, &repeat);
+    let answer = show::to_json(&*system, &report, &repeat);
     if !findings.claim_report() {
         return Ok(answer.verdict);
     }
     let picture = args.html.is_none();
-    output::emit(format, &answer, || show::to_text(&report, &repeat, picture))?;
+    output::emit(format, &answer, || {
+        show::to_text(&*system, &report, &repeat, picture)
+    })?;
     path_page::write_if_asked(args.html.as_deref(), &answer)?;
     Ok(answer.verdict)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tribunal_machine::Channel;
+use tribunal_machine::assumptions::Links;
 
 use super::check::{CheckOptions, CheckResult, ClusterCheck};
 use super::check_run::read_by_saved_search;
@@ -181,7 +181,7 @@ impl Attempts<'_> {
         // With a limit on the messages in flight, each copy takes room.
         let is_unlimited = bounds.get(Limit::Duplicates) == ANY && bounds.get(Limit::InFlight) == 0;
         match self.symmetry {
-            _ if is_unlimited && self.spec.channel == Channel::Unordered => HeldMessages::AsSet,
+            _ if is_unlimited && self.spec.assumptions.links == Links::Lossy => HeldMessages::AsSet,
             SymmetryUse::With(_) => HeldMessages::ByReceiver,
             _ => HeldMessages::AsSent,
         }

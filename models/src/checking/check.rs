@@ -42,6 +42,7 @@ use crate::results::growth;
 use crate::results::hints::{find_hint, with_general_hints};
 use crate::results::nondeterminism::FlawWatch;
 use crate::results::path::{ReplayPath, StatePath};
+use crate::results::path_faults::name_faults;
 use crate::results::report::{PathStep, PropertyReport, PropertyResult, Report, Verdict};
 use crate::results::script::Script;
 use crate::state::clients::SHORT_HISTORY_MAX;
@@ -174,7 +175,12 @@ impl<'a> ClusterCheck<'a> {
         if let (1.., Some(why)) = (bounds.get(Limit::Damages), spec.lacks(Limit::Damages)) {
             return Err(CheckError::Bounds(format!("{why}; leave out --damages")));
         }
-        if let Some(why) = (spec.refuses)(&bounds) {
+        for limit in [Limit::Crashes, Limit::Halts] {
+            if let (1.., Some(why)) = (bounds.get(limit), spec.lacks(limit)) {
+                return Err(CheckError::Bounds(format!("{why}; leave out --{limit}")));
+            }
+        }
+        if let Some(why) = spec.refusal(&bounds) {
             return Err(CheckError::Bounds(why));
         }
         let (settings, bugs) = ((spec.settings)(), (spec.bugs)());
@@ -459,7 +465,9 @@ impl<'a> ClusterCheck<'a> {
                 let first = path.len() + 1 - violation.walk.steps.len();
                 let correct = self.replay_without_bug(&violation.walk);
                 let hint = find_hint(&self.model, &violation.walk, first, correct.as_ref());
-                report.hint = with_general_hints(hint, self.spec, name);
+                let faults = name_faults(&self.model, self.spec, &violation.walk, first);
+                let faults = faults.filter(|_| self.run.bug.is_none());
+                report.hint = with_general_hints([hint, faults], self.spec, name);
                 report.set_violation(violation.broken.why.clone(), path, violation.is_shortest);
                 report.script = Some(self.script(&violation.walk));
             }

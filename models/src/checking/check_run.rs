@@ -10,7 +10,7 @@ use tribunal_machine::bugs::Bug;
 use crate::checking::check::{CheckError, CheckOptions, CheckResult, known_bug};
 use crate::checking::limits::{Limits, Stop, default_memory_limit, installed_memory, resident};
 use crate::checking::search::{
-    OnProgress, Order, SearchConfig, SearchEnd, SearchModel, SearchOutput, search,
+    OnProgress, Order, Phase, SearchConfig, SearchEnd, SearchModel, SearchOutput, search,
 };
 use crate::definition::bounds::Setting;
 use crate::engine::{Checkpoint, Engine, SpillConfig};
@@ -77,6 +77,7 @@ impl<'a> CheckRun<'a> {
             order: self.options.order,
             threads: self.options.threads.max(1),
             actions_max: None,
+            phase: Phase::Exploring,
             limits: self.limits(),
             depth_max: depth_max(&self.options.bounds),
             checkpoint: checkpoint.transpose()?,
@@ -148,6 +149,7 @@ impl<'a> CheckRun<'a> {
             order: Order::BreadthFirst,
             threads: 1,
             actions_max: Some(actions_max),
+            phase: Phase::Shortening,
             limits: Limits {
                 deadline: Some(mine.deadline.map_or(deadline, |mine| mine.min(deadline))),
                 memory: mine.memory.or(memory).min(memory.or(mine.memory)),

@@ -66,6 +66,11 @@ impl AnyModel {
     /// The events on the path to a state. Of a prefix, only the requests count, as in the bounds.
     #[inline]
     pub(crate) fn events_before(&self, state: &AnyCluster) -> EventCounts {
+        // In the middle of a step, a request may yet be refused.
+        if self.undecided_node(state).is_some() {
+            return EventCounts([0; Limit::ALL.len()]);
+        }
+
         let spent = |limit: Limit| self.settings.bounds.get(limit) - state.budget.left(limit);
         let mut counts = Limit::ALL.map(spent);
 

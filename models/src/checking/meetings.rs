@@ -104,6 +104,7 @@ fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
         ModelStep::Expire { .. } if before == outcome.node => return 0,
         ModelStep::Expire { timer, .. } => Some(content_hash(0, &timer)),
         ModelStep::Request { .. } => None,
+        ModelStep::Choose { case, .. } => Some(case.into()),
         // Faults and disk writes have their own prices.
         _ => return 0,
     };

@@ -14,7 +14,7 @@
 //!
 //! Deliveries, timer expiries, completed persists, client requests, session reports and clock
 //! ticks, with budgets of their own. There are no crashes, broken sessions, duplicates, losses,
-//! lost answers or operator requests.
+//! lost answers or operator requests. A path to a property of the end has no client requests either.
 //!
 //! # Why reductions stay sound
 //!
@@ -24,7 +24,8 @@
 //! - *loss*: an undelivered message represents a lost one, but a recovery path could still deliver
 //!   it. So each path starts with an empty bag. Of all states that differ only in lost messages,
 //!   this one has the fewest paths, because messages in a bag may simply stay there. Sessions lose
-//!   messages only by breaking, which is an action, so their lanes stay as they are.
+//!   messages only by breaking, which is an action, so their lanes stay as they are. So do the
+//!   messages of reliable links.
 //! - *no_ops*, *dead*: a delivery without an effect only removes a message from a bag, and nothing
 //!   waits for that.
 //! - *timers*: an expiry without an effect only spends budget, and recovery paths have their own.
@@ -48,6 +49,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
+use tribunal_machine::assumptions::Links;
 
 use self::calm::CalmSearch;
 use self::exhaustive::{PathStatus, RecoverySearch};
@@ -390,9 +392,9 @@ impl RecoveryCheck {
     }
 
     pub(crate) fn violation(&self, state: &AnyCluster) -> Violation {
-        let lost = match state.network.is_bag() {
-            true => "once all messages in flight are lost, ",
-            false => "",
+        let lost = match self.model.links {
+            Links::Lossy => "once all messages in flight are lost, ",
+            _ => "",
         };
         let goal = self.rules.goal;
         let why = match self.rules.exists {
@@ -407,7 +409,17 @@ impl RecoveryCheck {
             }
             false => format!("{lost}a path leads from here to {goal}"),
         };
-        Violation::new(self.property, why)
+        let at_rest = self.reason_at_rest(state);
+        let at_rest =
+            at_rest.map(|reason| format!("; when the cluster has come to rest, {reason}"));
+        Violation::new(self.property, why + &at_rest.unwrap_or_default())
+    }
+
+    /// What a property of the end finds wrong, once all messages from this state have arrived.
+    fn reason_at_rest(&self, state: &AnyCluster) -> Option<String> {
+        let end = self.rules.is_of_end.then(|| self.start_state(state))?;
+        let end = calm::at_rest(&self.model, end);
+        self.model.system.judge(self.index, &end, &[]).err()
     }
 
     fn start_state(&self, state: &AnyCluster) -> AnyCluster {
@@ -415,7 +427,9 @@ impl RecoveryCheck {
             true => state.clone(),
             false => self.model.intern_state(state),
         };
-        start.network.lose_all();
+        if self.model.links == Links::Lossy {
+            start.network.lose_all();
+        }
         if self.rules.repairs {
             start = self.restart_halted(start);
         }
@@ -446,6 +460,7 @@ impl RecoveryCheck {
         let mut actions = Vec::new();
         self.model.list_enabled(state, &mut actions);
         actions.retain(|action| is_recovery_step(action.kind()));
+        actions.retain(|action| !(self.rules.is_of_end && is_request(action)));
         actions.sort_by_key(|it| matches!(it.kind(), ActionKind::Expire | ActionKind::Tick));
         actions
     }
@@ -458,8 +473,12 @@ fn state_hash(state: &AnyCluster) -> u64 {
 fn is_recovery_step(kind: ActionKind) -> bool {
     use ActionKind::*;
     match kind {
-        Deliver | Expire | Persist | Invoke | Retry | Tell | Tick => true,
+        Deliver | Expire | Persist | Invoke | Retry | Tell | Tick | Step => true,
         Duplicate | Lose | Crash | Damage | LoseAnswer | Administer | Break | Halt => false,
-        Step | Stuck => false,
+        Stuck => false,
     }
+}
+
+fn is_request(action: &Action) -> bool {
+    matches!(action.kind(), ActionKind::Invoke | ActionKind::Retry)
 }

@@ -37,6 +37,8 @@ pub(crate) struct SearchConfig {
     pub(crate) threads: usize,
     /// The longest path of [`Order::BreadthFirst`]. Only sound with one thread.
     pub(crate) actions_max: Option<usize>,
+    /// What its progress is shown as.
+    pub(crate) phase: Phase,
     pub(crate) limits: Limits,
     /// A longer path means that the state space is infinite.
     pub(crate) depth_max: u64,
@@ -263,10 +265,7 @@ fn supervise<M: SearchModel>(
         let limit = monitor.check();
         let (counts, seconds) = (search.counts(), begin.elapsed().as_secs_f64());
         let flow = progress(Progress {
-            phase: match config.order {
-                Order::DepthFirst => Phase::Exploring,
-                Order::BreadthFirst => Phase::Shortening,
-            },
+            phase: config.phase,
             states_generated: counts.generated,
             states_unique: counts.unique,
             queue: counts.unique.saturating_sub(stats.judged_count()),

@@ -249,6 +249,32 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         None
     }
 
+    /// For a [`Check::Recoverable`] that is about the end: what must hold once faults and requests have
+    /// stopped. It replaces [`Recovery::to`], and simulations judge it too.
+    #[doc(hidden)] // for `Protocol`
+    fn end_check(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> Judgement> {
+        let _ = property;
+        None
+    }
+
+    /// The client of the operation with this index, among those that [`ModelSystem::adopt`] accepts.
+    #[doc(hidden)] // for `Protocol`
+    fn client_of(&self, operation: usize) -> usize {
+        operation
+    }
+
+    /// What the system promises to clients.
+    #[doc(hidden)] // for `Protocol`
+    const CLIENTS: Clients = Clients::Checked;
+
+    /// The way to rule out a fault that is on the path to a violation. Without any, reports do not
+    /// point to the faults.
+    #[doc(hidden)] // for `Protocol`
+    fn fault_remedy(fault: PathFault) -> Option<&'static str> {
+        let _ = fault;
+        None
+    }
+
     /// Whether the machine is known to do nothing at the end of a persist, in every state.
     #[doc(hidden)] // for `Protocol`
     fn ignores_persists(&self, node: NodeId, machine: &Self::Machine) -> bool {
@@ -505,6 +531,32 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     fn describe_operation(&self, operation: &Self::Operation) -> String {
         format!("{operation:?}")
     }
+}
+
+/// What a system promises to clients.
+#[doc(hidden)] // for `Protocol`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Clients {
+    /// Their responses fit an object.
+    Checked,
+    /// They get responses, which promise nothing.
+    Unchecked,
+    /// There are none.
+    None,
+}
+
+/// A fault on the path to a violation, which an assumption could rule out.
+#[doc(hidden)] // for `Protocol`
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PathFault {
+    /// A node crashes or stops.
+    Crash,
+    /// A message or a request arrives twice.
+    Duplicate,
+    /// A message is lost.
+    Loss,
+    /// A message overtakes another on the same link.
+    Overtaking,
 }
 
 /// Partial synchrony: from some time on, unknown to the nodes, messages arrive within a bound and

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use tribunal_machine::assumptions::Links;
 
 use super::StateHash;
 use super::fingerprint::HashDelta;
@@ -302,8 +303,8 @@ impl AnyModel {
             }
             can_cache &= !matches!(answer, Ok(PathVerdict::Open));
             verdict.is_valid = answer.is_ok_and(|answer| answer != PathVerdict::Violated);
-            // Recovery starts with full budgets and an empty bag, but keeps the sessions.
-            can_cache &= state.network.is_bag();
+            // Recovery starts with full budgets and an empty bag, but keeps what links must deliver.
+            can_cache &= self.links == Links::Lossy;
         }
 
         // A limit on states alone does not bound the memory: a node can take kilobytes, and

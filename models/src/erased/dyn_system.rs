@@ -9,15 +9,17 @@
 use std::any::Any;
 use std::sync::Arc;
 
+use tribunal_machine::assumptions::{Assumptions, Links};
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::{Channel, Clock, ClockUse, Machine, NodeId, Span};
+use tribunal_machine::{Clock, ClockUse, Machine, NodeId, Span};
 
 use crate::checking::judge::HistoryMode;
 use crate::definition::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
 use crate::definition::card::NodeCard;
 use crate::definition::features::Feature;
 use crate::definition::system::{
-    Growth, Judgement, ModelSystem, SeedParams, Synchrony, Violation, WorkloadOp,
+    Clients, Growth, Judgement, ModelSystem, PathFault, SeedParams, Synchrony, Violation,
+    WorkloadOp,
 };
 use crate::erased::opaque::AnyValue;
 use crate::erased::typed::TypedSystem;
@@ -36,7 +38,9 @@ pub(crate) struct SystemSpec {
     pub(crate) name: &'static str,
     pub(crate) about: &'static str,
     pub(crate) part_of: Option<&'static str>,
-    pub(crate) channel: Channel,
+    pub(crate) assumptions: Assumptions,
+    pub(crate) may_choose: bool,
+    pub(crate) clients: Clients,
     pub(crate) clock: ClockUse,
     pub(crate) has_bulk: bool,
     pub(crate) has_long_seeds: bool,
@@ -58,6 +62,7 @@ pub(crate) struct SystemSpec {
     pub(crate) needs: fn(&str) -> &'static [(Limit, u8)],
     pub(crate) exemption: fn(&str) -> Option<&'static str>,
     pub(crate) remedy: fn(&str) -> Option<&'static str>,
+    pub(crate) fault_remedy: fn(PathFault) -> Option<&'static str>,
     /// The name of its machine.
     pub(crate) machine: &'static str,
     pub(crate) usual_start: fn(&Bounds) -> Option<&'static str>,
@@ -83,7 +88,9 @@ impl SystemSpec {
             name: S::NAME,
             about: S::ABOUT,
             part_of: S::PART_OF,
-            channel: S::Machine::CHANNEL,
+            assumptions: Assumptions::of::<S::Machine>(),
+            may_choose: S::Machine::MAY_CHOOSE,
+            clients: S::CLIENTS,
             clock: S::Machine::CLOCK,
             has_bulk: S::Machine::HAS_BULK,
             has_long_seeds: S::HAS_LONG_SEEDS,
@@ -105,6 +112,7 @@ impl SystemSpec {
             needs: S::needs,
             exemption: S::exemption,
             remedy: S::remedy,
+            fault_remedy: S::fault_remedy,
             machine: S::Machine::NAME,
             usual_start: S::usual_start,
             prefixes: || {
@@ -180,10 +188,19 @@ impl SystemSpec {
     pub(crate) fn lacks(&self, limit: Limit) -> Option<&'static str> {
         let system = || (self.build)(&(self.default_bounds)().with(Limit::Operations, 1), None);
         use Limit::*;
-        let is_fifo = self.channel == Channel::Fifo;
+        let Assumptions {
+            links, has_crashes, ..
+        } = self.assumptions;
         let (lacks, why) = match limit {
-            Breaks => (!is_fifo, "it has no sessions that could break"),
-            Duplicates => (is_fifo, "its links never duplicate"),
+            Crashes | Halts | Damages if !has_crashes => (true, "it assumes that no node crashes"),
+            Operations | Reads | Retries if self.clients == Clients::None => {
+                (true, "it has no clients")
+            }
+            Breaks => (
+                links != Links::Sessions,
+                "it has no sessions that could break",
+            ),
+            Duplicates => (links != Links::Lossy, "its links never duplicate"),
             Ticks => (self.clock == ClockUse::Untimed, "it does not read clocks"),
             Damages => (!self.has_bulk, "its nodes have no data outside the journal"),
             Retries => {
@@ -197,6 +214,26 @@ impl SystemSpec {
             Elections | Timers | Operations | Reads | Crashes | Halts | InFlight => return None,
         };
         lacks.then_some(why)
+    }
+
+    /// The reason why the system cannot be searched or simulated within these bounds.
+    pub(crate) fn refusal(&self, bounds: &Bounds) -> Option<String> {
+        let size = (self.assumptions).refusal_of_size(self.name, bounds.nodes.into());
+        size.or_else(|| (self.refuses)(bounds))
+    }
+
+    /// All that a verdict takes for granted, each in a few words.
+    pub(crate) fn assumed(&self) -> Vec<String> {
+        let mut all = self.assumptions.in_words();
+        if let ClockUse::BoundedDrift { drift } = self.clock {
+            all.push(format!("the drift of clocks is at most {drift}"));
+        }
+        all.extend(match self.clients {
+            Clients::Checked => None,
+            Clients::Unchecked => Some("responses promise nothing".to_owned()),
+            Clients::None => Some("there are no clients".to_owned()),
+        });
+        all
     }
 
     /// Whether any of the system's own bounds allow this: a system without elections allows none.
@@ -339,6 +376,8 @@ pub(crate) enum AnyInput<'a> {
     Administer(u8),
     Link(NodeId, bool),
     Tick,
+    /// The case of the choice that the node waits for.
+    Choose(u8),
 }
 
 pub(crate) struct RawReaction {
@@ -460,7 +499,8 @@ pub(crate) trait DynJudge: Send + Sync {
 
     fn is_reached(&self, index: usize, state: &AnyCluster) -> bool;
 
-    /// Judges one node, a pair, or without `nodes` the whole cluster.
+    /// Judges one node, a pair, or without `nodes` the whole cluster. For a property of the end, the
+    /// result is what it would be if the cluster stayed in this state.
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement;
 
     /// The properties about steps that apply only in some states.
@@ -532,6 +572,15 @@ pub(crate) struct RecoveryRules {
     pub(crate) grant: fn(Bounds) -> Bounds,
     pub(crate) repairs: bool,
     pub(crate) exists: bool,
+    /// Whether it is a property of the end ([`crate::ModelSystem::end_check`]), so that clients send
+    /// nothing on its paths.
+    pub(crate) is_of_end: bool,
+}
+
+impl AnyProperty {
+    pub(crate) fn is_of_end(&self) -> bool {
+        matches!(self.check, CheckKind::Recoverable(rules) if rules.is_of_end)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -551,6 +600,8 @@ pub(crate) trait DynFormatter: Send + Sync {
     fn describe_operation(&self, operation: usize) -> String;
 
     fn describe_timer(&self, node: &AnyNode, timer: TimerName) -> String;
+
+    fn describe_case(&self, node: &AnyNode, case: u8) -> String;
 
     /// The message of a panic while the state is formatted, if there is one.
     fn format_panic(&self, state: &AnyCluster) -> Option<String>;

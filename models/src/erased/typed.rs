@@ -13,7 +13,7 @@ use tribunal_machine::{Clock, Machine, NodeId};
 
 use crate::definition::object::{CallOf, Object};
 use crate::definition::system::{
-    Administration, Check, ClientOp, Goal, ModelSystem, Property, WorkloadOp,
+    Administration, Check, ClientOp, Goal, Judgement, ModelSystem, Property, WorkloadOp,
 };
 use crate::erased::dyn_system::OnlyProperty;
 use crate::state::cluster::Cluster;
@@ -28,6 +28,8 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
     properties: Vec<Property<S>>,
     /// For each property, the states in which it applies, if not all.
     conditions: Vec<Option<Condition<S>>>,
+    /// For each property, what must hold in the end, if it is about that.
+    end_checks: Vec<Option<EndCheck<S>>>,
     /// The number of properties before the weaknesses, which come last.
     required_count: usize,
     goals: Vec<Goal<S>>,
@@ -38,6 +40,7 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
 }
 
 type Condition<S> = fn(&S, &Cluster<S>) -> bool;
+type EndCheck<S> = fn(&S, &Cluster<S>) -> Judgement;
 
 impl<S: ModelSystem> TypedSystem<S> {
     pub(crate) fn new(system: S, nodes: u8, bug: Option<&'static str>) -> Self {
@@ -53,6 +56,9 @@ impl<S: ModelSystem> TypedSystem<S> {
             conditions: (properties.iter())
                 .map(|property| system.condition(property.name))
                 .collect(),
+            end_checks: (properties.iter())
+                .map(|property| system.end_check(property.name))
+                .collect(),
             properties,
             required_count,
             goals: system.goals(),
@@ -63,17 +69,17 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// The system with these operations in place of its plan, each by a client of its own.
+    /// The system with these operations in place of its plan.
     pub(crate) fn with_workload(
         mut system: S,
         nodes: u8,
         bug: Option<&'static str>,
         drawn: &[WorkloadOp],
     ) -> Option<Self> {
-        let adopt = |(client, drawn): (usize, &WorkloadOp)| {
+        let adopt = |(index, drawn): (usize, &WorkloadOp)| {
             Some(ClientOp {
-                client,
-                operation: system.adopt(client, drawn)?,
+                client: system.client_of(index),
+                operation: system.adopt(index, drawn)?,
                 read: drawn.is_read,
                 follows: None,
             })

@@ -63,8 +63,10 @@ pub(crate) fn explore_cluster(
     let check = ClusterCheck::new(spec, &options, operations)?;
     let (prefix, bug, check) = (check.prefix_steps(), check.run.bug, check.model);
     let mut bounds = unlimited(options.bounds);
-    if !spec.has_bulk {
-        bounds = bounds.with(Limit::Damages, 0);
+    for limit in [Limit::Crashes, Limit::Halts, Limit::Damages] {
+        if spec.lacks(limit).is_some() {
+            bounds = bounds.with(limit, 0);
+        }
     }
     let settings = Settings {
         bounds,
@@ -124,7 +126,10 @@ impl ClusterState {
                 return actions;
             }
             model.list_enabled(state, &mut actions);
-            for index in (0..model.plan.len()).filter(|it| model.may_renew(state, *it)) {
+            let may_renew = |index: &usize| {
+                model.undecided_node(state).is_none() && model.may_renew(state, *index)
+            };
+            for index in (0..model.plan.len()).filter(may_renew) {
                 let ask = |node| model.action(state, ModelStep::request(index, node, false));
                 actions.extend(state.running().map(ask));
             }

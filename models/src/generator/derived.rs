@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tribunal_machine::Channel;
+use tribunal_machine::assumptions::Links;
 
 use super::ingredients::Base;
 use super::queue::FULL_SHARE;
@@ -36,7 +36,9 @@ pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
         bases.push(base(narrow(usual.nodes), FULL_SHARE));
     }
 
-    for &nodes in BTreeSet::from_iter((spec.draws)().nodes) {
+    let mut sizes = BTreeSet::from_iter((spec.draws)().nodes);
+    sizes.retain(|nodes| spec.assumptions.allows_size(usize::from(**nodes)));
+    for &nodes in sizes {
         if nodes < usual.nodes {
             bases.push(base(usual.with_nodes(nodes), SMALL_SHARE));
         } else if nodes > usual.nodes {
@@ -70,7 +72,7 @@ fn idle_cluster(spec: &SystemSpec) -> Bounds {
 }
 
 pub(super) fn can_lose(spec: &SystemSpec) -> bool {
-    spec.channel == Channel::Unordered && !has_synchrony(spec)
+    spec.assumptions.links == Links::Lossy && !has_synchrony(spec)
 }
 
 fn has_synchrony(spec: &SystemSpec) -> bool {

@@ -109,7 +109,7 @@ impl AnyModel {
             return self;
         }
 
-        let read = read | self.read_at_start();
+        let read = read | self.read | self.read_at_start();
         let mut settings = self.settings;
         let reductions = &mut settings.reductions;
         reductions.dead &= !read.overlaps(Parts::MESSAGES);

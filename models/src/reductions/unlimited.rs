@@ -25,6 +25,8 @@
 
 use std::fmt;
 
+use tribunal_machine::assumptions::Links;
+
 use crate::definition::bounds::{ANY, Bounds, Limit};
 use crate::reductions::shortcuts::Shortcut;
 use crate::results::path::ReplayPath;
@@ -103,7 +105,7 @@ impl AnyModel {
         let bounds = &self.settings.bounds;
         bounds.get(Limit::Duplicates) == ANY
             && bounds.get(Limit::InFlight) == 0
-            && self.start.network.is_bag()
+            && self.links == Links::Lossy
             && self.synchrony.is_none()
             && self.uses(Shortcut::Losses)
     }

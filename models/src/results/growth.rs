@@ -93,6 +93,13 @@ pub(crate) fn truncate(text: &str, most: usize) -> String {
 /// The fields of a struct in its `Debug` format. `None` for other texts.
 pub(crate) fn debug_fields(text: &str) -> Option<Vec<(&str, &str)>> {
     let (inner, _) = text.split_once('{')?.1.rsplit_once('}')?;
+    let named = (debug_items(inner).into_iter()).filter_map(|part| part.split_once(": "));
+    let trimmed = named.map(|(name, value)| (name.trim(), value.trim()));
+    Some(trimmed.collect())
+}
+
+/// Splits a text in the `Debug` format at its outermost commas.
+pub(crate) fn debug_items(inner: &str) -> Vec<&str> {
     let (mut parts, mut depth, mut from) = (Vec::new(), 0_i32, 0);
     let (mut is_quoted, mut is_escaped) = (false, false);
     for (at, letter) in inner.char_indices() {
@@ -111,9 +118,7 @@ pub(crate) fn debug_fields(text: &str) -> Option<Vec<(&str, &str)>> {
         }
     }
     parts.push(&inner[from..]);
-    let named = parts.into_iter().filter_map(|part| part.split_once(": "));
-    let trimmed = named.map(|(name, value)| (name.trim(), value.trim()));
-    Some(trimmed.collect())
+    parts
 }
 
 #[cfg(test)]

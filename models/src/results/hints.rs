@@ -27,13 +27,13 @@ pub(crate) fn find_hint(
 
 /// Adds what is known of a violation without its path, each on a further line.
 pub(crate) fn with_general_hints(
-    of_path: Option<String>,
+    of_path: impl IntoIterator<Item = Option<String>>,
     spec: &SystemSpec,
     property: &str,
 ) -> Option<String> {
     let remedy = (spec.remedy)(property).map(str::to_owned);
-    let all = [of_path, first_change(spec.machine), remedy];
-    let lines = Vec::from_iter(all.into_iter().flatten());
+    let general = [first_change(spec.machine), remedy];
+    let lines = Vec::from_iter(of_path.into_iter().chain(general).flatten());
     Some(lines.join("\n")).filter(|text| !text.is_empty())
 }
 

@@ -16,6 +16,7 @@ pub(crate) mod growth;
 pub(crate) mod hints;
 pub(crate) mod nondeterminism;
 pub(crate) mod path;
+pub(crate) mod path_faults;
 pub(crate) mod profiles;
 pub mod report;
 pub mod script;

@@ -11,7 +11,7 @@ use tribunal_machine::{Machine, NodeId};
 use crate::checking::check::{CheckError, CheckResult};
 use crate::checking::handlers::Version;
 use crate::results::growth::truncate;
-use crate::state::node::{Host, Node, NodeEffects, Stimulus};
+use crate::state::node::{Cause, Host, Node, NodeEffects, Stimulus};
 
 /// The first reactions of a thread are all repeated, later ones only sometimes.
 const REPEAT_FIRST: u64 = 1_000;
@@ -67,11 +67,11 @@ pub(crate) fn is_repeat_due() -> bool {
 pub(crate) fn repeat_reaction<M: Machine>(
     version: Version,
     (id, node): (NodeId, &Node<M>),
-    stimulus: &Stimulus<M>,
+    cause: &Cause<M>,
     host: Host<'_, M>,
     (became, first): (&Node<M>, &NodeEffects<M>),
 ) {
-    let second = node.react(stimulus, host);
+    let second = node.react_to(cause.clone(), host);
     let two_ways = match () {
         () if first.left != second.left => contrast("sent", &first.left, &second.left),
         () if first.timers != second.timers => {
@@ -80,9 +80,10 @@ pub(crate) fn repeat_reaction<M: Machine>(
         () if *became != second.node => contrast("became", became, &second.node),
         () => return,
     };
-    let cause = match stimulus {
-        Stimulus::Input(input) => format!("{input:?}"),
-        other => format!("{other:?}"),
+    let cause = match cause {
+        Cause::Stimulus(Stimulus::Input(input)) => format!("{input:?}"),
+        Cause::Stimulus(other) => format!("{other:?}"),
+        Cause::Choice(_) => "the same case of a choice".to_owned(),
     };
     report_flaw(version, || {
         format!(

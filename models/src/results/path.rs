@@ -91,8 +91,15 @@ impl AnyModel {
         let text_if = |is_so: bool, text: &'static str| if is_so { text } else { "" };
         use ModelStep::*;
         let text = match action.step {
+            Deliver { slot, to, .. } if state.network.at(slot).is_repeated_request => {
+                let request = system.describe_message(state.network.at(slot));
+                format!("a client's request arrives at {to} again: {request}")
+            }
             Deliver { slot, copy, .. } => {
                 message(slot) + text_if(copy, ", and a copy stays in flight")
+            }
+            Lose { slot } if action.step.loses_rest(state) => {
+                message(slot) + " is lost, with all later messages of this link"
             }
             Lose { slot } => message(slot) + " is lost",
             Expire { node, timer, .. } => {
@@ -136,7 +143,11 @@ impl AnyModel {
                 format!("{node}: its clock shows {}", state.clock(node).0 + 1)
             }
             Halt { node } => format!("{node} stops for good"),
-            Stuck if state.network.is_bag() && !state.network.is_empty() => {
+            Choose { node, case } => {
+                let case = system.describe_case(state.node(node), case);
+                format!("{node} chooses {case}")
+            }
+            Stuck if self.has_losable_messages(state) => {
                 "all messages in flight are lost, and nothing more can happen".to_owned()
             }
             Stuck => "nothing more can happen".to_owned(),
@@ -199,6 +210,7 @@ impl AnyModel {
     ) -> Option<String> {
         let text = match output {
             AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => return None,
+            AnyOutput::Send(envelope) if envelope.is_repeated_request => return None,
             AnyOutput::Send(envelope) => {
                 let message = self.system.describe_message(envelope);
                 format!("{} sends {}: {message}", envelope.from, envelope.to)

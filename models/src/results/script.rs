@@ -3,6 +3,7 @@
 //! See [`tribunal_machine::transition`] for its parts.
 
 use serde::{Deserialize, Serialize};
+use tribunal_machine::assumptions::Links;
 pub use tribunal_machine::transition::{Event, Transition};
 
 use crate::definition::bounds::Bounds;
@@ -25,7 +26,7 @@ pub struct Script {
 
 impl AnyModel {
     pub(crate) fn script(&self, walk: &StatePath) -> Script {
-        let has_sessions = !self.start.network.is_bag();
+        let has_sessions = self.links == Links::Sessions;
         let steps = walk.steps.iter();
         let steps = steps.map(|(state, action)| self.transition(state, action));
         Script {

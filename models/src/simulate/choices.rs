@@ -3,6 +3,8 @@
 //! A simulation does not compute all actions of a state to draw one. Budgets are refilled before
 //! every step, since the drawn conditions already bound a run.
 
+use tribunal_machine::assumptions::Links;
+
 use crate::definition::bounds::Limit;
 use crate::results::path::StatePath;
 use crate::state::clients::Stage;
@@ -31,9 +33,16 @@ impl AnyModel {
 
     fn is_enabled(&self, state: &AnyCluster, step: ModelStep) -> bool {
         use ModelStep::*;
+        let undecided = self.undecided_node(state);
         match step {
+            Choose { node, case } => {
+                undecided == Some(node) && case < state.node(node).choice.cases
+            }
+            _ if undecided.is_some() => false,
             _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
-            Deliver { copy: true, .. } | Lose { .. } => state.network.is_bag(),
+            Deliver { copy: true, .. } => self.links == Links::Lossy,
+            Deliver { slot, .. } => !state.network.at(slot).is_repeated_request,
+            Lose { slot } => self.may_lose(state, state.network.at(slot)),
             Expire { node, timer, .. } => {
                 state.node(node).timer_index(timer).is_some() && self.may_expire(state, node, timer)
             }
@@ -51,11 +60,11 @@ impl AnyModel {
             }
             Break { a, b } => {
                 let both_run = !state.is_halted(a) && !state.is_halted(b);
-                both_run && state.network.can_break(a, b)
+                self.links == Links::Sessions && both_run && state.network.can_break(a, b)
             }
             Administer { limit, .. } => self.settings.bounds.get(limit) > 0,
             Tick { node } => self.may_tick(state, node),
-            Deliver { .. } | Halt { .. } => true,
+            Halt { .. } => true,
             Stuck => false,
         }
     }

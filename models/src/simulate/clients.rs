@@ -21,7 +21,7 @@ pub(super) enum ClientLoad {
     Drawn,
     /// Any operation that is requested and answered in this phase, reserved ones first.
     One { asked: BTreeSet<usize>, at: Micros },
-    /// None, until the core has left nothing behind.
+    /// None, until the cluster has come to its aim.
     Settling(Settling),
     /// None, until these nodes owe no answer.
     Awaiting(Vec<NodeId>),
@@ -30,9 +30,19 @@ pub(super) enum ClientLoad {
 }
 
 pub(super) struct Settling {
-    core: Vec<NodeId>,
+    aim: SettlingAim,
     is_settled: bool,
     dependencies: Dependencies,
+}
+
+/// What a cluster without requests must come to.
+pub(super) enum SettlingAim {
+    /// These nodes leave nothing behind.
+    NothingLeft(Vec<NodeId>),
+    /// The property of the end with this index holds.
+    End(usize),
+    /// Nothing: time only passes.
+    None,
 }
 
 /// The operations that are not reserved for later, by what clients can do with them.
@@ -45,10 +55,11 @@ pub(super) struct Requestable {
 }
 
 impl SimPhase {
-    /// Stops the clients, and begins to wait until these nodes have left nothing behind.
-    pub(super) fn begin_settling(&mut self, core: Vec<NodeId>) {
+    /// Stops the clients, and begins to wait until the cluster has come to an aim.
+    pub(super) fn begin_settling(&mut self, aim: SettlingAim) {
+        self.make_choices();
         self.load = ClientLoad::Settling(Settling {
-            core,
+            aim,
             is_settled: false,
             dependencies: Dependencies::default(),
         });
@@ -60,7 +71,11 @@ impl SimPhase {
             self.requestable = None;
         }
         if let ClientLoad::Settling(settling) = &mut self.load {
-            let judge = || self.world.left_behind(&settling.core).is_ok();
+            let judge = || match &settling.aim {
+                SettlingAim::NothingLeft(core) => self.world.left_behind(core).is_ok(),
+                SettlingAim::End(index) => self.world.model.system.is_to(*index, &self.world.state),
+                SettlingAim::None => false,
+            };
             if let Some(is_settled) = settling.dependencies.repeat(changed, judge) {
                 settling.is_settled = is_settled;
             }

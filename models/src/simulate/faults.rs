@@ -6,6 +6,8 @@
 //!
 //! A node can crash between two messages of one step. Its connections break either at once or when it
 //! restarts.
+//!
+//! With reliable links, a partition only holds messages back, and so does a node that is down.
 
 use std::collections::BTreeSet;
 
@@ -96,9 +98,15 @@ impl SimPhase {
         let Some(node) = event.node() else {
             return Some(event);
         };
+        let is_resent = self.world.has_reliable_links() && event.link().is_some();
         match self.faults.outage(node) {
             Some(NodeOutage::Paused(waiting)) => {
                 waiting.push(event);
+                return None;
+            }
+            Some(NodeOutage::Down { .. }) if is_resent => {
+                let later = self.now + self.conditions.election;
+                self.events.push(later, event);
                 return None;
             }
             Some(NodeOutage::Down { .. } | NodeOutage::Gone) => {
@@ -179,7 +187,8 @@ impl SimPhase {
 
     /// Sometimes crashes a node between the messages of one step, as a host sends them singly.
     pub(super) fn crash_amid_sends(&mut self, node: NodeId, effects: &StepEffects) {
-        let may = self.conditions.faults.contains(&Fault::Kill) && !self.world.is_lossless();
+        let loses_none = self.world.is_lossless() || self.world.has_reliable_links();
+        let may = self.conditions.faults.contains(&Fault::Kill) && !loses_none;
         let count = effects.sent().count() as u64;
         if !may || count < 2 || !self.rng.chance(self.conditions.amid_sends) {
             return;
@@ -301,7 +310,8 @@ impl SimPhase {
             }
         }
         self.faults.had_effect = false;
-        let holds = self.rng.chance(500) || self.world.is_lossless();
+        let holds =
+            self.rng.chance(500) || self.world.is_lossless() || self.world.has_reliable_links();
         self.faults.held = holds.then(Vec::new);
         let lasts = self.conditions.fault_lasts;
         let until = self.now + self.rng.between(lasts / 4, lasts);

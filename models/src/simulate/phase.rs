@@ -135,8 +135,10 @@ impl SimPhase {
         }
 
         // Where time waits for messages, a second copy that never arrived would stop all clocks.
+        // Reliable links deliver every copy too.
         let network = &self.world.state.network;
-        let in_flight: Vec<SharedEnvelope> = if self.world.is_lossless() && network.is_bag() {
+        let must_all_arrive = self.world.is_lossless() || self.world.has_reliable_links();
+        let in_flight: Vec<SharedEnvelope> = if must_all_arrive && network.is_bag() {
             network.bag().to_vec()
         } else {
             network.handles().cloned().collect()
@@ -169,6 +171,7 @@ impl SimPhase {
         stopped: &dyn Fn() -> bool,
     ) -> bool {
         let began = self.now;
+        self.make_choices();
         while self.world.broken.is_none() && self.counts.steps < steps && !self.is_done() {
             if self.counts.steps.is_multiple_of(64) {
                 if stopped() {
@@ -259,7 +262,9 @@ impl SimPhase {
         if self.world.broken.is_some() {
             return true;
         }
-        self.note_changes(taken.changed);
+        if self.world.model.undecided_node(&self.world.state).is_none() {
+            self.note_changes(taken.changed);
+        }
         if let Some(messages) = &mut self.record.messages {
             messages.note_sent(&self.world.model, self.now, &self.world.effects);
         }
@@ -272,7 +277,17 @@ impl SimPhase {
         self.plan_consequences(taken.step, &effects);
         let is_noticed = !effects.is_no_op();
         self.world.effects = effects;
+        self.make_choices();
         is_noticed
+    }
+
+    /// Lets each undecided node take a random case. Taking one case leads here again.
+    pub(super) fn make_choices(&mut self) {
+        if let Some(node) = self.world.model.undecided_node(&self.world.state) {
+            let last = self.world.state.node(node).choice.cases - 1;
+            let case = self.rng.between(0, last.into()) as u8;
+            self.take_step(ModelStep::Choose { node, case });
+        }
     }
 
     fn count_step(&mut self, taken: TakenStep) {
@@ -365,10 +380,19 @@ impl SimPhase {
     }
 
     fn plan_message(&mut self, envelope: &SharedEnvelope) {
-        let at = self.now + self.delay();
+        let mut at = self.now + self.delay();
+        if envelope.is_repeated_request {
+            if !self.rng.chance(self.conditions.copied) {
+                return;
+            }
+            at += self.rng.between(0, self.conditions.election);
+        }
+
         let (from, to) = (envelope.from, envelope.to);
+        let is_certain = self.world.has_reliable_links() || envelope.is_repeated_request;
         let event = match self.world.is_bag() {
             false => SimEvent::Lane { from, to },
+            true if is_certain => SimEvent::Arrive(envelope.clone()),
             true if self.rng.chance(self.conditions.lost) => SimEvent::Lose(envelope.clone()),
             true => SimEvent::Arrive(envelope.clone()),
         };
@@ -391,19 +415,33 @@ impl SimPhase {
     }
 
     fn arrive(&mut self, envelope: SharedEnvelope) {
-        if !self.rng.chance(self.conditions.copied) {
-            self.take(ReplayStep::Deliver(envelope, false));
+        if envelope.is_repeated_request {
+            self.take(ReplayStep::Deliver(envelope, true));
             return;
+        }
+        if self.world.has_reliable_links() || !self.rng.chance(self.conditions.copied) {
+            return self.arrive_once(envelope);
         }
         self.take(ReplayStep::Deliver(envelope.clone(), true));
         let later = self.now + self.delay() + self.rng.between(0, self.conditions.election);
         self.events.push(later, SimEvent::Arrive(envelope));
     }
 
+    /// Reliable links lose a message only after a crash, which may have come while it was in flight.
+    fn arrive_once(&mut self, envelope: SharedEnvelope) {
+        let may_lose =
+            self.world.has_reliable_links() && self.world.state.has_faulty_end(&envelope);
+        if may_lose && self.rng.chance(self.conditions.lost) {
+            self.take(ReplayStep::Lose(envelope));
+        } else {
+            self.take(ReplayStep::Deliver(envelope, false));
+        }
+    }
+
     fn arrive_in_order(&mut self, from: NodeId, to: NodeId) {
         let network = &self.world.state.network;
         match network.head(from, to).map(|(_, head)| head.clone()) {
-            Some(head) => _ = self.take(ReplayStep::Deliver(head, false)),
+            Some(head) => self.arrive_once(head),
             None if network.has_queued(from, to) => {
                 // The receiver does not know of the session yet.
                 self.plan_delayed(SimEvent::Lane { from, to });

@@ -77,6 +77,7 @@ impl SimPhase {
     }
 
     pub(super) fn repeat(&mut self, operation: usize, node: NodeId) {
+        self.make_choices();
         if self.world.broken.is_some() {
             return;
         }

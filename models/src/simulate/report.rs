@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::checking::judge;
 use crate::checking::limits::Stop;
 use crate::definition::system::{
-    IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
+    Clients, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
 };
-use crate::erased::dyn_system::CheckKind;
+use crate::erased::dyn_system::{CheckKind, SystemSpec};
 use crate::results::hints::with_general_hints;
 use crate::results::report::{PropertyReport, Verdict};
 
@@ -117,12 +117,12 @@ impl Report {
     ) -> Self {
         let SimSetup { spec, bug, .. } = *setup;
         let found = finding.as_ref();
-        let verdict = verdict(options, &totals, found.is_some());
+        let verdict = verdict(spec, options, &totals, found.is_some());
         let system = (spec.build)(&(spec.default_bounds)(), bug);
         let own = system.properties().into_iter();
         let always = own
             .filter(|property| !property.is_optional)
-            .filter(|property| !matches!(property.check, CheckKind::Recoverable(_)))
+            .filter(|it| it.is_of_end() || !matches!(it.check, CheckKind::Recoverable(_)))
             .map(|property| (property.name, property.about))
             .chain(BUILT_IN)
             .filter(|(name, _)| bug.is_none() || *name != judge::DEAD_MESSAGES)
@@ -135,7 +135,7 @@ impl Report {
                 if let Some(found) = found.filter(|found| found.broken.property == name) {
                     report.set_violation(found.broken.why.clone(), found.path.clone(), false);
                     report.script = Some(found.script.clone());
-                    report.hint = with_general_hints(None, spec, name);
+                    report.hint = with_general_hints([found.faults.clone()], spec, name);
                 }
                 report
             });
@@ -187,8 +187,14 @@ impl Report {
     }
 }
 
-fn verdict(options: &SimulateOptions, totals: &SeedTotals, found: bool) -> Verdict {
+fn verdict(
+    spec: &SystemSpec,
+    options: &SimulateOptions,
+    totals: &SeedTotals,
+    found: bool,
+) -> Verdict {
     let covered = format!("{} of {} seeds ran", totals.seeds, options.seeds.count());
+    let has_clients = spec.clients != Clients::None;
     match totals.ended {
         _ if found => Verdict::Invalid,
         Some(Stop::Time) => {
@@ -196,7 +202,10 @@ fn verdict(options: &SimulateOptions, totals: &SeedTotals, found: bool) -> Verdi
             Verdict::Unknown(format!("stopped by the time limit of {limit:?}; {covered}"))
         }
         Some(_) => Verdict::Unknown(format!("interrupted; {covered}")),
-        None if totals.counts.operations[0] == 0 => {
+        None if !has_clients && totals.counts.steps == 0 => {
+            Verdict::Unknown("nothing happened in any seed".to_owned())
+        }
+        None if has_clients && totals.counts.operations[0] == 0 => {
             Verdict::Unknown("no operation was answered in any seed".to_owned())
         }
         None => totals.unjudged.map_or(Verdict::Valid, |seed| {

@@ -8,8 +8,9 @@
 //! A later restart or election often frees what was stuck. So copies of the cluster also go through
 //! the liveness phase in the middle of the safety phase.
 
+use tribunal_machine::NodeId;
+use tribunal_machine::assumptions::Links;
 use tribunal_machine::quorum::majority;
-use tribunal_machine::{Channel, NodeId};
 
 use crate::checking::check::{CheckResult, NODES_MAX, known_bug};
 use crate::definition::system::Violation;
@@ -280,7 +281,8 @@ impl SeedRunner<'_> {
 /// The faults that the system has.
 pub(crate) fn system_faults(spec: &SystemSpec) -> Vec<Fault> {
     let may = |fault: &Fault| match fault {
-        Fault::Break => spec.channel == Channel::Fifo,
+        Fault::Kill | Fault::Halt | Fault::Damage if !spec.assumptions.has_crashes => false,
+        Fault::Break => spec.assumptions.links == Links::Sessions,
         Fault::Halt => (spec.draws)().halts,
         Fault::Damage => spec.has_bulk,
         Fault::Kill | Fault::Pause | Fault::Partition => true,

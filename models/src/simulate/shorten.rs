@@ -13,6 +13,7 @@ use crate::checking::judge::NO_PANIC;
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::{AnyProperty, CheckKind};
 use crate::results::path::minimize;
+use crate::results::path_faults::name_faults;
 use crate::results::report::PathStep;
 use crate::results::script::Script;
 use crate::state::shared::content_hash;
@@ -29,6 +30,8 @@ pub(super) struct SeedFinding {
     pub(super) broken: Violation,
     pub(super) path: Vec<PathStep>,
     pub(super) script: Script,
+    /// The faults on the path, if an assumption could rule them out.
+    pub(super) faults: Option<String>,
 }
 
 /// The most actions for all paths of a simulation, which take a few seconds, and for one attempt at
@@ -111,7 +114,7 @@ pub(super) fn shorten_outcome(
         path
     });
     let best = paths.into_iter().min_by_key(Vec::len)?;
-    shrinker.into_finding(&best, failing)
+    shrinker.into_finding(setup, &best, failing)
 }
 
 /// Returns the part of a candidate that was used, if it still breaks the property.
@@ -269,13 +272,20 @@ impl PathShrinker<'_> {
         stall.is_some_and(|stall| stall.violation.property == self.property)
     }
 
-    fn into_finding(mut self, choices: &[SimChoice], failing: FailingSeed) -> Option<SeedFinding> {
+    fn into_finding(
+        mut self,
+        setup: &SimSetup<'_>,
+        choices: &[SimChoice],
+        failing: FailingSeed,
+    ) -> Option<SeedFinding> {
         self.replay(choices);
         let world = self.world;
         let walk = world.model.path_of(choices)?;
         let mut path = world.model.path_steps(&walk, 1, false);
         let script = world.model.script(&walk);
+        let faults = name_faults(&world.model, setup.spec, &walk, 1);
         let finding = |broken, path| SeedFinding {
+            faults: faults.filter(|_| setup.bug.is_none()),
             failing,
             broken,
             path,

@@ -16,6 +16,7 @@
 use std::collections::BTreeSet;
 
 use crate::definition::bounds::{Bounds, Limit, Setting};
+use crate::definition::system::Clients;
 use crate::definition::system::WorkloadOp;
 use crate::erased::dyn_system::SystemSpec;
 use tribunal_histories::named_enum;
@@ -153,6 +154,23 @@ impl SwarmSpace {
 
 impl SwarmConfig {
     pub(super) fn draw(setup: &SimSetup<'_>, seed: u64) -> Self {
+        SwarmConfig::draw_any(setup, seed).within_assumptions(setup.spec)
+    }
+
+    /// Leaves out what the system has ruled out, so that a report does not list it.
+    fn within_assumptions(mut self, spec: &SystemSpec) -> Self {
+        if spec.clients == Clients::None {
+            self.bounds = self.bounds.with(Limit::Operations, 0).with(Limit::Reads, 0);
+        }
+        if spec.assumptions.links.are_reliable() {
+            self.copied = 0;
+            // The messages of a node that has crashed can still be lost.
+            self.lost *= u64::from(spec.assumptions.has_crashes);
+        }
+        self
+    }
+
+    fn draw_any(setup: &SimSetup<'_>, seed: u64) -> Self {
         let usual = SwarmConfig::draw_usual(setup, seed);
         let rng = &mut SimRng::new(seed, RngStream::Length);
         if setup.spec.has_long_seeds && seed.is_multiple_of(LONG_EVERY) {
@@ -258,7 +276,7 @@ impl SwarmConfig {
     pub(super) fn with_nodes(&self, setup: &SimSetup<'_>, nodes: u8) -> Option<Self> {
         let bounds = self.bounds.with_nodes(nodes);
         let is_drawn = (setup.spec.draws)().nodes.contains(&nodes);
-        let is_possible = is_drawn && (setup.spec.refuses)(&bounds).is_none();
+        let is_possible = is_drawn && setup.spec.refusal(&bounds).is_none();
         is_possible.then(|| SwarmConfig {
             bounds,
             ..self.clone()
@@ -428,7 +446,7 @@ const DRAWS_MAX: usize = 100;
 fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
     let (spec, values) = (setup.spec, &setup.space.listed);
     let draws = (spec.draws)();
-    let fits = |bounds: &Bounds| (spec.refuses)(bounds).is_none();
+    let fits = |bounds: &Bounds| spec.refusal(bounds).is_none();
     let mut drawn = (0..DRAWS_MAX).map(|_| {
         let nodes = Bounds::of(rng.one_of(draws.nodes));
         let values = values.iter().map(|(name, all)| (*name, rng.one_of(all)));
@@ -456,7 +474,7 @@ fn vary_settings(setup: &SimSetup<'_>, usual: Bounds, rng: &mut SimRng) -> Bound
     let is_varied = rng.chance(500);
     for (_, (name, values)) in pairs.filter(|(listed, all)| is_varied && listed != all) {
         let varied = bounds.with_setting((spec.settings)(), name, rng.one_of(values));
-        bounds = (spec.refuses)(&varied).map_or(varied, |_| bounds);
+        bounds = spec.refusal(&varied).map_or(varied, |_| bounds);
     }
     bounds
 }
@@ -503,7 +521,7 @@ fn fixed_bounds(setup: &SimSetup<'_>) -> impl Iterator<Item = Bounds> {
 }
 
 pub(super) fn check_settings(setup: &SimSetup<'_>) -> Result<(), String> {
-    let refusals = fixed_bounds(setup).map(|bounds| (setup.spec.refuses)(&bounds));
+    let refusals = fixed_bounds(setup).map(|bounds| setup.spec.refusal(&bounds));
     // Any refusal will do, since all sizes are refused.
     let refused = refusals.collect::<Option<Vec<_>>>();
     refused.and_then(|mut all| all.pop()).map_or(Ok(()), Err)

@@ -178,6 +178,11 @@ impl SimCluster {
         self.model.synchrony.is_some()
     }
 
+    /// Whether the host resends, so that only a crash loses messages.
+    pub(super) fn has_reliable_links(&self) -> bool {
+        self.model.links.are_reliable()
+    }
+
     pub(super) fn left_behind(&self, core: &[NodeId]) -> Judgement {
         self.model.system.left_behind(&self.state, core)
     }
@@ -215,10 +220,12 @@ impl SimCluster {
             ReplayStep::Deliver(envelope, _) => Some(envelope),
             ReplayStep::Lose(_) | ReplayStep::Step(_) => None,
         };
+        // No property has seen what the first part of an undecided step has changed.
+        let is_choice = matches!(step, ModelStep::Choose { .. });
         let mut taken = TakenStep {
             step,
             answer_lost: false,
-            changed: Parts::BEYOND_CORE,
+            changed: Parts::BEYOND_CORE | Parts::ALL.only_if(is_choice),
         };
         let mut is_futile = false;
         self.broken = or_panic(|| {
@@ -366,7 +373,8 @@ impl SimCluster {
     }
 
     fn update_network(&mut self, step: ModelStep) {
-        step.apply_to(&mut self.state.network);
+        let loses_rest = step.loses_rest(&self.state);
+        step.apply_to(&mut self.state.network, self.model.links, loses_rest);
         for envelope in self.effects.sent() {
             if !self.state.is_halted(envelope.to) {
                 self.state.network.send(envelope.clone());

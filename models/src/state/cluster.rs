@@ -11,6 +11,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use tribunal_machine::assumptions::Assumptions;
 use tribunal_machine::{Clock, Machine, NodeId};
 
 use crate::definition::bounds::{Bounds, Budget, Limit};
@@ -136,6 +137,17 @@ impl AnyCluster {
 
     pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut AnyNode {
         self.nodes[usize::from(node.0) - 1].make_mut()
+    }
+
+    /// The first node that waits for a free choice. While there is one, nothing else happens.
+    pub(crate) fn undecided_node(&self) -> Option<NodeId> {
+        self.nodes().find(|id| self.node(*id).choice.cases > 0)
+    }
+
+    /// Whether reliable links may lose this message: its sender or its receiver has ever crashed.
+    pub(crate) fn has_faulty_end(&self, envelope: &AnyEnvelope) -> bool {
+        let is_faulty = |node: &NodeId| self.node(*node).has_crashed || self.is_halted(*node);
+        [envelope.from, envelope.to].iter().any(is_faulty)
     }
 
     /// Whether a node may learn the state of a session. Sessions with a stopped peer never come up.
@@ -265,10 +277,13 @@ impl<S: ModelSystem> Cluster<S> {
         self.operations()[operation].stage.result()
     }
 
-    /// Every message in flight.
+    /// Every message in flight. Where links may duplicate messages, equal ones come once.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
         record_read(Parts::MESSAGES | Parts::COUNTS);
-        self.network.messages().map(AnyEnvelope::typed)
+        let counts_copies = Assumptions::of::<S::Machine>().links.are_reliable();
+        let copies = self.network.further_copies().filter(move |_| counts_copies);
+        let all = self.network.handles().chain(copies);
+        all.map(|envelope| envelope.typed())
     }
 }
 

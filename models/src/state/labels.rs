@@ -23,6 +23,28 @@ pub struct NodeLabel {
     pub(crate) clock: Clock,
     pub(crate) outstanding: u8,
     pub(crate) held: usize,
+    pub(crate) choice: ChoiceLabel,
+    /// Whether it has ever crashed. Only noted with reliable links.
+    pub(crate) has_crashed: bool,
+}
+
+/// The free choice that a node waits for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ChoiceLabel {
+    /// The number of cases; 0 if the node is decided.
+    pub(crate) cases: u8,
+    /// The number of choices that the same call has made before.
+    earlier: u8,
+}
+
+impl ChoiceLabel {
+    fn of<M: Machine>(node: &Node<M>) -> Self {
+        let label = node.open_choice().map(|choice| ChoiceLabel {
+            cases: choice.cases.len() as u8,
+            earlier: choice.earlier.len() as u8,
+        });
+        label.unwrap_or_default()
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +75,10 @@ impl NodeLabel {
         let before = (self.clock, self.outstanding, self.held);
         let now = (node.clock(), steppable(node.outstanding()), node.held());
         (self.clock, self.outstanding, self.held) = now;
-        has_other_timers || now != before
+
+        let rare_before = (self.choice, self.has_crashed);
+        (self.choice, self.has_crashed) = (ChoiceLabel::of(node), node.has_crashed());
+        has_other_timers || now != before || (self.choice, self.has_crashed) != rare_before
     }
 }
 
@@ -87,6 +112,8 @@ impl AnyNode {
             clock: node.clock(),
             outstanding: steppable(node.outstanding()),
             held: node.held(),
+            choice: ChoiceLabel::of(&node),
+            has_crashed: node.has_crashed(),
         };
         Labelled::new(label, node)
     }
@@ -109,6 +136,8 @@ pub struct EnvelopeLabel {
     /// The sender's clock, or zero if no timing assumption needs it.
     pub(crate) sent: Clock,
     pub(crate) kind: u64,
+    /// [`Machine::is_repeated_request`].
+    pub(crate) is_repeated_request: bool,
     compare: fn(&AnyValue, &AnyValue) -> Ordering,
 }
 
@@ -125,6 +154,7 @@ impl AnyEnvelope {
             to: envelope.to,
             sent: envelope.sent,
             kind,
+            is_repeated_request: M::is_repeated_request(&envelope.message),
             compare: compare_messages::<M>,
         };
         Labelled::new(label, envelope)

@@ -19,13 +19,18 @@
 //! until it learns that it is over, and messages sent after the break are lost. A crash breaks all
 //! sessions of a node, and the restarted node knows nothing of them. A new session rises once both
 //! ends know that the old one is over.
+//!
+//! Reliable links ([`tribunal_machine::Assumption`]) are a bag too, and ordered ones are lanes that
+//! are always up. The model never duplicates their messages, and it loses one only by an explicit
+//! step, after its sender or its receiver has crashed.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
 use smallvec::{SmallVec, smallvec};
-use tribunal_machine::{Channel, Clock, Machine, NodeId};
+use tribunal_machine::assumptions::Links;
+use tribunal_machine::{Clock, Machine, NodeId};
 
 use crate::state::labels::AnyEnvelope;
 use crate::state::shared::Shared;
@@ -120,10 +125,10 @@ pub enum LaneState {
 }
 
 impl Network {
-    pub(crate) fn new(nodes: u8, channel: Channel) -> Self {
-        match channel {
-            Channel::Unordered => Network::Bag(EnvelopeBag::new()),
-            Channel::Fifo => {
+    pub(crate) fn new(nodes: u8, links: Links) -> Self {
+        match links {
+            Links::Lossy | Links::Reliable => Network::Bag(EnvelopeBag::new()),
+            Links::Sessions | Links::Ordered => {
                 let lane = Lane {
                     state: LaneState::Up,
                     queue: SmallVec::new(),
@@ -160,6 +165,12 @@ impl Network {
         let bag = self.distinct().map(|(_, envelope)| envelope);
         let queued = self.lanes().iter().flat_map(|lane| &lane.queue);
         bag.chain(queued)
+    }
+
+    /// The messages of a bag that equal the one before, which [`Network::handles`] leaves out.
+    pub(crate) fn further_copies(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
+        let pairs = self.bag().windows(2);
+        pairs.filter(|pair| pair[0] == pair[1]).map(|pair| &pair[1])
     }
 
     fn lanes(&self) -> &[Lane] {
@@ -344,12 +355,33 @@ impl Network {
         };
     }
 
+    pub(crate) fn clear_lane(&mut self, slot: u16) {
+        if let Network::Lanes { lanes, .. } = self {
+            lanes[usize::from(slot)].queue.clear();
+        }
+    }
+
     pub(crate) fn remove_if(&mut self, dead: impl Fn(&Shared<AnyEnvelope>) -> bool) {
         if let Network::Bag(bag) = self
             && bag.iter().any(&dead)
         {
             bag.retain(|envelope| !dead(envelope));
         }
+    }
+
+    /// Removes all messages to a node.
+    pub(crate) fn lose_all_to(&mut self, node: NodeId) {
+        self.remove_if(|envelope| envelope.to == node);
+        if let Network::Lanes { nodes, .. } = *self {
+            for peer in (1..=nodes).map(NodeId) {
+                self.lane_mut(peer, node).queue.clear();
+            }
+        }
+    }
+
+    /// Leaves it to a later step to tell a node that its first session with a peer is up.
+    pub(crate) fn put_off_report(&mut self, node: NodeId, peer: NodeId) {
+        self.lane_mut(peer, node).state = LaneState::Rising;
     }
 
     /// Empties a bag. Sessions only lose messages by breaking.
@@ -465,6 +497,7 @@ impl<M: Machine> fmt::Debug for Envelope<M> {
 
 #[cfg(test)]
 mod tests {
+    use tribunal_machine::assumptions::Assumptions;
     use tribunal_machine::examples::coordinator::{Message, TwoPhase};
     use tribunal_machine::examples::lock::{self, Lock};
 
@@ -494,7 +527,7 @@ mod tests {
 
     #[test]
     fn a_broken_session_delivers_a_prefix_and_then_tells_both_ends() {
-        let mut network = Network::new(2, TwoPhase::CHANNEL);
+        let mut network = Network::new(2, Assumptions::of::<TwoPhase>().links);
         send(&mut network, A, B);
         send(&mut network, A, B);
         network.cut(A, B);
@@ -511,7 +544,7 @@ mod tests {
 
     #[test]
     fn nothing_is_sent_on_a_session_before_the_sender_is_told_of_it() {
-        let mut network = Network::new(2, TwoPhase::CHANNEL);
+        let mut network = Network::new(2, Assumptions::of::<TwoPhase>().links);
         network.crash(A);
         assert_eq!(
             tellable(&network),
@@ -536,7 +569,7 @@ mod tests {
     #[test]
     fn a_bag_counts_copies_and_does_not_know_who_came_first() {
         let filled = |times: &[u64]| {
-            let mut network = Network::new(2, Lock::CHANNEL);
+            let mut network = Network::new(2, Assumptions::of::<Lock>().links);
             for time in times {
                 network.send(envelope::<Lock>(A, B, lock::Message::Ask(*time)));
             }

@@ -43,13 +43,22 @@
 //! A crash and the following recovery are one stimulus: a node that is down looks like one that
 //! receives nothing.
 //!
+//! # Free choices
+//!
+//! A call of the machine that comes to an open choice is undone, and the node is *undecided*. Its
+//! only next step takes one of the cases, and makes the call again. No other node moves meanwhile,
+//! and no property sees such a state. So the choice is part of one step, and each case a branch.
+//!
 //! # Encoding
 //!
 //! Each message and record is encoded and decoded again, as on a server. So is the durable state at
 //! a crash, because a server may recover from a checkpoint.
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
+use tribunal_machine::assumptions::Assumptions;
+use tribunal_machine::choices::{Choices, OpenChoice};
 use tribunal_machine::{
     Clock, Context, Gate, Input, Machine, NodeId, Outcome, Output, Outputs, RequestId, Span,
 };
@@ -65,7 +74,7 @@ use tribunal_machine::sorted::Set;
 const OUTPUTS_MAX: usize = 10_000;
 
 /// A machine and the state that its host keeps for it.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Node<M: Machine> {
     machine: M,
     durable: Shared<M::Durable>,
@@ -74,6 +83,41 @@ pub struct Node<M: Machine> {
     held: Vec<GatedOutput<M>>,
     timers: Set<M::Timer>,
     clock: Clock,
+    undecided: Option<Box<UndecidedCall<M>>>,
+    /// Whether it has ever crashed. Only noted with reliable links, which then promise it nothing.
+    has_crashed: bool,
+}
+
+/// The size of a state is that of its hash, and counts against budgets. So the parts that most
+/// systems lack take no room.
+impl<M: Machine> Hash for Node<M> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.machine.hash(hasher);
+        self.durable.hash(hasher);
+        self.outstanding.hash(hasher);
+        self.held.hash(hasher);
+        self.timers.hash(hasher);
+        self.clock.hash(hasher);
+        if self.undecided.is_some() || self.has_crashed {
+            (&self.undecided, self.has_crashed).hash(hasher);
+        }
+    }
+}
+
+/// A call of the machine that waits for a free choice.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct UndecidedCall<M: Machine> {
+    /// `None` for a start. The node's machine is then the one that the first cases give.
+    input: Option<Input<M>>,
+    choice: OpenChoice,
+}
+
+/// An event at a node, including those that [`Stimulus`] has no variant for.
+#[derive(Clone, Debug)]
+pub(crate) enum Cause<M: Machine> {
+    Stimulus(Stimulus<M>),
+    /// An undecided node takes this case of its choice.
+    Choice(u8),
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -210,12 +254,44 @@ impl<M: Machine> Node<M> {
         host: Host<'_, M>,
         effects: &mut NodeEffects<M>,
     ) -> Self {
-        Self::recovered(M::Durable::default().into(), clock, host, effects)
+        let durable = M::Durable::default().into();
+        Self::recovered(durable, clock, Vec::new(), host, effects)
+    }
+
+    /// A node that only properties look at. One that is not shown holds an output that means nothing.
+    pub(crate) fn observed(machine: M, durable: M::Durable, is_shown: bool) -> Self {
+        let waiting = (!is_shown).then(|| GatedOutput {
+            behind: 1,
+            departure: Departure::Answer {
+                id: RequestId(0),
+                outcome: Outcome::Unknown(String::new()),
+            },
+        });
+        Node {
+            machine,
+            durable: durable.into(),
+            outstanding: Vec::new(),
+            held: Vec::from_iter(waiting),
+            timers: Set::default(),
+            clock: Clock(0),
+            undecided: None,
+            has_crashed: false,
+        }
     }
 
     /// The machine, unless outputs are still waiting.
     pub fn shown(&self) -> Option<&M> {
-        self.held.is_empty().then_some(&self.machine)
+        let is_starting = (self.undecided.as_ref()).is_some_and(|call| call.input.is_none());
+        (self.held.is_empty() && !is_starting).then_some(&self.machine)
+    }
+
+    /// The choice that the node waits for.
+    pub(crate) fn open_choice(&self) -> Option<&OpenChoice> {
+        self.undecided.as_ref().map(|call| &call.choice)
+    }
+
+    pub(crate) fn has_crashed(&self) -> bool {
+        self.has_crashed
     }
 
     /// The machine, even if outputs are still waiting. Use it to print or to try something, never
@@ -283,18 +359,28 @@ impl<M: Machine> Node<M> {
 
     /// Reacts to an event.
     pub fn react(&self, stimulus: &Stimulus<M>, host: Host<'_, M>) -> Reaction<M> {
+        self.react_to(Cause::Stimulus(stimulus.clone()), host)
+    }
+
+    pub(crate) fn react_to(&self, cause: Cause<M>, host: Host<'_, M>) -> Reaction<M> {
         let (mut node, mut effects) = (self.clone(), NodeEffects::none());
-        node.react_in_place(stimulus.clone(), host, &mut effects);
+        node.react_in_place(cause, Some(&self.machine), host, &mut effects);
         effects.into_reaction(node)
     }
 
-    /// Reacts to an event, and adds to `effects`, which must be empty.
+    /// Reacts to an event, and adds to `effects`, which must be empty. `copy` is a copy of the
+    /// machine, if the caller has one anyway.
     pub(crate) fn react_in_place(
         &mut self,
-        stimulus: Stimulus<M>,
+        cause: Cause<M>,
+        copy: Option<&M>,
         host: Host<'_, M>,
         effects: &mut NodeEffects<M>,
     ) {
+        let stimulus = match cause {
+            Cause::Stimulus(stimulus) => stimulus,
+            Cause::Choice(case) => return self.decide(case, copy, host, effects),
+        };
         match stimulus {
             Stimulus::Input(input) => {
                 match &input {
@@ -303,12 +389,37 @@ impl<M: Machine> Node<M> {
                     Input::Link { peer, .. } => self.forget_held(*peer),
                     _ => {}
                 }
-                NodeStepper::new(self, host, effects).step(input);
+                NodeStepper::new(self, copy, host, effects).step(input, Vec::new());
             }
-            Stimulus::Complete(count) => NodeStepper::new(self, host, effects).complete(count),
+            Stimulus::Complete(count) => {
+                NodeStepper::new(self, copy, host, effects).complete(count);
+            }
             Stimulus::Crash(kept) => self.crash(kept, false, host, effects),
             Stimulus::Damage(kept) => self.crash(kept, true, host, effects),
             Stimulus::Tick => self.clock.0 += 1,
+        }
+    }
+
+    /// Makes the undecided call again, with one more answer.
+    fn decide(
+        &mut self,
+        case: u8,
+        copy: Option<&M>,
+        host: Host<'_, M>,
+        effects: &mut NodeEffects<M>,
+    ) {
+        let call = self.undecided.take().expect("an undecided node");
+        let mut given = call.choice.earlier;
+        given.push(case);
+
+        match call.input {
+            Some(input) => NodeStepper::new(self, copy, host, effects).step(input, given),
+            None => {
+                *self = Node {
+                    has_crashed: self.has_crashed,
+                    ..Self::recovered(self.durable.clone(), self.clock, given, host, effects)
+                };
+            }
         }
     }
 
@@ -332,21 +443,22 @@ impl<M: Machine> Node<M> {
         effects.wrote = kept > 0 || damages || decoded.is_some();
         let durable = decoded.map_or(durable, Shared::from);
         effects.passed.append(&mut passed);
-        *self = Self::recovered(durable, self.clock, host, effects);
+        *self = Self::recovered(durable, self.clock, Vec::new(), host, effects);
+        self.has_crashed = Assumptions::of::<M>().links.are_reliable();
     }
 
+    /// `given` are the cases of the first choices.
     fn recovered(
         durable: Shared<M::Durable>,
         clock: Clock,
+        given: Vec<u8>,
         host: Host<'_, M>,
         effects: &mut NodeEffects<M>,
     ) -> Self {
         let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
         let config = host.config;
-        let machine = M::recover(Context { config, clock }, &durable, &mut outputs);
-        if let Some(changes) = &mut effects.changes {
-            changes.push((None, machine.clone()));
-        }
+        let recover = || M::recover(Context { config, clock }, &durable, &mut outputs);
+        let (machine, open) = with_choices::<M, _>(given, recover);
 
         let mut node = Node {
             machine,
@@ -355,10 +467,34 @@ impl<M: Machine> Node<M> {
             held: Vec::new(),
             timers: Set::default(),
             clock,
+            undecided: None,
+            has_crashed: false,
         };
-        NodeStepper::new(&mut node, host, effects).handle_outputs(outputs.take());
+        if let Some(choice) = open {
+            let input = None;
+            node.undecided = Some(Box::new(UndecidedCall { input, choice }));
+            return node;
+        }
+
+        if let Some(changes) = &mut effects.changes {
+            changes.push((None, node.machine.clone()));
+        }
+        NodeStepper::new(&mut node, None, host, effects).handle_outputs(outputs.take());
         node
     }
+}
+
+/// Calls a machine with answers to its first choices. Also returns the first choice without one.
+#[inline]
+fn with_choices<M: Machine, T>(
+    given: Vec<u8>,
+    call: impl FnOnce() -> T,
+) -> (T, Option<OpenChoice>) {
+    if !M::MAY_CHOOSE {
+        return (call(), None);
+    }
+    let mut choices = Choices::given(given);
+    (choices.during(call), choices.into_open())
 }
 
 /// Applies persists, and adds the states between them to `passed`.
@@ -380,14 +516,22 @@ fn apply_persists<M: Machine>(
 
 struct NodeStepper<'a, M: Machine> {
     node: &'a mut Node<M>,
+    /// A copy of the machine, until its first call.
+    copy: Option<&'a M>,
     host: Host<'a, M>,
     effects: &'a mut NodeEffects<M>,
 }
 
 impl<'a, M: Machine> NodeStepper<'a, M> {
-    fn new(node: &'a mut Node<M>, host: Host<'a, M>, effects: &'a mut NodeEffects<M>) -> Self {
+    fn new(
+        node: &'a mut Node<M>,
+        copy: Option<&'a M>,
+        host: Host<'a, M>,
+        effects: &'a mut NodeEffects<M>,
+    ) -> Self {
         NodeStepper {
             node,
+            copy,
             host,
             effects,
         }
@@ -398,15 +542,28 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         Context { config, clock }
     }
 
-    fn step(&mut self, input: Input<M>) {
-        let before = (self.effects.changes.is_some()).then(|| self.node.machine.clone());
-        let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
-        self.node.machine.step(self.context(), input, &mut outputs);
+    /// `given` are the cases of the first choices.
+    fn step(&mut self, input: Input<M>, given: Vec<u8>) {
+        // An open choice undoes the call, and rules about steps compare the machine with its copy.
+        let needs_copy = M::MAY_CHOOSE || self.effects.changes.is_some();
+        let lent = self.copy.take();
+        let own = (needs_copy && lent.is_none()).then(|| self.node.machine.clone());
+        let before = lent.or(own.as_ref());
+        let kept_input = M::MAY_CHOOSE.then(|| input.clone());
+
+        let (context, mut outputs) = (self.context(), Outputs::limited_to(OUTPUTS_MAX));
+        let step = || self.node.machine.step(context, input, &mut outputs);
+        if let (((), Some(choice)), Some(before)) = (with_choices::<M, _>(given, step), before) {
+            let input = kept_input;
+            self.node.machine = before.clone();
+            self.node.undecided = Some(Box::new(UndecidedCall { input, choice }));
+            return;
+        }
 
         if let Some(changes) = &mut self.effects.changes
-            && before.as_ref() != Some(&self.node.machine)
+            && before != Some(&self.node.machine)
         {
-            changes.push((before, self.node.machine.clone()));
+            changes.push((before.cloned(), self.node.machine.clone()));
         }
         self.handle_outputs(outputs.take());
     }
@@ -420,7 +577,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         if at_once {
             self.complete(1);
         }
-        while is_atomic && !self.node.outstanding.is_empty() {
+        while is_atomic && !self.node.outstanding.is_empty() && self.node.undecided.is_none() {
             self.complete(1);
         }
     }
@@ -482,7 +639,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         let free = free.count();
         let leaving = self.node.held.drain(..free);
         self.effects.left.extend(leaving.map(|held| held.departure));
-        self.step(Input::Persisted(count));
+        self.step(Input::Persisted(count), Vec::new());
     }
 
     /// Conditions 1 to 4 of the module's documentation.
@@ -510,8 +667,9 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
     fn only_forgets(&self) -> bool {
         let mut stepped = self.node.machine.clone();
         let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
-        stepped.step(self.context(), Input::Persisted(1), &mut outputs);
-        if !outputs.is_empty() {
+        let step = || stepped.step(self.context(), Input::Persisted(1), &mut outputs);
+        let ((), open) = with_choices::<M, _>(Vec::new(), step);
+        if open.is_some() || !outputs.is_empty() {
             return false;
         }
 
@@ -535,6 +693,9 @@ impl<M: Machine> fmt::Debug for Node<M> {
         shown.field("timers", &self.timers);
         if self.clock.0 > 0 {
             shown.field("clock", &self.clock.0);
+        }
+        if let Some(choice) = self.open_choice() {
+            shown.field("chooses", &choice.cases);
         }
         shown.finish()
     }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use tribunal_machine::NodeId;
+use tribunal_machine::assumptions::Links;
 
 use crate::definition::bounds::Limit;
 use crate::erased::dyn_system::{AnyInput, AnyOutput};
@@ -66,6 +67,8 @@ pub(crate) enum ModelStep {
     Halt { node: NodeId },
     /// Nothing can happen any more, although something should.
     Stuck,
+    /// An undecided node takes a case of its free choice.
+    Choose { node: NodeId, case: u8 },
 }
 
 /// An action in terms that also identify it in other states.
@@ -107,6 +110,7 @@ impl ModelStep {
             | Self::Request { node, .. }
             | Self::Administer { node, .. }
             | Self::Tell { node, .. }
+            | Self::Choose { node, .. }
             | Self::Tick { node }
             | Self::Halt { node } => Some(*node),
             Self::Lose { .. } | Self::Break { .. } | Self::Stuck => None,
@@ -139,6 +143,7 @@ impl ModelStep {
             Self::Administer { place, .. } => AnyInput::Administer(place),
             Self::Tell { peer, up, .. } => AnyInput::Link(peer, up),
             Self::Tick { .. } => AnyInput::Tick,
+            Self::Choose { case, .. } => AnyInput::Choose(case),
             Self::Deliver { .. }
             | Self::Lose { .. }
             | Self::Break { .. }
@@ -165,6 +170,7 @@ impl ModelStep {
             Self::Tick { .. } => ActionKind::Tick,
             Self::Halt { .. } => ActionKind::Halt,
             Self::Stuck => ActionKind::Stuck,
+            Self::Choose { .. } => ActionKind::Step,
         }
     }
 
@@ -184,18 +190,29 @@ impl ModelStep {
         (is_late || !outputs.is_empty()) && outputs.iter().all(is_futile)
     }
 
+    /// Whether it loses all later messages of a link too. Only a restart leaves a gap in an ordered link.
+    pub(crate) fn loses_rest(&self, state: &AnyCluster) -> bool {
+        let Self::Lose { slot } = *self else {
+            return false;
+        };
+        let envelope = state.network.at(slot);
+        let has_restarted = |node: &NodeId| state.node(*node).has_crashed;
+        !state.network.is_bag() && ![envelope.from, envelope.to].iter().any(has_restarted)
+    }
+
     /// Takes messages from the network, or changes its sessions. What a node sends is left out.
-    pub(crate) fn apply_to(&self, network: &mut Network) {
+    /// `loses_rest` is the result of [`ModelStep::loses_rest`].
+    pub(crate) fn apply_to(&self, network: &mut Network, links: Links, loses_rest: bool) {
+        let has_sessions = links == Links::Sessions;
         match *self {
+            Self::Lose { slot } if loses_rest => network.clear_lane(slot),
             Self::Deliver { copy: true, .. } => {}
             Self::Deliver { slot, .. } | Self::Lose { slot } => network.take(slot),
-            Self::Crash { node, .. } => network.crash(node),
+            Self::Crash { node, .. } if has_sessions => network.crash(node),
             Self::Tell { node, peer, up } => network.notify(node, peer, up),
             Self::Break { a, b } => network.cut(a, b),
-            Self::Halt { node } => {
-                network.crash(node);
-                network.remove_if(|envelope| envelope.to == node);
-            }
+            Self::Halt { node } if has_sessions => network.crash(node),
+            Self::Halt { node } => network.lose_all_to(node),
             _ => {}
         }
     }
@@ -215,6 +232,7 @@ impl ModelStep {
             | Self::Lose { .. }
             | Self::Persist { .. }
             | Self::Tell { .. }
+            | Self::Choose { .. }
             | Self::Stuck => None,
         }
     }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use tribunal_machine::{Channel, NodeId};
+use tribunal_machine::NodeId;
+use tribunal_machine::assumptions::Links;
 
 use crate::definition::bounds::Budget;
 use crate::erased::dyn_system::{AnyInput, AnyOutput, DynSystem};
@@ -15,10 +16,11 @@ impl AnyCluster {
     pub(crate) fn boot(
         system: &dyn DynSystem,
         settings: &Settings,
-        channel: Channel,
+        links: Links,
         salt: u64,
     ) -> Self {
-        let mut network = Network::new(settings.bounds.nodes, channel);
+        let has_sessions = links == Links::Sessions;
+        let mut network = Network::new(settings.bounds.nodes, links);
         let (mut nodes, mut outputs, mut sent) = (Vec::new(), Vec::new(), Vec::new());
 
         // As on a server, a message is lost if its sender knows of no session yet.
@@ -26,7 +28,7 @@ impl AnyCluster {
         let mut add_outputs = |new: Vec<AnyOutput>, sessions: &BTreeSet<(NodeId, NodeId)>| {
             for envelope in new.iter().filter_map(AnyOutput::envelope) {
                 let (from, to) = (envelope.from, envelope.to);
-                if channel == Channel::Unordered || from == to || sessions.contains(&(from, to)) {
+                if !has_sessions || from == to || sessions.contains(&(from, to)) {
                     sent.push(envelope.clone());
                 }
             }
@@ -39,7 +41,13 @@ impl AnyCluster {
             add_outputs(raw.outputs, &sessions);
         }
         let index = |id: NodeId| usize::from(id.0) - 1;
-        for (id, peer) in network.pairs() {
+        for (id, peer) in network.pairs().filter(|_| has_sessions) {
+            // An undecided node takes no other input.
+            if nodes[index(id)].choice.cases > 0 {
+                network.put_off_report(id, peer);
+                continue;
+            }
+
             let link_up = AnyInput::Link(peer, true);
             let raw = system.react((id, &nodes[index(id)]), link_up, settings);
             if let Some(node) = raw.node {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use tribunal_machine::assumptions::Links;
 use tribunal_machine::{ClockUse, NodeId};
 
 use crate::definition::bounds::Limit;
@@ -57,6 +58,13 @@ impl<'a> ActionSink<'a> {
 
 impl AnyModel {
     pub(crate) fn list_enabled(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
+        // A choice belongs to the step that came to it, so no bound can stop it.
+        if let Some(node) = self.undecided_node(state) {
+            let cases = 0..state.node(node).choice.cases;
+            actions.extend(cases.map(|case| self.action(state, ModelStep::Choose { node, case })));
+            return;
+        }
+
         let mut offers = ActionSink::new(actions);
         self.offer_deliveries(state, &mut offers);
         self.offer_local(state, &mut offers);
@@ -98,7 +106,10 @@ impl AnyModel {
     pub(crate) fn can_cache_actions(&self, state: &AnyCluster) -> bool {
         let is_bounded = self.settings.bounds.get(Limit::InFlight) > 0;
         let has_free_messages = state.network.is_bag() && self.synchrony.is_none() && !is_bounded;
-        has_free_messages && self.uses(Shortcut::Losses) && !self.are_nodes_alike(state)
+        has_free_messages
+            && self.uses(Shortcut::Losses)
+            && !self.are_nodes_alike(state)
+            && self.undecided_node(state).is_none()
     }
 
     fn offer_local(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
@@ -157,13 +168,21 @@ impl AnyModel {
     }
 
     fn offer_deliveries(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
-        let bag = state.network.is_bag();
+        let is_lossy = self.links == Links::Lossy;
         // If time waits for a message, it does not equal a lost one.
-        let may_stay = bag && self.synchrony.is_none();
+        let may_stay = is_lossy && self.synchrony.is_none();
         let skips_ignored = self.uses(Shortcut::IgnoredMessages);
         for (slot, envelope) in state.network.deliverable() {
             let to = envelope.to;
             let deliver = |copy| self.action(state, ModelStep::Deliver { slot, to, copy });
+            if envelope.is_repeated_request {
+                let copy = deliver(true);
+                if !copy.is_no_op() && self.may_spend(state, Limit::Duplicates) {
+                    self.offer(state, copy, offers);
+                }
+                continue;
+            }
+
             let action = deliver(false);
             let idle = action.is_no_op();
             offers.prospects.by_itself |= !may_stay;
@@ -182,7 +201,7 @@ impl AnyModel {
                 continue;
             }
             self.offer(state, action, offers);
-            if bag && !(idle && skips_ignored) && self.may_spend(state, Limit::Duplicates) {
+            if is_lossy && !(idle && skips_ignored) && self.may_spend(state, Limit::Duplicates) {
                 self.offer(state, deliver(true), offers);
             }
         }
@@ -312,7 +331,7 @@ impl AnyModel {
     }
 
     fn offer_sessions(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
-        if state.network.is_bag() {
+        if self.links != Links::Sessions {
             return;
         }
         for (node, peer, up) in state.network.link_events() {
@@ -351,6 +370,10 @@ impl AnyModel {
         let ClockUse::BoundedDrift { drift } = self.clock else {
             return false;
         };
+        if self.undecided_node(state).is_some() {
+            return false;
+        }
+
         let drift = self.settings.bounds.drift.unwrap_or(drift);
         // Different clocks at the start do not count as drift.
         let run = |node| state.clock(node).0 - self.system.clock_at_start(node).0;
@@ -423,9 +446,20 @@ impl AnyModel {
         if lossless || self.uses(Shortcut::Losses) && !offers.full {
             return;
         }
-        let losses = state.network.distinct();
-        let losses = losses.map(|(slot, _)| Action::new(ModelStep::Lose { slot }));
-        offers.actions.extend(losses);
+        for (slot, envelope) in state.network.deliverable() {
+            if self.may_lose(state, envelope) {
+                offers.actions.push(Action::new(ModelStep::Lose { slot }));
+            }
+        }
+    }
+
+    /// Whether the loss of this message is a step. Sessions lose messages only by breaking.
+    pub(crate) fn may_lose(&self, state: &AnyCluster, envelope: &AnyEnvelope) -> bool {
+        match self.links {
+            Links::Lossy => !envelope.is_repeated_request,
+            Links::Sessions => false,
+            Links::Reliable | Links::Ordered => state.has_faulty_end(envelope),
+        }
     }
 
     /// Adds an action if the network has room for its messages. If a client could react to a lost
@@ -463,12 +497,17 @@ impl AnyModel {
             action.step,
             ModelStep::Tell { .. } | ModelStep::Crash { .. }
         ) {
-            action.step.apply_to(network.to_mut());
+            action.step.apply_to(network.to_mut(), self.links, false);
         }
-        let is_accepted = |it: &&Shared<AnyEnvelope>| network.accepts(it.from, it.to);
-        let sent = action.sent().filter(is_accepted).count();
+        // Repeated requests stay with their clients.
+        let takes_room =
+            |it: &&Shared<AnyEnvelope>| network.accepts(it.from, it.to) && !it.is_repeated_request;
+        let sent = action.sent().filter(takes_room).count();
+        let repeated = network.bag().iter().filter(|it| it.is_repeated_request);
+        let in_flight = network.len() - repeated.count();
+
         let is_taken = matches!(action.step, ModelStep::Deliver { copy: false, .. });
-        sent == 0 || network.len() - usize::from(is_taken) + sent <= room
+        sent == 0 || in_flight - usize::from(is_taken) + sent <= room
     }
 
     /// Whether a client would retry without the answers among these outputs.

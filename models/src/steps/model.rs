@@ -29,7 +29,8 @@ use std::sync::Arc;
 
 use stateright::Property as Always;
 use thread_local::ThreadLocal;
-use tribunal_machine::ClockUse;
+use tribunal_machine::assumptions::Links;
+use tribunal_machine::{ClockUse, NodeId};
 
 use crate::checking::dead_audit::DeadAudit;
 use crate::checking::meetings::Meetings;
@@ -68,6 +69,9 @@ pub(crate) struct AnyModel {
     pub(crate) system: Arc<dyn DynSystem>,
     pub(crate) settings: Settings,
     pub(crate) clock: ClockUse,
+    pub(crate) links: Links,
+    /// [`tribunal_machine::Machine::MAY_CHOOSE`].
+    pub(crate) may_choose: bool,
     pub(crate) plan: Arc<[AnyClientOp]>,
     pub(crate) administration: Arc<[AnyAdminOp]>,
     pub(crate) synchrony: Option<Synchrony>,
@@ -113,9 +117,12 @@ impl AnyModel {
         let goals = system.goals();
         let is_few = goals.len() <= GOALS_MAX;
         assert!(is_few, "a system has at most {GOALS_MAX} goals");
-        let start = AnyCluster::boot(&*system, &settings, spec.channel, salt);
+        let links = spec.assumptions.links;
+        let start = AnyCluster::boot(&*system, &settings, links, salt);
         AnyModel {
             clock: spec.clock,
+            links,
+            may_choose: spec.may_choose,
             plan: system.plan().into(),
             administration: system.administration().into(),
             synchrony: system.synchrony(),
@@ -132,7 +139,8 @@ impl AnyModel {
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
             judges_dead: true,
-            read: Parts::NONE,
+            // A message that must arrive cannot stand for a lost one.
+            read: Parts::MESSAGES.only_if(links.are_reliable()),
             is_vouched_for: spec.vouches_for_reductions,
             held: HeldMessages::AsSent,
             is_set: false,
@@ -205,6 +213,17 @@ impl AnyModel {
 
     pub(crate) fn is_stopped(&self) -> bool {
         self.stats.is_stopped()
+    }
+
+    /// The node that must take a case of its free choice before anything else happens.
+    #[inline]
+    pub(crate) fn undecided_node(&self, state: &AnyCluster) -> Option<NodeId> {
+        self.may_choose.then(|| state.undecided_node()).flatten()
+    }
+
+    /// Whether messages are in flight that may all be lost.
+    pub(crate) fn has_losable_messages(&self, state: &AnyCluster) -> bool {
+        self.links == Links::Lossy && state.network.messages().any(|it| !it.is_repeated_request)
     }
 
     pub(crate) fn may_expand(&self, state: &AnyCluster) -> bool {

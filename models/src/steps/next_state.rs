@@ -47,7 +47,7 @@ impl AnyModel {
                 effect.halted |= 1 << node.0;
             }
             ModelStep::Stuck => {
-                let why = match state.network.is_bag() && !state.network.is_empty() {
+                let why = match self.has_losable_messages(state) {
                     true => "once all messages in flight are lost, nothing more can happen",
                     false => "nothing more can happen, although the bounds would allow it",
                 };
@@ -130,7 +130,9 @@ impl AnyModel {
     ) -> NetworkDelta {
         let mut traffic = NetworkDelta::unchanged(&state.network);
         match (&mut traffic, action.step) {
-            (NetworkDelta::Replaced(network), step) => step.apply_to(network),
+            (NetworkDelta::Replaced(network), step) => {
+                step.apply_to(network, self.links, step.loses_rest(state))
+            }
             (_, ModelStep::Deliver { copy: true, .. }) => {}
             (
                 NetworkDelta::Removed(gone),

@@ -234,7 +234,7 @@ impl Frontier {
         let counts = EVENTS.map(|limit| (limit, search.bounds.get(limit)));
         let present = counts.into_iter().filter(|(_, count)| *count > 0);
         let texts = present.map(|(limit, count)| self.count_text(limit, count));
-        listed(texts.collect(), "and").unwrap_or("no event".to_owned())
+        listed(texts.collect(), "and").unwrap_or("no timeout or fault".to_owned())
     }
 
     fn beyond_text(&self, limits_hit: &[Limit]) -> Option<String> {

@@ -58,7 +58,12 @@ pub struct GeneratedRun {
 const NARROW_DIVISOR: u64 = 10;
 
 /// The steps with which a protocol gets to do anything.
-const WORK: [ActionKind; 3] = [ActionKind::Invoke, ActionKind::Deliver, ActionKind::Expire];
+const WORK: [ActionKind; 4] = [
+    ActionKind::Invoke,
+    ActionKind::Deliver,
+    ActionKind::Expire,
+    ActionKind::Step,
+];
 
 type SearchResult = Result<SearchOutcome, CheckError>;
 

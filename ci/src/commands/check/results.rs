@@ -88,7 +88,10 @@ impl CheckResults<'_> {
         self.requests.are_made |= reached.iter().any(has_requests);
 
         let is_event = |it: &Bounds, limit| limit != Limit::InFlight && it.get(limit) > 0;
-        let has_events = |it: &&Bounds| Limit::ALL.into_iter().any(|limit| is_event(it, limit));
+        // Without clients, all work may follow from the start.
+        let needs_events = self.system.lacks(Limit::Operations).is_none();
+        let has_events =
+            |it: &&Bounds| !needs_events || Limit::ALL.into_iter().any(|limit| is_event(it, limit));
         for &bounds in reached.iter().filter(|_| judges_all).filter(has_events) {
             self.frontier.add(CompleteSearch { bounds, ..search });
         }

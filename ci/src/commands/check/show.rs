@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tribunal_catalog::registered;
 use tribunal_search::bounds::{ANY, Setting};
+use tribunal_search::registry::System;
 use tribunal_search::report::{
     ProfileReport, PropertyKind, PropertyReport, PropertyResult, Verdict,
 };
@@ -52,6 +53,8 @@ pub struct CheckJson {
     on_request: Vec<&'static str>,
     /// The parts of the protocol that its searches leave out.
     unsearched: Option<&'static str>,
+    /// What the system takes for granted.
+    assumptions: Vec<String>,
     reductions: Vec<&'static str>,
     profiles: Vec<Value>,
     /// The complete searches that no other contains, if the check has widened.
@@ -114,12 +117,13 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         without_liveness: results.without_liveness.clone(),
         on_request: results.on_request(),
         unsearched: results.omissions.unsearched,
+        assumptions: results.system.assumptions(),
         reductions: Vec::from_iter(results.omissions.reductions.clone()),
         frontier: results.widened_frontier().map(Frontier::to_json),
         notes: notes(results),
         repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
         seeds_run: seeds.count(),
-        simulated: seen.map(|seen| simulate::to_json(&seen.report, &seen.repeat)),
+        simulated: seen.map(|seen| simulate::to_json(results.system, &seen.report, &seen.repeat)),
         generated: results.generated.clone(),
         go_on: go_on.map(str::to_owned),
     };
@@ -260,6 +264,7 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
         picture,
     );
     if results.verdict() == Verdict::Valid {
+        text += &assumed(results.system);
         text += &not_covered(report);
     }
     if let Some(why) = results
@@ -350,7 +355,9 @@ fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setti
         1 => format!("1 {one}"),
         count => format!("{count} {many}"),
     };
-    let nodes = counted(of("nodes").map_or(0, |(_, count)| *count), "node", "nodes");
+    let nodes = of("nodes").map_or("the model".to_owned(), |(_, count)| {
+        counted(*count, "node", "nodes")
+    });
     let is_unlimited = |limit: Limit| of(limit.name()).is_some_and(is_any);
     let some = Limit::ALL.into_iter().filter_map(|limit| {
         let (_, count) = of(limit.name()).filter(|(_, count)| *count > 0)?;
@@ -395,6 +402,15 @@ pub(super) fn limit_nouns(limit: Limit) -> (&'static str, &'static str) {
     }
 }
 
+/// The line below a valid verdict that names its assumptions, if there are any.
+pub(crate) fn assumed(system: &dyn System) -> String {
+    let assumptions = system.assumptions();
+    if assumptions.is_empty() {
+        return String::new();
+    }
+    format!("\nassumed: {}", assumptions.join(", "))
+}
+
 /// The events and properties that a valid verdict does not cover.
 fn not_covered(report: &Report) -> String {
     let never = report.never.iter().map(|limit| limit_nouns(*limit).1);
@@ -426,7 +442,13 @@ fn title(results: &CheckResults<'_>) -> String {
         (0 | 1, None) => {}
         (count, _) => return format!("{title}: {count} searches"),
     }
-    format!("{title}: {}", bounds_text(&report.bounds, report.settings))
+
+    // A model of a fixed size may have no bounds at all.
+    let bounds = bounds_text(&report.bounds, report.settings);
+    if bounds.is_empty() {
+        return title;
+    }
+    format!("{title}: {bounds}")
 }
 
 /// The bounds of a search, without limits of 0 and settings with their default.

@@ -6,14 +6,15 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tabled::builder::Builder;
 use tribunal_search::coverage::ActionKind;
-use tribunal_search::report::{PropertyReport, PropertyResult};
+use tribunal_search::registry::System;
+use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
 use tribunal_search::simulate::{FailingSeed, Fault, JudgedSeeds, Report};
 use tribunal_terminal::output::{CliOutput, Detail, joined, object};
 use tribunal_terminal::units::{HumanTime, with_commas};
 
 use crate::commands::check::show::{
-    CountedIn, add_actions, coverage, footer, path_text, property_json, property_rows, table,
-    with_verdict,
+    CountedIn, add_actions, assumed, coverage, footer, path_text, property_json, property_rows,
+    table, with_verdict,
 };
 
 /// The fields that only a simulation has in its JSON. Those that depend on the speed of the machine
@@ -25,6 +26,8 @@ pub struct SimulateJson {
     system: &'static str,
     bug: Option<&'static str>,
     settings: Value,
+    /// What the system takes for granted.
+    assumptions: Vec<String>,
     seeds: Value,
     steps: u64,
     virtual_time: f64,
@@ -40,7 +43,7 @@ pub struct SimulateJson {
     repeat: String,
 }
 
-pub fn to_json(report: &Report, repeat: &str) -> CliOutput<SimulateJson> {
+pub fn to_json(system: &dyn System, report: &Report, repeat: &str) -> CliOutput<SimulateJson> {
     let counts = &report.counts;
     let [ok, open, failed] = counts.operations;
     let own = SimulateJson {
@@ -49,6 +52,7 @@ pub fn to_json(report: &Report, repeat: &str) -> CliOutput<SimulateJson> {
         system: report.system,
         bug: report.bug,
         settings: object(report.settings.clone()),
+        assumptions: system.assumptions(),
         seeds: json!({
             "first": report.seeds.first,
             "last": report.seeds.last,
@@ -119,9 +123,12 @@ fn failing_json(failing: &FailingSeed) -> Value {
 }
 
 /// The text for the terminal. With `picture`, it also says how to draw a violation.
-pub fn to_text(report: &Report, repeat: &str, picture: bool) -> String {
+pub fn to_text(system: &dyn System, report: &Report, repeat: &str, picture: bool) -> String {
     let (verdict, properties) = (&report.verdict, &report.properties);
-    let footer = footer(verdict, properties, &coverage_text(report), repeat, picture);
+    let mut footer = footer(verdict, properties, &coverage_text(report), repeat, picture);
+    if *verdict == Verdict::Valid {
+        footer += &assumed(system);
+    }
     findings_text(report, Detail::Full) + &footer
 }
 

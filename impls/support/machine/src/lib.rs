@@ -32,7 +32,10 @@
 //! ```
 
 pub mod activity;
+pub mod assumptions;
 pub mod bugs;
+#[doc(hidden)] // for the hosts, and for `Protocol`
+pub mod choices;
 #[doc(hidden)] // for the built-in protocols
 pub mod compaction;
 pub mod examples;
@@ -50,6 +53,7 @@ pub mod transition;
 pub mod weight;
 
 pub use activity::ActivityTracker;
+pub use assumptions::Assumption;
 pub use machine::{
     Channel, Clock, ClockUse, Context, Gate, Input, Machine, Members, NodeId, Outcome, Output,
     Outputs, RequestId, Span, Transactions, View,

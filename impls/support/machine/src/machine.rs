@@ -35,6 +35,8 @@
 //! | responses | A client hears only the node that it asked, only its first response, and none after that node has restarted. |
 //! | a message to the node itself | It arrives like any other. |
 //! | a message before its session is reported as up | With [`Channel::Fifo`], it is lost. |
+//! | links that are [assumed](crate::Assumption) to be reliable | No message arrives twice, and none is lost between nodes that have never crashed. No session is reported. |
+//! | the size of the cluster | It is one of those that the machine assumes. |
 //! | a cancelled timer | It never expires. |
 //! | the origin of a [`Clock`] | If the machine uses clocks, it is not 0, and differs between nodes. |
 //! | the node's id, the members, settings, the seeded bug | They are as the command line gives them. |
@@ -53,6 +55,8 @@
 //! | thing | on a server | in a search | in a simulation |
 //! |---|---|---|---|
 //! | the network | TCP, with the faults of a run | every loss, copy and order that the [`Channel`] allows | random losses, copies and orders |
+//! | reliable links after a crash | lose what was meant for, or sent by, the process that has ended | may lose any message from or to that node | the same, at random |
+//! | a free [choice](crate::choices) | is random | takes each case | is random |
 //! | timers | expire after the length of their [`Span`] | expire at any time | have random lengths, and can be late |
 //! | a persist | is durable after an fsync | is durable at once, or in a later step | takes a random time |
 //! | a crash | ends the process; a power failure loses unsynced records | comes between any two steps, and loses any tail of the unsynced records | can also come between two messages of one step |
@@ -77,6 +81,8 @@ use std::hash::Hash;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
+
+use crate::assumptions::Assumption;
 
 /// A member of the cluster. Numbered from 1; shown as `n1`.
 #[derive(
@@ -194,6 +200,10 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Whether some durable data is stored outside the journal, where it may be damaged.
     const HAS_BULK: bool = false;
 
+    /// Whether the machine may call [`crate::choices::choose`].
+    #[doc(hidden)] // for `Protocol`
+    const MAY_CHOOSE: bool = false;
+
     /// The node's name, peers and limits. They are not part of the state, so they are not hashed.
     type Config: Clone + Debug + Send + Sync + 'static;
     /// The messages between nodes.
@@ -251,6 +261,20 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     fn kind(message: &Self::Message) -> Option<String> {
         let _ = message;
         None
+    }
+
+    /// What the machine takes for granted, beyond its [`Machine::CHANNEL`].
+    #[doc(hidden)] // for `Protocol`
+    fn assumptions() -> Vec<Assumption> {
+        Vec::new()
+    }
+
+    /// Whether a message of a node to itself stands for a client's copy of a request. A model
+    /// delivers it only as a duplicate.
+    #[doc(hidden)] // for stateright's actors
+    fn is_repeated_request(message: &Self::Message) -> bool {
+        let _ = message;
+        false
     }
 
     /// Whether further damage could lose data, such as before a repair. Until then, no disk may be

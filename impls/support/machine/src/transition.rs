@@ -57,5 +57,27 @@ pub enum Event {
     Halt,
 }
 
+/// [`Event`] can get no further variant. So a choice is written as the expiry of a timer whose
+/// fingerprint begins with these bits, and ends with the number of the case.
+const CHOICE_MARK: u64 = 0xc401_ce00_c401_ce00;
+
+impl Event {
+    /// The event that the node takes a case of its open choice. The transition before it at the same
+    /// node has ended at that choice.
+    #[doc(hidden)] // for the hosts
+    pub fn choice(case: u8) -> Event {
+        Event::Timer(Fingerprint(CHOICE_MARK | u64::from(case)))
+    }
+
+    /// The case, if this is an [`Event::choice`].
+    #[doc(hidden)] // for the hosts
+    pub fn chosen_case(&self) -> Option<u8> {
+        match self {
+            Event::Timer(Fingerprint(name)) => u8::try_from(name ^ CHOICE_MARK).ok(),
+            _ => None,
+        }
+    }
+}
+
 #[doc(hidden)] // former names
 pub use self::Transition as Turn;

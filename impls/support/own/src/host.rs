@@ -1,7 +1,8 @@
 //! The actions of a node, and information about itself.
 
-use std::fmt::Display;
+use std::fmt::{Debug, Display};
 
+use tribunal_machine::choices;
 use tribunal_machine::machine::{Clock, Gate, NodeId, Outcome, Outputs, RequestId, Span};
 
 use crate::machine::Node;
@@ -17,7 +18,8 @@ pub(crate) const ABORTED: &str = "aborted: ";
 ///
 /// # What can go wrong
 ///
-/// `check` tries every case that these rules allow:
+/// `check` tries every case that these rules allow, unless
+/// [`Protocol::assumptions`](crate::Protocol::assumptions) rules it out:
 ///
 /// - A message can be lost, arrive twice, or overtake another. With
 ///   [`Channel::Fifo`](crate::Channel::Fifo), messages arrive once and in order, but the connection
@@ -137,6 +139,23 @@ impl<'a, P: Protocol> Host<'a, P> {
     /// Stops a timer, if it is set.
     pub fn cancel_timer(&mut self, timer: P::Timer) {
         self.outputs.cancel_timer(timer);
+    }
+
+    /// Returns any one of a few cases, as with a free vote. `check` tries each. `simulate` and `run`
+    /// take one at random, and a replay the same one again. It works in every handler, and in `start`.
+    ///
+    /// ```ignore
+    /// let vote = host.choose([Vote::Commit, Vote::Abort]);
+    /// let receiver = host.choose(host.peers());
+    /// ```
+    ///
+    /// A node that starts again after a crash chooses again, so save a choice that must last.
+    ///
+    /// # Panics
+    ///
+    /// If there is no case, or more than 255, or if a handler chooses more than 64 times.
+    pub fn choose<T: Debug>(&self, cases: impl IntoIterator<Item = T>) -> T {
+        choices::choose(cases)
     }
 
     /// The node's clock. It is always 0, unless [`Protocol::CLOCK`](crate::Protocol::CLOCK)

@@ -63,14 +63,15 @@
 //! | item | holds |
 //! |---|---|
 //! | [`Protocol`] | the trait that you implement |
-//! | [`Host`] | the actions of a node: send, answer, save, set a timer; also what can go wrong with each |
+//! | [`Host`] | the actions of a node: send, answer, save, set a timer, choose freely; also what can go wrong with each |
 //! | [`Property`], [`Cluster`], [`Goal`] | invariants and liveness properties, and the state that they read |
+//! | [`Assumption`] | what the protocol takes for granted, such as reliable links |
 //! | [`Object`], [`objects`] | the service that clients use, such as a register |
 //! | [`Disk`], [`LastValue`], [`Log`], [`Bulk`] | the data that survives a crash, and data that can be damaged |
 //! | [`Subprotocol`], [`Embeds`], [`Replicated`] | a protocol inside another one; an object with a copy on every node |
 //! | [`failure_detector`], [`ring`] | building blocks: a failure detector, and consistent hashing |
 //! | [`Library`] | a consensus library that others wrote, as a protocol |
-//! | [`actor`] | a register that was written as a stateright actor, as a protocol |
+//! | [`actor`] | actors that were written for stateright, as a protocol |
 //! | [`Registration`], [`skeleton`] | the command line; the files that `tribunal protocol new` writes |
 //!
 //! # Common mistakes
@@ -129,6 +130,7 @@ mod codec;
 mod disk;
 pub mod failure_detector;
 mod host;
+mod instances;
 mod library;
 mod machine;
 mod model;
@@ -136,6 +138,7 @@ mod object;
 mod object_spec;
 mod object_trials;
 pub mod objects;
+mod on_runs;
 mod protocol;
 mod registration;
 mod remedies;
@@ -160,6 +163,7 @@ pub use registration::{ClientCalls, Registration};
 pub use replicated::Replicated;
 pub use subprotocol::{Embeds, Outcomes, Subprotocol};
 pub use tribunal_checker::specification::Effect;
+pub use tribunal_machine::Assumption;
 pub use tribunal_machine::bugs::Bug;
 pub use tribunal_machine::machine::{
     Channel, Clock, ClockUse, NodeId, Outcome, Plain, RequestId, Span, Wire,
@@ -170,6 +174,15 @@ pub use tribunal_search::system::{Check, Growth, IS_ANSWERED, Judgement, LEFT_BE
 
 #[doc(hidden)] // for the built-in systems
 pub use {tribunal_machine::later_bugs, tribunal_runtime::trace::Fix};
+
+#[doc(hidden)] // for the program
+pub use self::{
+    instances::LIVE_INSTANCES,
+    on_runs::{RunCheck, RunFindings, RunProperties, RunViolation},
+};
+
+#[doc(hidden)] // for the macro `model!`
+pub use tribunal_search::clusterless::foreign as foreign_model;
 
 #[doc(hidden)] // former names
 pub use self::{

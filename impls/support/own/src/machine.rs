@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::Deref;
 
+use tribunal_machine::Assumption;
 use tribunal_machine::machine::{Channel, ClockUse, Context, Input, Machine, Outputs, View};
 
 use crate::host::Host;
@@ -52,6 +53,7 @@ impl<P: Protocol> Machine for Node<P> {
     const FORMAT: u32 = P::FORMAT;
     const CHANNEL: Channel = P::CHANNEL;
     const CLOCK: ClockUse = P::CLOCK;
+    const MAY_CHOOSE: bool = true;
     type Config = Setup;
     type Message = P::Message;
     type Timer = P::Timer;
@@ -92,6 +94,14 @@ impl<P: Protocol> Machine for Node<P> {
 
     fn kind(message: &P::Message) -> Option<String> {
         P::kind(message)
+    }
+
+    fn assumptions() -> Vec<Assumption> {
+        P::assumptions()
+    }
+
+    fn is_repeated_request(message: &P::Message) -> bool {
+        P::is_repeated_request(message)
     }
 
     fn repairs(&self, setup: &Setup) -> bool {

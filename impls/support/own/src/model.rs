@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::sync::{Mutex, PoisonError};
 
+use tribunal_machine::assumptions::Assumptions;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::{Clock, ClockUse, Context, Machine, NodeId, View};
 use tribunal_search::bounds::{Bounds, Limit, Profile, SETTINGS_MAX, Setting, settings};
@@ -11,8 +12,8 @@ use tribunal_search::features::Feature;
 use tribunal_search::judge::NO_STUCK_STATE;
 use tribunal_search::object;
 use tribunal_search::system::{
-    self, Check, ClientOp, Growth, IS_ANSWERED, Judgement, LEFT_BEHIND, ModelSystem, Recovery,
-    SeedParams, Violation, WorkloadOp,
+    self, Check, ClientOp, Clients, Growth, IS_ANSWERED, Judgement, LEFT_BEHIND, ModelSystem,
+    PathFault, Recovery, SeedParams, Violation, WorkloadOp,
 };
 
 use crate::library::HEARTBEATS;
@@ -114,7 +115,8 @@ pub type StepCheck<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
 /// |---|---|
 /// | an invariant of the cluster | [`Property::always`] |
 /// | a rule for one node's state before and after a step | [`Property::of_steps`] |
-/// | liveness | [`Property::new`] with [`Check::Recoverable`] |
+/// | what holds once faults and requests have stopped | [`Property::in_the_end`] |
+/// | other liveness | [`Property::new`] with [`Check::Recoverable`] |
 ///
 /// List your properties in [`Protocol::properties`]. If one matters only in some situation, such as
 /// after an election, name that with [`Property::when`].
@@ -159,7 +161,12 @@ pub struct Property<P: Protocol> {
     check: Check<Model<P>>,
     when: Option<ClusterPredicate<P>>,
     steps: Option<StepCheck<P>>,
+    end: Option<StateCheck<P>>,
 }
+
+/// The timeouts within which a search must find the way to a property of the end, unless
+/// [`Protocol::ANSWERS_AFTER`] gives another number. With three, each node of the usual cluster has one.
+const TIMEOUTS_TO_END: u8 = 3;
 
 impl<P: Protocol> Property<P> {
     /// A property of every state.
@@ -193,6 +200,45 @@ impl<P: Protocol> Property<P> {
             check,
             when: None,
             steps: None,
+            end: None,
+        }
+    }
+
+    /// A property that holds in the end, once faults and requests have stopped: replicas converge,
+    /// or all nodes know their leader.
+    ///
+    /// ```ignore
+    /// Property::in_the_end("Convergence", "all replicas are equal", |_, cluster| {
+    ///     let first = cluster.durable(NodeId(1));
+    ///     match cluster.nodes().find(|node| cluster.durable(*node) != first) {
+    ///         Some(node) => Err(format!("{node} differs from n1")),
+    ///         None => Ok(()),
+    ///     }
+    /// })
+    /// ```
+    ///
+    /// | command | demands |
+    /// |---|---|
+    /// | `check` | from every state, a path without faults and requests leads to one in which it holds |
+    /// | `simulate` | it holds some time after each heal |
+    /// | `run` | it holds after the last heal, in the states that the traces show |
+    ///
+    /// Stopped nodes restart first. Unless links are reliable, the messages in flight may all be lost,
+    /// so a timer must send them again. A search reports a violation if it finds no path, and has tried
+    /// all those with [`Protocol::ANSWERS_AFTER`] timeouts, or 3.
+    pub fn in_the_end(name: &'static str, about: &'static str, check: StateCheck<P>) -> Self {
+        let recovery = Recovery {
+            from: |_, _| true,
+            // The model asks `end_check` instead.
+            to: |_, _| true,
+            goal: "a state in which it holds",
+            grant: |bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(TIMEOUTS_TO_END)),
+            repairs: true,
+            exists: true,
+        };
+        Property {
+            end: Some(check),
+            ..Self::new(name, about, Check::Recoverable(recovery))
         }
     }
 
@@ -334,11 +380,14 @@ impl<P: Protocol> ModelSystem for Model<P> {
     const HAS_LONG_SEEDS: bool = P::HAS_LONG_SEEDS;
     const NOTES_WHO_ANSWERS: bool = P::NOTES_WHO_ANSWERS;
     const GENERATED_STATES: Option<u64> = P::GENERATED_STATES;
+    const CLIENTS: Clients = P::Object::CLIENTS;
+    const OWN_BOUND: &'static str = "boundary";
 
     fn default_bounds() -> Bounds {
         let profiles = P::profiles();
         let first = profiles.first().map(|profile| profile.bounds);
-        first.unwrap_or(Bounds::of(3).with(Limit::Operations, 1))
+        let nodes = Assumptions::of::<Node<P>>().size_near(3);
+        first.unwrap_or(Bounds::of(nodes).with(Limit::Operations, 1))
     }
 
     /// For each limit, the maximum of all searches; any number of operations may overlap.
@@ -417,8 +466,12 @@ impl<P: Protocol> ModelSystem for Model<P> {
         Clock(1_000 * u64::from(thousands))
     }
 
-    /// Changes, then reads, each by a client of its own.
+    /// Changes, then reads, each by a client of its own unless the protocol shares some.
     fn plan(&self) -> Vec<ClientOp<CallOf<P>>> {
+        if Self::CLIENTS == Clients::None {
+            return Vec::new();
+        }
+
         let changes = self.bounds.get(Limit::Operations);
         let first = self.bounds.setting(Self::settings(), FIRST_CHANGE.name);
         let reads = (0..self.bounds.get(Limit::Reads)).filter_map(|_| P::Object::read());
@@ -442,7 +495,17 @@ impl<P: Protocol> ModelSystem for Model<P> {
             read: true,
             follows: (before > 0).then(|| client - 1),
         }));
+
+        if P::shared_clients(&self.setups[0]).is_some() {
+            for (index, planned) in plan.iter_mut().enumerate() {
+                (planned.client, planned.follows) = (self.client_of(index), None);
+            }
+        }
         plan
+    }
+
+    fn client_of(&self, operation: usize) -> usize {
+        P::shared_clients(&self.setups[0]).map_or(operation, |clients| operation % clients)
     }
 
     fn adopt(&mut self, _: usize, drawn: &WorkloadOp) -> Option<CallOf<P>> {
@@ -462,8 +525,9 @@ impl<P: Protocol> ModelSystem for Model<P> {
         false
     }
 
+    /// A client that has gone on to its next operation would have two at once.
     fn may_renew(&self, _: &CallOf<P>) -> bool {
-        true
+        P::shared_clients(&self.setups[0]).is_none()
     }
 
     fn timer_limit(&self, _: P::Timer) -> Limit {
@@ -489,6 +553,19 @@ impl<P: Protocol> ModelSystem for Model<P> {
         properties.find(|it| it.name == property)?.when
     }
 
+    fn end_check(&self, property: &str) -> Option<StateCheck<P>> {
+        let mut properties = P::properties().into_iter();
+        properties.find(|it| it.name == property)?.end
+    }
+
+    fn fault_remedy(fault: PathFault) -> Option<&'static str> {
+        P::fault_remedy(fault)
+    }
+
+    fn is_beyond(&self, _: &Cluster<P>, cluster: &Cluster<P>) -> bool {
+        P::is_beyond(cluster)
+    }
+
     fn ignores_persists(&self, node: NodeId, machine: &Node<P>) -> bool {
         let (config, clock) = (self.setup_of(node), self.clock_at_start(node));
         machine.ignores_saves(Context { config, clock })
@@ -508,7 +585,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         let failures = Property::new("Fail Means Never", about, Check::FailMeansNever);
         let (name, about) = P::Object::PROMISE;
         let promise = Property::new(name, about, Check::Linearizable);
-        let all = own.chain([failures, promise]);
+        let of_responses = [failures, promise].into_iter();
+        let all = own.chain(of_responses.filter(|_| Self::CLIENTS == Clients::Checked));
         all.map(Property::into_search).collect()
     }
 
@@ -518,7 +596,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn remedy(property: &str) -> Option<&'static str> {
-        remedies::for_property(property)
+        remedies::for_property(property, Assumptions::of::<Node<P>>().links)
     }
 
     fn weaknesses(&self) -> Vec<system::Property<Self>> {
@@ -549,19 +627,27 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn goals(&self) -> Vec<Goal<P>> {
-        let mut all = vec![system::Goal {
+        let answered = system::Goal {
             name: "a client is answered",
             about: "an operation takes effect, and its client receives the response",
             needs: &[(Limit::Operations, 1)],
             reached: |_, cluster: &Cluster<P>| cluster.has_any_result(),
-        }];
+        };
+        let mut all = Vec::from_iter((Self::CLIENTS != Clients::None).then_some(answered));
         all.extend(P::properties().into_iter().filter_map(Property::goal));
         all.extend(P::goals());
         all
     }
 
     fn draws() -> SeedParams {
+        // Seeds draw again if they get a size that the protocol refuses.
+        let assumed = Assumptions::of::<Node<P>>();
+        let usual = SeedParams::USUAL.nodes;
+        let has_usual = usual.iter().any(|it| assumed.allows_size(usize::from(*it)));
+        let unusual = (assumed.sizes).filter(|sizes| !has_usual && !sizes.is_empty());
+
         SeedParams {
+            nodes: unusual.unwrap_or(usual),
             settings: Self::ALL_SEED_SETTINGS,
             ..SeedParams::USUAL
         }
@@ -613,7 +699,12 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
     fn growth(&self, calls: &[CallOf<P>]) -> Growth {
         let declared = P::growth(&self.setups[0]);
-        if declared == Growth::Anything || !grows_with::<P::Object>(calls, &self.planned_calls()) {
+        // Without a specification, nobody knows whether the object grows.
+        let may_grow = || {
+            Self::CLIENTS != Clients::Checked
+                || grows_with::<P::Object>(calls, &self.planned_calls())
+        };
+        if declared == Growth::Anything || !may_grow() {
             return declared;
         }
 

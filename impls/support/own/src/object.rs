@@ -8,6 +8,7 @@ use tribunal_checker::specification::Effect;
 use tribunal_histories::Value;
 use tribunal_machine::machine::Wire;
 use tribunal_runtime::service::Body;
+use tribunal_search::system::Clients;
 
 use crate::codec;
 use crate::object_spec::ObjectSpec;
@@ -52,10 +53,10 @@ use crate::protocol::Setup;
 /// Define only what a single client would see. If several responses are correct, as with stale
 /// reads, also implement [`Object::allows`].
 ///
-/// To see whether the cluster serves, `run` needs an operation that does not disturb the others. So
-/// define [`Object::read`], or use [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`. That
-/// has one object for each key, and gives `run` a key of its own. Keys also keep histories quick to
-/// check. Without them, the verdict of a run may be unknown.
+/// An object needs neither a read nor keys. Without both, or if it can be used only once, `run` starts
+/// one fresh instance of the protocol after the other. An object with a read has a single history in a
+/// run, which may be too hard to check. [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`, has
+/// one object for each key, and keeps histories short.
 ///
 /// [`Replicated`](crate::Replicated) replicates any object with Raft, so you can try yours before you
 /// write a protocol for it.
@@ -115,6 +116,10 @@ pub trait Object: 'static {
         "Linearizability",
         "an order of all operations, consistent with real time, explains every response",
     );
+
+    /// What it promises to clients.
+    #[doc(hidden)] // for `()` and `Unchecked`
+    const CLIENTS: Clients = Clients::Checked;
 
     /// Whether there is a separate object for each key, as with [`Keyed`](crate::objects::Keyed).
     const HAS_KEYS: bool = false;

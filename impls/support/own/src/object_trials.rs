@@ -25,6 +25,27 @@ pub(crate) fn can_block<O: Object>(calls: &[O::Call]) -> bool {
     blocks_after(calls) || calls.chunks(1).any(blocks_after)
 }
 
+/// Whether a run needs one fresh instance of the protocol after the other. A single object would have to
+/// be changed to see whether the cluster serves, or it would soon be used up.
+pub(crate) fn needs_instances<O: Object>() -> bool {
+    !O::HAS_KEYS && !O::HAS_TRANSACTIONS && (O::read().is_none() || is_used_up::<O>())
+}
+
+/// Whether the first few changes leave the object in a state that no later one changes, as a decision does.
+fn is_used_up<O: Object>() -> bool {
+    let changes = Vec::from_iter((0..REPETITIONS as u64).map(O::change));
+    let (first, later) = changes.split_at(REPETITIONS / 4);
+    let mut state = O::State::default();
+    perform_possible::<O>(&mut state, first);
+
+    let settled = state.clone();
+    let changes_nothing = |call: &[O::Call]| {
+        perform_possible::<O>(&mut state, call);
+        state == settled
+    };
+    settled != O::State::default() && later.chunks(1).all(changes_nothing)
+}
+
 /// The first change whose name differs from those of the first two, which most searches have.
 pub(crate) fn first_of_other_kind<O: Object>() -> Option<u8> {
     let name = |number: u8| O::say(&O::change(number.into())).f;

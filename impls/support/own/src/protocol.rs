@@ -6,17 +6,19 @@ use std::hash::Hash;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tribunal_machine::assumptions::{Assumption, Assumptions};
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Channel, ClockUse, NodeId, Plain, RequestId, Wire};
 use tribunal_runtime::trace::Fix;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
-use tribunal_search::system::{Growth, IS_ANSWERED, Judgement};
+use tribunal_search::system::{Clients, Growth, IS_ANSWERED, Judgement, PathFault};
 
 use crate::host::Host;
 use crate::model::{Cluster, Goal, Model, Property, beginning_with};
 use crate::object::Object;
 use crate::objects::OTHER_KEY;
+use crate::remedies;
 
 /// The calls of a protocol's clients.
 pub type CallOf<P> = <<P as Protocol>::Object as Object>::Call;
@@ -31,7 +33,8 @@ pub type ReturnOf<P> = <<P as Protocol>::Object as Object>::Return;
 /// `BTreeMap` instead of `HashMap`).
 ///
 /// A node acts through its [`Host`]: it sends, answers, saves and sets timers there. Messages can
-/// be lost, reordered and duplicated. After a crash, a node has only its saved data.
+/// be lost, reordered and duplicated. After a crash, a node has only its saved data. If the
+/// protocol's paper assumes less than that, say so in [`Self::assumptions`].
 ///
 /// # Progress
 ///
@@ -63,14 +66,19 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     type Timer: Plain + Copy;
     /// The data that survives a crash: [`LastValue`](crate::LastValue), [`Log`](crate::Log), `()` or another.
     type Disk: Disk;
-    /// The service that clients use: one of [`objects`](crate::objects), or your own.
+    /// The service that clients use: one of [`objects`](crate::objects), or your own. `()` if there are
+    /// no clients.
     type Object: Object;
 
     /// Starts a node, with the default `disk` at the first start and the saved data after a crash.
     fn start(disk: &Self::Disk, host: &mut Host<'_, Self>) -> Self;
 
-    /// Handles a request from a client. The node answers `request` now or later.
-    fn on_request(&mut self, request: RequestId, call: CallOf<Self>, host: &mut Host<'_, Self>);
+    /// Handles a request from a client. The node answers `request` now or later. Only a protocol
+    /// without clients leaves this out.
+    fn on_request(&mut self, request: RequestId, call: CallOf<Self>, host: &mut Host<'_, Self>) {
+        let _ = call;
+        host.refuse(request, "the protocol has no `on_request`");
+    }
 
     /// Handles a message.
     fn on_message(&mut self, from: NodeId, message: Self::Message, host: &mut Host<'_, Self>);
@@ -89,6 +97,18 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// Called when the session with a peer begins or breaks. Only with [`Channel::Fifo`].
     fn on_link(&mut self, peer: NodeId, up: bool, host: &mut Host<'_, Self>) {
         let _ = (peer, up, host);
+    }
+
+    /// What the protocol takes for granted, such as reliable links. `check`, `simulate` and `run` keep
+    /// to it, and their verdicts name it.
+    ///
+    /// ```ignore
+    /// fn assumptions() -> Vec<Assumption> {
+    ///     vec![Assumption::ReliableLinks, Assumption::NoCrashes, Assumption::Nodes(&[3, 4])]
+    /// }
+    /// ```
+    fn assumptions() -> Vec<Assumption> {
+        Vec::new()
     }
 
     /// Properties that must hold in every state, in addition to the object's check of answers.
@@ -172,7 +192,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         let keys = Self::Object::HAS_KEYS.then_some(keys);
         let answers = Self::ANSWERS_AFTER.map(|_| answers);
         let all = keys.into_iter().chain(all).chain(answers);
-        all.map(Profile::on_request).collect()
+        within_assumptions::<Self>(all.map(Profile::on_request))
     }
 
     /// The states after which a check stops widening. `None` means about a minute's worth; choose
@@ -341,6 +361,66 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// Whether a transaction can span requests: see [`crate::objects::spanning`].
     #[doc(hidden)] // for the built-in systems
     const SPANS_REQUESTS: bool = false;
+
+    /// The way to rule out a fault that is on the path to a violation.
+    #[doc(hidden)] // for stateright's actors
+    fn fault_remedy(fault: PathFault) -> Option<&'static str> {
+        Some(remedies::for_fault(fault))
+    }
+
+    /// Whether a message of a node to itself stands for a client's copy of a request.
+    #[doc(hidden)] // for stateright's actors
+    fn is_repeated_request(message: &Self::Message) -> bool {
+        let _ = message;
+        false
+    }
+
+    /// The number of clients that share the operations of a search or a seed, if each has several.
+    #[doc(hidden)] // for stateright's actors
+    fn shared_clients(setup: &Setup) -> Option<usize> {
+        let _ = setup;
+        None
+    }
+
+    /// Whether a search stops at this state, as at stateright's boundary.
+    #[doc(hidden)] // for stateright's actors
+    fn is_beyond(cluster: &Cluster<Self>) -> bool {
+        let _ = cluster;
+        false
+    }
+}
+
+/// The timeouts of a default search without clients. Nothing else could start any work.
+const TIMEOUTS_WITHOUT_CLIENTS: u8 = 2;
+
+/// The default searches without the events that a protocol rules out, each only once.
+fn within_assumptions<P: Protocol>(profiles: impl Iterator<Item = Profile>) -> Vec<Profile> {
+    let assumed = Assumptions::new(P::CHANNEL, &P::assumptions());
+    let has_clients = P::Object::CLIENTS != Clients::None;
+    let is_ruled_out = |limit: &Limit| match limit {
+        Limit::Duplicates | Limit::Breaks | Limit::InFlight => assumed.links.are_reliable(),
+        Limit::Crashes | Limit::Halts => !assumed.has_crashes,
+        Limit::Operations | Limit::Reads => !has_clients,
+        _ => false,
+    };
+
+    let mut kept: Vec<Profile> = Vec::new();
+    for mut profile in profiles {
+        let bounds = &mut profile.bounds;
+        bounds.nodes = assumed.size_near(bounds.nodes);
+        for limit in Limit::ALL.into_iter().filter(is_ruled_out) {
+            *bounds = bounds.with(limit, 0);
+        }
+        if !has_clients {
+            *bounds = bounds.with(Limit::Timers, TIMEOUTS_WITHOUT_CLIENTS);
+        }
+
+        let is_same = |it: &Profile| (it.bounds, it.property) == (profile.bounds, profile.property);
+        if !kept.iter().any(is_same) {
+            kept.push(profile);
+        }
+    }
+    kept
 }
 
 /// The data of a node that survives a crash. It changes only through saved records.

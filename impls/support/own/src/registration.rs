@@ -3,12 +3,17 @@ use std::any::TypeId;
 use tribunal_checker::Spec;
 use tribunal_histories::Value;
 use tribunal_runtime::systems::BuiltIn;
+use tribunal_runtime::systems::examples::EXAMPLES;
+use tribunal_search::observed::ObservedProperty;
 use tribunal_search::registry::{System, erased};
+use tribunal_search::system::Clients;
 
+use crate::instances::start_call;
 use crate::model::Model;
 use crate::object::{EncodedCall, Object};
+use crate::on_runs::{RunCheck, RunFindings, check_run, own_properties};
 use crate::protocol::Protocol;
-use crate::server::leak_server;
+use crate::server::{leak_instance_server, leak_server};
 
 /// A protocol for the command line.
 #[derive(Clone, Copy)]
@@ -22,6 +27,18 @@ pub struct Registration {
     pub server: &'static BuiltIn,
     /// The operations of clients.
     pub asks: ClientCalls,
+    /// The server for `run`, if that needs one fresh instance of the protocol after the other.
+    #[doc(hidden)] // for the program
+    pub instance_server: Option<&'static BuiltIn>,
+    /// Lists the protocol's own properties.
+    #[doc(hidden)] // for the program
+    pub own_properties: fn() -> Vec<ObservedProperty>,
+    /// Checks them on a run.
+    #[doc(hidden)] // for the program
+    pub check_run: RunCheck,
+    /// Whether it is only a model, so that `server` and `asks` stand for nothing.
+    #[doc(hidden)] // for the program
+    pub is_only_model: bool,
     protocol: TypeId,
 }
 
@@ -41,11 +58,18 @@ pub struct ClientCalls {
     pub has_transactions: bool,
     /// The specification that checks the answers.
     pub specification: Spec,
+    /// What clients are promised.
+    #[doc(hidden)] // for the program
+    pub clients: Clients,
+    /// If each key of a run is an instance of the protocol: returns the call that only starts one.
+    #[doc(hidden)] // for the program
+    pub start_instance: Option<fn() -> EncodedCall>,
 }
 
 impl Registration {
     /// Adds the protocol `P`. Call this only once, because its descriptions are never freed.
     pub fn new<P: Protocol>() -> Registration {
+        let instance_server = leak_instance_server::<P>();
         Registration {
             name: P::NAME,
             model: erased::<Model<P>>,
@@ -57,8 +81,42 @@ impl Registration {
                 has_keys: P::Object::HAS_KEYS,
                 has_transactions: P::Object::HAS_TRANSACTIONS,
                 specification: P::Object::specification(P::NAME, P::ABOUT),
+                clients: P::Object::CLIENTS,
+                start_instance: instance_server.map(|_| start_call as fn() -> _),
             },
+            instance_server,
+            own_properties: own_properties::<P>,
+            check_run: check_run::<P>,
+            is_only_model: false,
             protocol: TypeId::of::<P>(),
+        }
+    }
+
+    /// Adds a system that has only a model. `T` is a type of its own, which tells it from namesakes.
+    #[doc(hidden)] // for the macro `model!`
+    pub fn of_model<T: 'static>(
+        name: &'static str,
+        model: fn() -> Box<dyn System>,
+    ) -> Registration {
+        Registration {
+            name,
+            model,
+            server: &EXAMPLES[0],
+            asks: ClientCalls {
+                change: |_| start_call(),
+                change_with: |_| None,
+                read: || None,
+                has_keys: false,
+                has_transactions: false,
+                specification: Spec::Register,
+                clients: Clients::None,
+                start_instance: None,
+            },
+            instance_server: None,
+            own_properties: Vec::new,
+            check_run: |_, _, _| Ok(RunFindings::default()),
+            is_only_model: true,
+            protocol: TypeId::of::<T>(),
         }
     }
 

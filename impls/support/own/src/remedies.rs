@@ -1,14 +1,22 @@
-//! What the author of a protocol can do about a violated property of progress.
+//! What the author of a protocol can do about a violated property of progress, or about a fault.
 
+use tribunal_machine::assumptions::Links;
 use tribunal_search::judge::NO_STUCK_STATE;
 use tribunal_search::simulate::PROGRESS;
 use tribunal_search::system::{
-    IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
+    IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, PathFault, STATE_IS_BOUNDED, TAKES_WRITES,
 };
 
 /// The usual fix, and the method of [`Protocol`](crate::Protocol) that withdraws the promise.
-pub(crate) fn for_property(property: &str) -> Option<&'static str> {
+pub(crate) fn for_property(property: &str, links: Links) -> Option<&'static str> {
     Some(match property {
+        NO_STUCK_STATE | IS_ANSWERED if links.are_reliable() => {
+            "answer or refuse each request. If a client may wait here, or be refused forever, say so in \
+             `Protocol::may_wait` or `Protocol::must_answer`"
+        }
+        PROGRESS if links.are_reliable() => {
+            "if these nodes need not serve by themselves, return false from `Protocol::must_progress`"
+        }
         NO_STUCK_STATE | IS_ANSWERED => {
             "any message can be lost, so send it again from a timer, or refuse a request that \
              waits for it. If a client may wait here, or be refused forever, say so in `Protocol::may_wait` or `Protocol::must_answer`"
@@ -35,4 +43,17 @@ pub(crate) fn for_property(property: &str) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+
+/// The assumption that rules out a fault.
+pub(crate) fn for_fault(fault: PathFault) -> &'static str {
+    match fault {
+        PathFault::Crash => "if the protocol need not survive that, state `Assumption::NoCrashes`",
+        PathFault::Duplicate | PathFault::Loss => {
+            "if the protocol need not survive that, state `Assumption::ReliableLinks`"
+        }
+        PathFault::Overtaking => {
+            "if the protocol need not survive that, state `Assumption::OrderedLinks`"
+        }
+    }
 }

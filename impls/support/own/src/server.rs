@@ -16,17 +16,39 @@ use tribunal_runtime::systems::{
 use tribunal_runtime::trace::{Fix, NodeConfig};
 
 use crate::host::ABORTED;
+use crate::instances::Instances;
 use crate::machine::Node;
 use crate::object::{EncodedCall, Object};
+use crate::object_trials::needs_instances;
 use crate::objects::spanning;
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
 use crate::replicated;
 
 /// The server of a protocol, which is leaked because it must be static.
 pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
-    let mut system = BuiltIn::new::<Node<P>>(P::NAME, P::ABOUT, P::BUGS)
-        .with_fixes(replicated::FIXES)
-        .with_fixes(P::FIXES);
+    let mut system = describe_server::<P>(BuiltIn::new::<Node<P>>(P::NAME, P::ABOUT, P::BUGS));
+    if P::HAS_LEADERS {
+        system.capabilities = &[Capability::Leader];
+    }
+    Box::leak(Box::new(system))
+}
+
+/// The server that runs fresh instances of a protocol, if a run needs those. No node leads all of them.
+pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
+    // The constant spares the compiler a second server for most protocols that need none.
+    if const { P::Object::HAS_KEYS || P::Object::HAS_TRANSACTIONS } {
+        return None;
+    }
+    needs_instances::<P::Object>().then(|| {
+        let system = BuiltIn::new::<Instances<P>>(P::NAME, P::ABOUT, P::BUGS);
+        let mut system = describe_server::<P>(system);
+        system.has_instances = true;
+        &*Box::leak(Box::new(system))
+    })
+}
+
+fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
+    let mut system = system.with_fixes(replicated::FIXES).with_fixes(P::FIXES);
     let settings = P::SETTINGS.iter().map(|setting| Setting {
         name: setting.name,
         about: format!("{} ({})", setting.about, setting.default).leak(),
@@ -36,10 +58,7 @@ pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
         true => "snapshots",
         false => P::NAME,
     };
-    if P::HAS_LEADERS {
-        system.capabilities = &[Capability::Leader];
-    }
-    Box::leak(Box::new(system))
+    system
 }
 
 impl<P: Protocol> Service for Node<P> {

@@ -43,9 +43,9 @@ impl From<Registration> for System {
         System {
             name: own.name,
             model: Some(own.model),
-            server: Some(own.server),
+            server: (!own.is_only_model).then_some(own.server),
             is_toy: false,
-            own: Some(own),
+            own: (!own.is_only_model).then_some(own),
         }
     }
 }

@@ -9,11 +9,12 @@ use std::collections::VecDeque;
 
 use rustc_hash::FxHashSet;
 
-use super::{RecoveryCheck, state_hash};
+use super::{RecoveryCheck, is_request, state_hash};
 use crate::definition::bounds::Limit;
 use crate::results::coverage::ActionKind;
 use crate::state::cluster::AnyCluster;
 use crate::steps::action::{Action, ModelStep};
+use crate::steps::model::AnyModel;
 
 /// The most states of one search. Nine nodes with pre-votes need a few thousand for an election.
 const STATES_MAX: usize = 30_000;
@@ -127,7 +128,7 @@ impl<'a> CalmSearch<'a> {
                 return true;
             }
 
-            match self.next_step(&state) {
+            match next_step(model, &state) {
                 Some(step) if steps < STEPS_TO_REST_MAX => {
                     state = model.successor(&state, &model.action(&state, step));
                     before = Some(place);
@@ -147,31 +148,6 @@ impl<'a> CalmSearch<'a> {
             self.check.known.insert(hash, true);
             place = before;
         }
-    }
-
-    /// The first persist, delivery or report of a session that is pending.
-    fn next_step(&self, state: &AnyCluster) -> Option<ModelStep> {
-        for node in state.running() {
-            let count = state.node(node).outstanding;
-            if count > 0 {
-                return Some(ModelStep::Persist { node, count });
-            }
-        }
-        if let Some((slot, envelope)) = state.network.deliverable().next() {
-            return Some(ModelStep::Deliver {
-                slot,
-                to: envelope.to,
-                copy: false,
-            });
-        }
-        if state.network.is_bag() {
-            return None;
-        }
-
-        let mut events = state.network.link_events();
-        let (node, peer, up) =
-            events.find(|(node, peer, up)| state.may_notify(*node, *peer, *up))?;
-        Some(ModelStep::Tell { node, peer, up })
     }
 
     /// The timeouts and requests. Heartbeats come before elections, which lead to many new states.
@@ -201,6 +177,43 @@ impl<'a> CalmSearch<'a> {
     }
 }
 
-fn is_request(action: &Action) -> bool {
-    matches!(action.kind(), ActionKind::Invoke | ActionKind::Retry)
+/// The first persist, delivery or report of a session that is pending. A free choice branches like a
+/// timeout, so there is none before it.
+fn next_step(model: &AnyModel, state: &AnyCluster) -> Option<ModelStep> {
+    if model.undecided_node(state).is_some() {
+        return None;
+    }
+    for node in state.running() {
+        let count = state.node(node).outstanding;
+        if count > 0 {
+            return Some(ModelStep::Persist { node, count });
+        }
+    }
+    let mut deliverable = state.network.deliverable();
+    if let Some((slot, envelope)) = deliverable.find(|(_, it)| !it.is_repeated_request) {
+        return Some(ModelStep::Deliver {
+            slot,
+            to: envelope.to,
+            copy: false,
+        });
+    }
+    if state.network.is_bag() {
+        return None;
+    }
+
+    let mut events = state.network.link_events();
+    let (node, peer, up) = events.find(|(node, peer, up)| state.may_notify(*node, *peer, *up))?;
+    Some(ModelStep::Tell { node, peer, up })
+}
+
+/// The state after all steps that need no trigger. Each free choice takes its first case.
+pub(super) fn at_rest(model: &AnyModel, mut state: AnyCluster) -> AnyCluster {
+    for _ in 0..STEPS_TO_REST_MAX {
+        let choice = (model.undecided_node(&state)).map(|node| ModelStep::Choose { node, case: 0 });
+        let Some(step) = choice.or_else(|| next_step(model, &state)) else {
+            break;
+        };
+        state = model.successor(&state, &model.action(&state, step));
+    }
+    state
 }

@@ -43,6 +43,12 @@ impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
         try_format(|| timer.map(|timer| format!("{timer:?}")).unwrap_or_default())
     }
 
+    fn describe_case(&self, node: &AnyNode, case: u8) -> String {
+        let choice = node.typed::<S::Machine>().open_choice();
+        let text = choice.and_then(|choice| choice.cases.get(usize::from(case)));
+        text.cloned().unwrap_or_default()
+    }
+
     fn format_panic(&self, state: &AnyCluster) -> Option<String> {
         let format = || {
             for id in state.nodes() {

@@ -1,6 +1,6 @@
 //! The properties and goals of a system.
 
-use tribunal_machine::NodeId;
+use tribunal_machine::{Machine, NodeId};
 
 use super::TypedSystem;
 use crate::definition::system::{Check, Growth, Judgement, ModelSystem};
@@ -18,7 +18,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             index,
             name: property.name,
             about: property.about,
-            check: check_kind(&property.check),
+            check: check_kind(&property.check, self.end_checks[index].is_some()),
             is_optional: index >= self.required_count,
             is_lasting: S::is_lasting(property.name),
         });
@@ -35,18 +35,22 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
     }
 
     fn is_reached(&self, index: usize, state: &AnyCluster) -> bool {
-        (self.goals[index].reached)(&self.system, Cluster::from_ref(state))
+        let reached = self.goals[index].reached;
+        !Self::is_undecided(state) && reached(&self.system, Cluster::from_ref(state))
     }
 
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement {
         let (system, cluster) = (&self.system, Cluster::from_ref(state));
-        if !self.is_condition_met(index, state) {
+        if Self::is_undecided(state) || !self.is_condition_met(index, state) {
             return Ok(());
         }
         match (&self.properties[index].check, nodes) {
             (Check::Cluster(check), []) => check(system, cluster),
             (Check::Node(check), [node]) => check(system, cluster, *node),
             (Check::Pair(check), [a, b]) => check(system, cluster, *a, *b),
+            (Check::Recoverable(_), []) => {
+                self.end_checks[index].map_or(Ok(()), |check| check(system, cluster))
+            }
             _ => Ok(()),
         }
     }
@@ -70,6 +74,8 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
 
     fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
+            _ if Self::is_undecided(state) => false,
+            _ if self.end_checks[index].is_some() => true,
             Check::Recoverable(recovery) => {
                 self.is_condition_met(index, state)
                     && (recovery.from)(&self.system, Cluster::from_ref(state))
@@ -80,18 +86,20 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
 
     fn is_to(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
+            _ if Self::is_undecided(state) => false,
+            _ if self.end_checks[index].is_some() => self.judge(index, state, &[]).is_ok(),
             Check::Recoverable(recovery) => (recovery.to)(&self.system, Cluster::from_ref(state)),
             _ => false,
         }
     }
 
     fn may_end(&self, state: &AnyCluster) -> bool {
-        self.system.may_end(Cluster::from_ref(state))
+        Self::is_undecided(state) || self.system.may_end(Cluster::from_ref(state))
     }
 
     fn is_beyond(&self, start: &AnyCluster, state: &AnyCluster) -> bool {
-        self.system
-            .is_beyond(Cluster::from_ref(start), Cluster::from_ref(state))
+        let (start, cluster) = (Cluster::from_ref(start), Cluster::from_ref(state));
+        !Self::is_undecided(state) && self.system.is_beyond(start, cluster)
     }
 
     fn must_progress(&self, state: &AnyCluster, core: &[NodeId]) -> bool {
@@ -138,12 +146,17 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
 }
 
 impl<S: ModelSystem> TypedSystem<S> {
+    /// Whether a node is in the middle of a step. No judgement sees such a state.
+    fn is_undecided(state: &AnyCluster) -> bool {
+        S::Machine::MAY_CHOOSE && state.undecided_node().is_some()
+    }
+
     fn is_condition_met(&self, index: usize, state: &AnyCluster) -> bool {
         self.conditions[index].is_none_or(|holds| holds(&self.system, Cluster::from_ref(state)))
     }
 }
 
-fn check_kind<S: ModelSystem>(check: &Check<S>) -> CheckKind {
+fn check_kind<S: ModelSystem>(check: &Check<S>, is_of_end: bool) -> CheckKind {
     match check {
         Check::Observed => CheckKind::Observed,
         Check::Linearizable | Check::Serializable => CheckKind::History(HistoryCheck::Order),
@@ -156,6 +169,7 @@ fn check_kind<S: ModelSystem>(check: &Check<S>) -> CheckKind {
             grant: recovery.grant,
             repairs: recovery.repairs,
             exists: recovery.exists,
+            is_of_end,
         }),
     }
 }

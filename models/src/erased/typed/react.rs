@@ -23,7 +23,7 @@ use crate::results::script::{Event, Transition};
 use crate::state::cluster::{AnyCluster, Cluster};
 use crate::state::labels::{AnyAnswer, AnyEnvelope, AnyNode, TimerName};
 use crate::state::network::Envelope;
-use crate::state::node::{Departure, Host, Node, NodeEffects, Reaction, Stimulus};
+use crate::state::node::{Cause, Departure, Host, Node, NodeEffects, Reaction, Stimulus};
 use crate::steps::model::Settings;
 use crate::steps::react::ATTEMPTS_MAX;
 
@@ -88,7 +88,8 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction {
         let (id, before) = (at.0, at.1.typed::<S::Machine>());
         let (mut node, mut effects) = (before.clone(), self.no_effects());
-        self.react_in_place(id, &mut node, input, settings, &mut effects);
+        let at = (id, &mut node, Some(before.machine()));
+        self.react_in_place(at, input, settings, &mut effects);
         self.erase_reaction(id, Some(before), node, effects)
     }
 
@@ -110,6 +111,9 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
             let mut reaction = Node::start(self.system.clock_at_start(id), host);
             turns.push(to_transition(id, Event::Start, &reaction));
             for peer in ids.clone().filter(|peer| has_sessions && *peer != id) {
+                if reaction.node.open_choice().is_some() {
+                    break;
+                }
                 let up = Stimulus::Input(Input::Link { peer, up: true });
                 reaction = reaction.node.react(&up, host);
                 turns.push(to_transition(id, to_event(&up, id), &reaction));
@@ -120,9 +124,12 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
 
     fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition {
         let (id, node) = (at.0, at.1.typed());
-        let stimulus = self.stimulus(node, input);
-        let event = to_event(&stimulus, id);
-        match catch_panic(|| node.react(&stimulus, self.host_for(id, input, settings))) {
+        let cause = self.cause(node, input);
+        let event = match &cause {
+            Cause::Stimulus(stimulus) => to_event(stimulus, id),
+            Cause::Choice(case) => Event::choice(*case),
+        };
+        match catch_panic(|| node.react_to(cause, self.host_for(id, input, settings))) {
             Ok(reaction) => to_transition(id, event, &reaction),
             Err(_) => Transition {
                 node: id,
@@ -190,8 +197,10 @@ impl<S: ModelSystem> TypedSystem<S> {
         settings: &Settings,
     ) -> Host<'_, S::Machine> {
         match input {
-            // The first sessions are part of the start.
-            AnyInput::Damage(_) | AnyInput::Link(..) => self.first_host(id, settings),
+            // The first sessions are part of the start, and a choice may be.
+            AnyInput::Damage(_) | AnyInput::Link(..) | AnyInput::Choose(_) => {
+                self.first_host(id, settings)
+            }
             _ => self.host(id, settings),
         }
     }
@@ -203,20 +212,17 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
+    /// `copy` is a copy of the node's machine, if the caller has one anyway.
     pub(super) fn react_in_place(
         &self,
-        id: NodeId,
-        node: &mut Node<S::Machine>,
+        (id, node, copy): (NodeId, &mut Node<S::Machine>, Option<&S::Machine>),
         input: AnyInput<'_>,
         settings: &Settings,
         effects: &mut NodeEffects<S::Machine>,
     ) {
-        let (stimulus, host) = (
-            self.stimulus(node, input),
-            self.host_for(id, input, settings),
-        );
-        let timer = match stimulus {
-            Stimulus::Input(Input::Timer(timer)) => Some(timer),
+        let (cause, host) = (self.cause(node, input), self.host_for(id, input, settings));
+        let timer = match cause {
+            Cause::Stimulus(Stimulus::Input(Input::Timer(timer))) => Some(timer),
             _ => None,
         };
         let describe = || self.describe_input(id, input, timer.as_ref().map(|it| it as &dyn Debug));
@@ -224,22 +230,23 @@ impl<S: ModelSystem> TypedSystem<S> {
         let version = (S::NAME, self.bug);
         run_watched(version, &describe, || {
             if !nondeterminism::is_repeat_due() {
-                return node.react_in_place(stimulus, host, effects);
+                return node.react_in_place(cause, copy, host, effects);
             }
 
             let before = node.clone();
-            node.react_in_place(stimulus.clone(), host, effects);
+            node.react_in_place(cause.clone(), copy, host, effects);
             let first = (&*node, &*effects);
-            nondeterminism::repeat_reaction(version, (id, &before), &stimulus, host, first);
+            nondeterminism::repeat_reaction(version, (id, &before), &cause, host, first);
         });
     }
 
-    fn stimulus(&self, node: &Node<S::Machine>, input: AnyInput<'_>) -> Stimulus<S::Machine> {
+    fn cause(&self, node: &Node<S::Machine>, input: AnyInput<'_>) -> Cause<S::Machine> {
         let input = match input {
-            AnyInput::Persist(count) => return Stimulus::Complete(usize::from(count)),
-            AnyInput::Crash(kept) => return Stimulus::Crash(usize::from(kept)),
-            AnyInput::Damage(kept) => return Stimulus::Damage(usize::from(kept)),
-            AnyInput::Tick => return Stimulus::Tick,
+            AnyInput::Choose(case) => return Cause::Choice(case),
+            AnyInput::Persist(count) => return Cause::Stimulus(Stimulus::Complete(count.into())),
+            AnyInput::Crash(kept) => return Cause::Stimulus(Stimulus::Crash(kept.into())),
+            AnyInput::Damage(kept) => return Cause::Stimulus(Stimulus::Damage(kept.into())),
+            AnyInput::Tick => return Cause::Stimulus(Stimulus::Tick),
             AnyInput::Message(envelope) => Input::Message {
                 from: envelope.from,
                 message: envelope.typed::<S::Machine>().message.clone(),
@@ -260,7 +267,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 self.request(operation, LARGE_IDS + request_id(number, 0))
             }
         };
-        Stimulus::Input(input)
+        Cause::Stimulus(Stimulus::Input(input))
     }
 
     fn request(&self, operation: u8, id: u64) -> Input<S::Machine> {
@@ -313,6 +320,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             AnyInput::Persist(_) => "the end of a disk write".to_owned(),
             AnyInput::Crash(_) | AnyInput::Damage(_) => "its restart".to_owned(),
             AnyInput::Tick => "a tick".to_owned(),
+            AnyInput::Choose(_) => "a case of its free choice".to_owned(),
         });
         format!("{id} has not returned from handling {text}")
     }

@@ -62,8 +62,9 @@ impl<S: ModelSystem> TypedStepper<S> {
             copy.machine = Some(node.machine().clone());
         }
 
+        let at = (id, &mut *node, copy.machine.as_ref().filter(|_| may_change));
         self.system
-            .react_in_place(id, node, input, settings, &mut self.effects);
+            .react_in_place(at, input, settings, &mut self.effects);
         if may_change {
             copy.is_current = copy.machine.as_ref() == Some(node.machine());
         }

@@ -147,7 +147,7 @@ impl Symmetry {
         let label = |id: NodeId, node: &AnyNode| {
             let timers = Vec::from_iter(node.timers.iter().map(|it| (it.name, it.limit)));
             let repairs = self.plain.system.repairs(id, node);
-            (timers, node.clock, node.outstanding, repairs)
+            (timers, node.clock, node.outstanding, node.choice, repairs)
         };
         let mut twins = self.renamings.iter().zip(&images);
         let are_alike = self.difference().is_none()

@@ -76,6 +76,7 @@ impl Renaming {
             | Crash { node, .. }
             | Request { node, .. }
             | Administer { node, .. }
+            | Choose { node, .. }
             | Tick { node }
             | Halt { node } => *node = self.of(*node),
             Tell { node, peer, .. } => (*node, *peer) = (self.of(*node), self.of(*peer)),

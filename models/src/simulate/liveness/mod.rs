@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | the core completes an operation | at the heal | `progress.rs` |
 //! | nothing is left behind, while the other nodes run without links | after that | `progress.rs` |
+//! | the properties of the end hold, with all nodes back | at the heal | `ends.rs` |
 //! | requests from the time of faults are answered | at the heal | `answers.rs` |
 //! | a majority takes a write in a partial partition | at the heal, or in the settled cluster | `partial.rs` |
 //! | each node answers a new request | at the heal, and in the settled cluster | `answers.rs` |
@@ -15,6 +16,7 @@
 
 mod answers;
 mod calm;
+mod ends;
 mod judged;
 mod leaders;
 mod leaks;
@@ -69,6 +71,20 @@ impl LivenessPhase<'_> {
         let (mut phase, stall) = self.serve_and_settle(world)?;
         if phase.world.broken.is_some() || stall.is_some() {
             return Some((phase, stall));
+        }
+
+        if at_heal
+            .model
+            .properties
+            .iter()
+            .any(|it| self.judges_end(it))
+        {
+            let (mut ended, stall) = self.await_end(at_heal.fork())?;
+            if ended.world.broken.is_some() || stall.is_some() {
+                ended.counts.add_phase(&phase.counts);
+                return Some((ended, stall));
+            }
+            phase.counts.add_phase(&ended.counts);
         }
 
         if self.must_await_answers(&at_heal, &phase.world) {

@@ -6,7 +6,7 @@ use tribunal_machine::NodeId;
 
 use crate::definition::system::{LEFT_BEHIND, Violation};
 use crate::results::coverage::ActionKind;
-use crate::simulate::clients::ClientLoad;
+use crate::simulate::clients::{ClientLoad, SettlingAim};
 use crate::simulate::phase::SimPhase;
 use crate::simulate::rng::RngStream;
 use crate::simulate::world::SimCluster;
@@ -55,7 +55,7 @@ impl LivenessPhase<'_> {
 
     fn settle(&self, mut phase: SimPhase) -> Option<LivenessResult> {
         let healed = core_or_all(&phase.world, self.core);
-        phase.begin_settling(healed.clone());
+        phase.begin_settling(SettlingAim::NothingLeft(healed.clone()));
         if phase.is_done() {
             return Some((phase, None));
         }

@@ -53,6 +53,8 @@ pub enum ActorMessage<M> {
     Peer(ByHash<M>),
     /// An answer for a client of the receiver.
     Answer(RequestId, Option<i64>),
+    /// A client's copy of a request, which a node of a model sends to itself.
+    Repeat(RequestId, ByHash<M>),
 }
 
 impl<M: Eq + Hash> Ord for ActorMessage<M> {
@@ -70,7 +72,7 @@ impl<M: Eq + Hash> PartialOrd for ActorMessage<M> {
 impl<M: Debug> Debug for ActorMessage<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ActorMessage::Peer(message) => message.fmt(f),
+            ActorMessage::Peer(message) | ActorMessage::Repeat(_, message) => message.fmt(f),
             ActorMessage::Answer(request, value) => write!(f, "Answer({request:?}, {value:?})"),
         }
     }

@@ -4,8 +4,8 @@ use tribunal_checker::specification::Effect;
 use crate::Object;
 
 /// Decides on the first proposed number, and returns it to every client (Herlihy 1991, "Wait-free
-/// synchronization"). After that, nothing more happens: use `Keyed<Consensus>` for many decisions
-/// in a run.
+/// synchronization"). After that, nothing more happens, so a run starts one fresh instance of the
+/// protocol after the other.
 #[derive(Clone, Copy, Debug)]
 pub enum Consensus {}
 

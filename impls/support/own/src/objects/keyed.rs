@@ -7,6 +7,7 @@ use tribunal_checker::specification::Effect;
 use tribunal_histories::Value;
 use tribunal_machine::machine::Wire;
 use tribunal_runtime::service::Body;
+use tribunal_search::system::Clients;
 
 use crate::object::{EncodedCall, Object};
 use crate::protocol::Setup;
@@ -75,6 +76,8 @@ where
     }
 
     const PROMISE: (&'static str, &'static str) = O::PROMISE;
+
+    const CLIENTS: Clients = O::CLIENTS;
 
     const HAS_TRANSACTIONS: bool = O::HAS_TRANSACTIONS;
 

@@ -9,6 +9,8 @@ use crate::untyped::BoxValue;
 pub(super) enum HostEvent {
     /// A peer's message.
     Message { from: NodeId, message: BoxValue },
+    /// A peer's packet on a reliable link.
+    Packet { from: NodeId, packet: Vec<u8> },
     /// A session with a peer began, with this node's number for it, or broke.
     Link { peer: NodeId, session: Option<u64> },
     /// A client's call, and the destination of its answer.

@@ -13,6 +13,7 @@
 //! only if far too much is pending (`backlog.rs`).
 
 mod backlog;
+mod choice_source;
 mod claim_log;
 mod dispatch;
 pub(super) mod scripted;
@@ -27,6 +28,7 @@ use tokio::time::{Instant, sleep_until};
 use tribunal_machine::{NodeId, RequestId, View};
 
 use self::backlog::Backlog;
+use self::choice_source::ChoiceSource;
 use self::claim_log::ClaimLog;
 use self::dispatch::{Outgoing, PendingCrash};
 use self::scripted::SentOutput;
@@ -37,6 +39,7 @@ use super::event::{ClientCall, HostEvent};
 use super::gate::{GateMark, OutputGate};
 use super::journal::DynJournal;
 use super::peers::PeerLinks;
+use super::reliable::ReliableLinks;
 use super::timers::TimerQueue;
 use super::writer::JournalWriter;
 use super::{Mutant, NodeError, Options};
@@ -69,6 +72,8 @@ pub(super) struct Recovered {
     pub memory: Box<dyn DynDurable>,
     pub role: NodeConfig,
     pub config: DynConfig,
+    /// The cases of the free choices at the start, if a harness leads the node.
+    pub chosen: Option<Vec<u8>>,
 }
 
 pub(super) struct MachineHost {
@@ -82,6 +87,9 @@ pub(super) struct MachineHost {
     clock: NodeClock,
     writer: JournalWriter,
     peers: PeerLinks,
+    /// Only for a machine that assumes reliable links.
+    reliable: Option<ReliableLinks>,
+    choices: ChoiceSource,
     /// The sessions that the machine knows of.
     sessions: BTreeMap<NodeId, u64>,
     to_self: VecDeque<BoxValue>,
@@ -120,21 +128,28 @@ impl MachineHost {
             memory,
             role,
             config,
+            chosen,
         } = recovered;
         let incarnation = journal.recovery.incarnation;
         let start = (&recorder, &role, incarnation);
         let seed = mix_seed(options.seed, options.node, incarnation);
+        let mut choices = chosen.map_or(ChoiceSource::random(seed), ChoiceSource::given);
+        let machine =
+            choices.answer(|choices| memory.recover(config, clock.read(), start, choices));
+        let is_reliable = (served.kind.assumptions)().links.are_reliable();
         let mut host = MachineHost {
             node: options.node,
             served,
             incarnation,
-            machine: memory.recover(config, clock.read(), start),
+            machine,
             gate: OutputGate::new(options.mutant),
             backlog: Backlog::default(),
             timers: TimerQueue::new(options.spans, seed),
             clock,
             writer: JournalWriter::start(journal, options.disk, seed, recorder.clone())?,
             peers,
+            reliable: is_reliable.then(|| ReliableLinks::new(incarnation)),
+            choices,
             sessions: BTreeMap::new(),
             to_self: VecDeque::new(),
             waiting: HashMap::new(),
@@ -185,7 +200,9 @@ impl MachineHost {
             }
 
             let takes_inputs = !self.backlog.stalls_node();
-            let deadline = self.timers.next().filter(|_| takes_inputs);
+            let resend = self.reliable.as_ref().and_then(ReliableLinks::deadline);
+            let expiry = self.timers.next().filter(|_| takes_inputs);
+            let deadline = expiry.into_iter().chain(resend).min();
             if let Some(deadline) = deadline
                 && deadline != alarm.deadline()
             {
@@ -222,6 +239,7 @@ impl MachineHost {
     fn on_event(&mut self, event: HostEvent) {
         match event {
             HostEvent::Message { from, message } => self.step(DynInput::Message { from, message }),
+            HostEvent::Packet { from, packet } => self.on_packet(from, &packet),
             HostEvent::Link { peer, session } => {
                 match session {
                     Some(session) => self.sessions.insert(peer, session),
@@ -231,6 +249,19 @@ impl MachineHost {
                 self.step(DynInput::Link { peer, up });
             }
             HostEvent::Client { origin, call } => self.on_call(origin, call),
+        }
+    }
+
+    fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
+        let Some(links) = &mut self.reliable else {
+            return;
+        };
+        let read = self.served.kind.read_message;
+        let message = links.receive(from, packet);
+        match message.and_then(|bytes| bytes.map(read).transpose()) {
+            Ok(Some(message)) => self.step(DynInput::Message { from, message }),
+            Ok(None) => {}
+            Err(error) => tracing::error!(%from, %error, "a message could not be read"),
         }
     }
 
@@ -290,7 +321,8 @@ impl MachineHost {
 
     fn step(&mut self, input: DynInput) {
         let is_silence = matches!(input, DynInput::Timer(_) | DynInput::Link { .. });
-        self.machine.step(self.clock.read(), input, &self.recorder);
+        let (clock, recorder) = (self.clock.read(), &self.recorder);
+        (self.choices).answer(|choices| self.machine.step(clock, input, recorder, choices));
         self.take_outputs();
         if let Some(named) = self.served.epoch
             && (is_silence || self.last_poll.elapsed() >= LEADER_POLL)

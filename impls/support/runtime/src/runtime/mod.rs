@@ -28,6 +28,7 @@ mod node;
 mod outbox;
 mod peers;
 mod process;
+mod reliable;
 mod roster;
 mod sessions;
 mod timers;
@@ -40,7 +41,9 @@ use std::net::SocketAddr;
 use tribunal_machine::NodeId;
 
 pub use self::crash::CrashAfter;
-pub use self::host::scripted::{ScriptedInput, ScriptedResult, SentOutput};
+pub use self::host::scripted::{
+    ScriptedInput, ScriptedOrder, ScriptedReply, ScriptedResult, SentOutput,
+};
 pub use self::journal::{
     Disk, DiskFile, FileSystem, Identity, Journal, JournalError, JournalSettings, Recovery,
 };

@@ -13,7 +13,7 @@ use tribunal_machine::{Clock, NodeId};
 use super::client_server::{self, ClientServer};
 use super::clock::NodeClock;
 use super::event::HostEvent;
-use super::host::scripted::ScriptedInput;
+use super::host::scripted::{ScriptedInput, ScriptedOrder};
 use super::host::{MachineHost, Recovered};
 use super::journal::{DynJournal, FileSystem, Identity, JournalSettings};
 use super::peers::{LinkSettings, PeerLinks};
@@ -78,7 +78,7 @@ impl ServerNode {
         options: Options,
         served: &'static ServiceType,
         setup: Setup,
-        script: Option<&ScriptedInput>,
+        script: Option<&ScriptedOrder>,
     ) -> Result<ServerNode, NodeError> {
         check_options(&options)?;
         let (node, machine) = (options.node, served.kind);
@@ -105,7 +105,7 @@ impl ServerNode {
         let clock = NodeClock {
             uses: machine.clock,
             options: options.clock,
-            frozen: script.map(|script| Clock(script.turn.clock)),
+            frozen: script.map(|script| Clock(script.input.turn.clock)),
         };
         let mut disk = script.map(|_| (machine.new_memory)());
         if let Some(copy) = &mut disk {
@@ -122,6 +122,7 @@ impl ServerNode {
             memory,
             role,
             config,
+            chosen: script.map(|script| script.chosen.clone()),
         };
         let host = MachineHost::start(&options, served, recovered, clock, peers, recorder.clone())?;
         let server = ClientServer {

@@ -2,7 +2,11 @@
 //!
 //! Each direction of a link has its own connection, which the sender opens. Messages wait in a
 //! queue of limited size, and are lost beyond it or if the connection breaks. This is all that
-//! [`Channel::Unordered`] promises; `sessions.rs` builds [`Channel::Fifo`] on it.
+//! [`Channel::Unordered`] promises; `sessions.rs` builds [`Channel::Fifo`] on it, and `reliable.rs`
+//! reliable links.
+//!
+//! [`Channel::Unordered`]: tribunal_machine::Channel::Unordered
+//! [`Channel::Fifo`]: tribunal_machine::Channel::Fifo
 //!
 //! A connection whose packets are not acknowledged is given up. TCP would keep it, and double the
 //! pause between its attempts: after a cut of 30 s, it can stay silent for as long again.
@@ -21,7 +25,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tribunal_machine::{Channel, NodeId};
+use tribunal_machine::NodeId;
+use tribunal_machine::assumptions::Links;
 
 use super::Options;
 use super::accept::{self, BoxTask};
@@ -71,6 +76,7 @@ pub(super) struct PeerHub {
     pub(super) identity: PeerIdentity,
     pub(super) events: mpsc::Sender<HostEvent>,
     machine: &'static MachineType,
+    links: Links,
     directory: Directory,
     silence_max: Duration,
     incarnations: PeerIncarnations,
@@ -87,7 +93,7 @@ impl PeerHub {
             }
 
             let hub = Arc::clone(self);
-            let (queues, task): (PeerQueues, BoxTask) = if self.machine.channel == Channel::Fifo {
+            let (queues, task): (PeerQueues, BoxTask) = if self.links == Links::Sessions {
                 let outbox = Arc::new(Outbox::new(WhenFull::Breaks));
                 let (offer, offers) = mpsc::channel(8);
                 let task = sessions::keep_sessions(hub, peer, address, outbox.clone(), offers);
@@ -128,6 +134,7 @@ impl PeerLinks {
             identity,
             events,
             machine,
+            links: (machine.assumptions)().links,
             silence_max: settings.silence_max,
             incarnations: PeerIncarnations::default(),
             new_links,
@@ -312,8 +319,13 @@ impl InLink {
     pub(super) async fn receive(&mut self, from: NodeId, hub: &PeerHub) -> Result<(), FrameError> {
         let mut payload = Vec::new();
         while framing::read_payload(&mut self.reader, &mut payload).await? {
-            let message = (hub.machine.read_message)(&payload)?;
-            let event = HostEvent::Message { from, message };
+            let event = if hub.links.are_reliable() {
+                let packet = std::mem::take(&mut payload);
+                HostEvent::Packet { from, packet }
+            } else {
+                let message = (hub.machine.read_message)(&payload)?;
+                HostEvent::Message { from, message }
+            };
             if hub.events.send(event).await.is_err() {
                 break;
             }
@@ -417,10 +429,11 @@ mod tests {
         let (_links, address) = start(two, 1, &[one]).await;
         let mut said = Vec::new();
         for (number, incarnation) in (1..).zip(incarnations.iter().copied()) {
-            let session = (machine.channel == Channel::Fifo).then_some(SessionName {
-                incarnation,
-                number,
-            });
+            let session =
+                ((machine.assumptions)().links == Links::Sessions).then_some(SessionName {
+                    incarnation,
+                    number,
+                });
             let (caller, _) = start(one, incarnation, &[]).await;
             said.push(match dial(&caller.hub, two, address, session).await {
                 Ok(_) => None,

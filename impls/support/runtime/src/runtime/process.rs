@@ -84,7 +84,7 @@ pub(crate) fn run_script(options: Options, machine: &'static ServiceType, config
             return Ok(());
         };
         let node = ServerNode::start(options, machine, Setup::Fixed(config), Some(&first)).await?;
-        node.follow(first).await
+        node.follow(first.input).await
     }));
     ended.map_or_else(|error| report_error(&error), |()| 0)
 }

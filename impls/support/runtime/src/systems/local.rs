@@ -137,6 +137,7 @@ impl System for LocalSystem {
             flag("--set", format!("{name}={value}"));
         }
         arguments.extend(["--crashable", "--exit-with-parent"].map(str::to_owned));
+        arguments.extend(self.system.has_instances.then(|| "--instances".to_owned()));
         CommandLine {
             program: self.program.clone(),
             arguments,

@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tribunal_machine::NodeId;
+use tribunal_machine::assumptions::Assumptions;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::later_bugs::LaterBug;
 
@@ -51,6 +52,9 @@ pub struct BuiltIn {
     pub has_bulk: bool,
     /// The default workload.
     pub workload: &'static str,
+    /// Whether its machine runs one instance of the protocol after the other.
+    #[doc(hidden)] // for the program
+    pub has_instances: bool,
     client: MakeClient,
     machine: &'static ServiceType,
     configure: fn(&NodeConfig) -> Result<MachineSetup, ConfigError>,
@@ -75,6 +79,7 @@ impl BuiltIn {
             as_model: M::AS_MODEL,
             has_bulk: M::HAS_BULK,
             workload: M::WORKLOAD,
+            has_instances: false,
             client: M::client,
             machine: untyped::service_type::<M>(),
             configure: |role| {
@@ -94,6 +99,12 @@ impl BuiltIn {
         }
     }
 
+    /// What its machine takes for granted.
+    #[doc(hidden)] // for the program
+    pub fn assumptions(&self) -> Assumptions {
+        (self.machine.kind.assumptions)()
+    }
+
     /// Checks the settings for a cluster of this size, with these timers.
     pub fn check_settings(
         &self,
@@ -102,6 +113,7 @@ impl BuiltIn {
         spans: TimerConfig,
     ) -> Result<(), ConfigError> {
         self.check_names(settings)?;
+        self.check_size(nodes.into())?;
         match (self.configure)(&first_node(nodes, settings))?.silence {
             Some(silence) => silence.check(spans),
             None => Ok(()),
@@ -115,6 +127,11 @@ impl BuiltIn {
             within: silence.longest,
             pairwise: silence.pairwise,
         })
+    }
+
+    fn check_size(&self, nodes: usize) -> Result<(), ConfigError> {
+        let refusal = self.assumptions().refusal_of_size(self.name, nodes);
+        refusal.map_or(Ok(()), |why| Err(ConfigError::Setting(why)))
     }
 
     fn check_names(&self, settings: &ChosenSettings) -> Result<(), ConfigError> {
@@ -168,6 +185,7 @@ impl BuiltIn {
             return Err(ConfigError::Compaction(options.compaction));
         }
         self.check_names(&options.settings)?;
+        self.check_size(options.peers.len() + 1)?;
         let role = options.node_config();
         let configured = (self.configure)(&role)?;
         options.clock.can_be_set |= configured.has_wall_clock;

@@ -2,13 +2,15 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tribunal_machine::NodeId;
 
 use super::BuiltIn;
 use crate::trace::line::{TraceStart, VERSION};
+use crate::trace::merge::{self, OnTracedCall};
 use crate::trace::{self, Fix, FixedBug, TraceError, TraceVerdict};
+use crate::untyped::DynConfig;
 
 impl BuiltIn {
     /// Checks the traces of a run's nodes against the machine of their release.
@@ -47,6 +49,24 @@ impl BuiltIn {
         Ok((verdict, shown))
     }
 
+    /// Whether a trace was recorded by this machine, as far as its first line shows.
+    #[doc(hidden)] // for the program
+    pub fn has_recorded(&self, trace: &Path) -> bool {
+        trace::first_machine(trace).is_some_and(|name| name == self.machine.kind.name)
+    }
+
+    /// Tells `on_call` the starts and steps of all nodes, in a causal order. Returns whether it has come
+    /// to the end of every trace.
+    #[doc(hidden)] // for `Protocol`
+    pub fn replay_merged(
+        &self,
+        traces: &BTreeMap<NodeId, PathBuf>,
+        on_call: OnTracedCall<'_>,
+    ) -> Result<bool, TraceError> {
+        let config = |start: &TraceStart| self.config_of(start, None);
+        merge::replay_merged(traces, self.machine.kind, &config, on_call)
+    }
+
     /// Replays each start without the fixes that came after it, except for `kept`. Also returns the
     /// oldest version of a start.
     fn replay_traces(
@@ -57,18 +77,22 @@ impl BuiltIn {
         let oldest = Cell::new(VERSION);
         let config = |start: &TraceStart| {
             oldest.set(oldest.get().min(start.version));
-
-            let mut setup = (self.configure)(&start.role).map_err(|error| error.to_string())?;
-            for fix in self.fixes_after(start.version) {
-                if Some(fix) != kept {
-                    (self.restore_bug)(&mut setup.config, fix.bug);
-                }
-            }
-            Ok(setup.config)
+            self.config_of(start, kept)
         };
 
         let verdict = trace::judge_untyped(traces, self.machine.kind, &config)?;
         Ok((verdict, oldest.get()))
+    }
+
+    /// The configuration of a start, without the fixes that came after it, except for `kept`.
+    fn config_of(&self, start: &TraceStart, kept: Option<&Fix>) -> Result<DynConfig, String> {
+        let mut setup = (self.configure)(&start.role).map_err(|error| error.to_string())?;
+        for fix in self.fixes_after(start.version) {
+            if Some(fix) != kept {
+                (self.restore_bug)(&mut setup.config, fix.bug);
+            }
+        }
+        Ok(setup.config)
     }
 
     fn fixes_after(&self, version: u32) -> impl Iterator<Item = &Fix> {

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use tribunal_machine::{Machine, NodeId};
 
 use super::line::{Fingerprint, NodeConfig, TraceLine, TraceStart};
+use super::reader::TraceReader;
 use super::replay::{DynReplay, TraceCounts};
 use crate::untyped::{self, DynConfig, MachineType};
 
@@ -116,49 +116,19 @@ fn replay_file(
     path: &Path,
     replay: &mut DynReplay<'_>,
 ) -> Result<Option<Violation>, TraceError> {
-    let failed = |source| TraceError::Io {
-        path: path.to_owned(),
-        source,
-    };
-    let malformed = |line, error: serde_json::Error| TraceError::Malformed {
-        path: path.to_owned(),
-        line,
-        column: error.column(),
-        why: error.to_string(),
-    };
-    let mut lines = BufReader::new(File::open(path).map_err(failed)?);
-    let mut text = Vec::new();
-    // An unreadable line, which may be incomplete because the process ended.
-    let mut cut: Option<(usize, serde_json::Error)> = None;
-    for number in 1.. {
-        text.clear();
-        if lines.read_until(b'\n', &mut text).map_err(failed)? == 0 {
-            break;
-        }
-        let line = match serde_json::from_slice::<TraceLine>(&text) {
-            Ok(line) => line,
-            Err(error) if cut.is_none() => {
-                cut = Some((number, error));
-                continue;
-            }
-            Err(error) => return Err(malformed(number, error)),
-        };
-        if let Some((number, error)) = cut.take()
-            && !matches!(line, TraceLine::Start(_))
-        {
-            return Err(malformed(number, error));
-        }
-        let wrong = match &line {
+    let mut reader = TraceReader::open(path)?;
+    while let Some(next) = reader.next()? {
+        let wrong = match &next.line {
             TraceLine::Start(TraceStart { role, .. }) if role.node != node => {
                 Err(format!("the trace is of {}, not of {node}", role.node))
             }
-            line => replay.check_line(number, line),
+            _ => replay.check(&next),
         };
         if let Err(what) = wrong {
             return Ok(Some(Violation {
                 node,
                 trace: path.to_owned(),
-                line: number,
+                line: next.number,
                 what,
             }));
         }

@@ -81,6 +81,14 @@ pub enum TraceLine {
     Crash(String),
 }
 
+/// The cases that the free choices of the next start or step have taken. It is a line of its own, since
+/// [`TraceLine`] and its parts can get no further variant or field.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ChoiceLine {
+    pub(super) chose: Vec<u8>,
+}
+
 /// The state of a node at its start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

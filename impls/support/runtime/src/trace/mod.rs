@@ -13,6 +13,9 @@
 mod fixes;
 pub mod judge;
 pub mod line;
+#[doc(hidden)] // for `Protocol`
+pub mod merge;
+mod reader;
 pub mod recorder;
 pub mod replay;
 
@@ -20,6 +23,7 @@ pub use fixes::{Fix, FixedBug};
 pub(crate) use judge::judge_untyped;
 pub use judge::{TraceError, TraceVerdict, Violation, judge};
 pub use line::{NodeConfig, TraceLine};
+pub(crate) use reader::first_machine;
 pub use recorder::Recorder;
 
 /// The name of a trace in a node's folder.

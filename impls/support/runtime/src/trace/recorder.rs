@@ -13,10 +13,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use serde::Serialize;
 use tribunal_machine::{Clock, Input, Machine, Output};
 
 use super::line::{
-    Bytes, Fingerprint, NodeConfig, TraceInput, TraceLine, TraceStart, TraceStep, VERSION, hash_of,
+    Bytes, ChoiceLine, Fingerprint, NodeConfig, TraceInput, TraceLine, TraceStart, TraceStep,
+    VERSION, hash_of,
 };
 
 /// One part in this many of the time may be used to hash states.
@@ -119,6 +121,14 @@ impl Recorder {
         });
     }
 
+    /// The next start or step has taken these cases of its free choices.
+    pub(crate) fn chose(&self, cases: &[u8]) {
+        if !cases.is_empty() {
+            let chose = cases.to_vec();
+            self.add(|_| ChoiceLine { chose });
+        }
+    }
+
     /// These outputs are about to leave, in this order.
     pub fn leaves(&self, outputs: impl Iterator<Item = Fingerprint>) {
         self.add(|_| TraceLine::Leaves(outputs.collect()));
@@ -161,7 +171,7 @@ impl Recorder {
         })
     }
 
-    fn add(&self, line: impl FnOnce(&mut TraceFile) -> TraceLine) {
+    fn add<L: Serialize>(&self, line: impl FnOnce(&mut TraceFile) -> L) {
         let Some(trace) = &self.trace else { return };
         let mut trace = trace.lock();
         let line = line(&mut trace);

@@ -12,9 +12,11 @@
 //!
 //! This shares no code with the runtime's gate, because a shared mistake would be invisible.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::marker::PhantomData;
 
+use tribunal_machine::choices::Choices;
 use tribunal_machine::{Clock, Gate, Machine, NodeId, RequestId};
 
 use super::Recorder;
@@ -22,6 +24,7 @@ use super::line::{
     Fingerprint, NodeConfig, TraceInput, TraceLine, TraceStart, TraceStep, VERSION, answer_to,
     hash_of, message_to,
 };
+use super::reader::NumberedLine;
 use crate::side_file::without_bulk;
 use crate::untyped::{
     self, BoxValue, DynConfig, DynDurable, DynInput, DynMachine, DynOutput, DynTimer, MachineType,
@@ -45,7 +48,7 @@ impl<'a, M: Machine> Replay<'a, M> {
 
     /// Checks a line with this number.
     pub fn line(&mut self, number: usize, line: &TraceLine) -> Result<(), String> {
-        self.node.check_line(number, line)
+        self.node.check_line(number, line, &[])
     }
 }
 
@@ -123,9 +126,35 @@ impl<'a> DynReplay<'a> {
         }
     }
 
-    pub(super) fn check_line(&mut self, number: usize, line: &TraceLine) -> Result<(), Mismatch> {
+    pub(super) fn check(&mut self, next: &NumberedLine) -> Result<(), Mismatch> {
+        self.check_line(next.number, &next.line, &next.chosen)
+    }
+
+    /// The data on the node's disk.
+    pub(super) fn disk(&self) -> &dyn Any {
+        self.disk.memory.durable()
+    }
+
+    /// The input of the next step, if that is possible.
+    pub(super) fn copy_of(&self, taken: &TraceInput) -> Option<DynInput> {
+        let running = self.running.as_ref()?;
+        let TraceInput::Timer { timer, .. } = taken else {
+            return running.decode_input(taken).ok();
+        };
+        let set = running.timers.iter().find(|set| hash_of(*set) == *timer)?;
+        Some(DynInput::Timer((**set).copy()))
+    }
+
+    /// `chosen` are the cases of the line's free choices.
+    fn check_line(
+        &mut self,
+        number: usize,
+        line: &TraceLine,
+        chosen: &[u8],
+    ) -> Result<(), Mismatch> {
+        let choices = &mut Choices::given(chosen.to_vec());
         if let TraceLine::Start(start) = line {
-            return self.start(start);
+            return self.start(start, choices);
         }
         let Some(running) = &mut self.running else {
             return Err("it does something without having started".to_owned());
@@ -133,7 +162,7 @@ impl<'a> DynReplay<'a> {
         match line {
             TraceLine::Start(_) => {}
             TraceLine::Step(step) => {
-                let delivered = running.step(step)?;
+                let delivered = running.step(step, choices)?;
                 let delivered = delivered.map(|(from, message)| (from, message, number));
                 self.delivered.extend(delivered);
                 self.tally.steps += 1;
@@ -168,7 +197,7 @@ impl<'a> DynReplay<'a> {
         Ok(())
     }
 
-    fn start(&mut self, start: &TraceStart) -> Result<(), Mismatch> {
+    fn start(&mut self, start: &TraceStart, choices: &mut Choices) -> Result<(), Mismatch> {
         if !(1..=VERSION).contains(&start.version) || start.machine != self.kind.name {
             return Err(format!(
                 "a trace of {} in version {}, not of {} in version 1 to {VERSION}",
@@ -186,7 +215,7 @@ impl<'a> DynReplay<'a> {
         let config = (self.config)(start)?;
         let clock = Clock(start.clock);
         let begins = (&Recorder::default(), &start.role, start.incarnation);
-        let machine = self.disk.memory.recover(config, clock, begins);
+        let machine = self.disk.memory.recover(config, clock, begins, choices);
         compare("outputs", machine.outputs_hash(), start.outputs)?;
         compare("state", machine.state_hash(), start.state)?;
         let mut running = ReplayNode {
@@ -246,7 +275,11 @@ impl ReplayDisk {
 
 impl ReplayNode {
     /// Returns the delivered message, if it was one.
-    fn step(&mut self, step: &TraceStep) -> Result<Option<(NodeId, Fingerprint)>, Mismatch> {
+    fn step(
+        &mut self,
+        step: &TraceStep,
+        choices: &mut Choices,
+    ) -> Result<Option<(NodeId, Fingerprint)>, Mismatch> {
         if step.clock < self.clock.0 {
             return Err("its clock goes back".to_owned());
         }
@@ -256,7 +289,8 @@ impl ReplayNode {
             DynInput::Message { from, message } => Some((*from, message_to(self.node, &**message))),
             _ => None,
         };
-        self.machine.step(self.clock, input, &Recorder::default());
+        self.machine
+            .step(self.clock, input, &Recorder::default(), choices);
         let after = |wrong: Mismatch| match self.decode_input(&step.input) {
             Ok(input) => format!("{wrong} after {input:?}"),
             Err(name) => format!("{wrong} after {name}"),

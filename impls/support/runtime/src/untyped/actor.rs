@@ -1,5 +1,6 @@
 use std::any::Any;
 
+use tribunal_machine::choices::Choices;
 use tribunal_machine::{
     Clock, Context, Gate, Machine, NodeId, Outcome, Outputs, RequestId, Span, View,
 };
@@ -13,7 +14,7 @@ pub(crate) type StartInfo<'a> = (&'a Recorder, &'a NodeConfig, u64);
 
 pub(crate) trait DynMachine: Send + Sync {
     /// Takes an input, and records the step.
-    fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder);
+    fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder, choices: &mut Choices);
 
     fn take(&mut self) -> Vec<DynOutput>;
 
@@ -66,14 +67,15 @@ pub(super) struct TypedMachine<M: Machine> {
 }
 
 impl<M: Machine> DynMachine for TypedMachine<M> {
-    fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder) {
+    fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder, choices: &mut Choices) {
         let input = to_typed(input);
         let taken = recorder.taken(&input);
         let context = Context {
             config: &self.config,
             clock,
         };
-        self.machine.step(context, input, &mut self.outputs);
+        let step = || self.machine.step(context, input, &mut self.outputs);
+        with_choices::<M, _>(choices, recorder, step);
         recorder.step(taken, clock, &self.machine, self.outputs.as_slice());
     }
 
@@ -102,7 +104,21 @@ impl<M: Machine> DynMachine for TypedMachine<M> {
     }
 }
 
-fn to_typed<M: Machine>(input: DynInput) -> tribunal_machine::Input<M> {
+/// Calls a machine with the answers to its free choices, and records those that it has used.
+pub(super) fn with_choices<M: Machine, T>(
+    choices: &mut Choices,
+    recorder: &Recorder,
+    call: impl FnOnce() -> T,
+) -> T {
+    if !M::MAY_CHOOSE {
+        return call();
+    }
+    let result = choices.during(call);
+    recorder.chose(choices.made());
+    result
+}
+
+pub(crate) fn to_typed<M: Machine>(input: DynInput) -> tribunal_machine::Input<M> {
     use tribunal_machine::Input as Typed;
     match input {
         DynInput::Message { from, message } => Typed::Message {

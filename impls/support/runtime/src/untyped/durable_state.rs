@@ -2,9 +2,10 @@
 
 use std::any::Any;
 
+use tribunal_machine::choices::Choices;
 use tribunal_machine::{Clock, Context, Machine, Outputs};
 
-use super::actor::{DynMachine, StartInfo, TypedMachine};
+use super::actor::{DynMachine, StartInfo, TypedMachine, with_choices};
 use super::value::{AnyValue, downcast, downcast_ref};
 
 pub(crate) type DynConfig = Box<dyn Any + Send>;
@@ -22,7 +23,13 @@ pub(crate) trait DynDurable: Send {
     fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()>;
 
     /// Recovers the machine from the data.
-    fn recover(&self, config: DynConfig, clock: Clock, start: StartInfo) -> Box<dyn DynMachine>;
+    fn recover(
+        &self,
+        config: DynConfig,
+        clock: Clock,
+        start: StartInfo,
+        choices: &mut Choices,
+    ) -> Box<dyn DynMachine>;
 }
 
 pub(super) struct TypedDurable<M: Machine>(pub M::Durable);
@@ -49,16 +56,23 @@ impl<M: Machine> DynDurable for TypedDurable<M> {
         Ok(())
     }
 
-    fn recover(&self, config: DynConfig, clock: Clock, start: StartInfo) -> Box<dyn DynMachine> {
+    fn recover(
+        &self,
+        config: DynConfig,
+        clock: Clock,
+        start: StartInfo,
+        choices: &mut Choices,
+    ) -> Box<dyn DynMachine> {
         let config: M::Config = downcast(config);
         let mut outputs = Outputs::new();
         let context = Context {
             config: &config,
             clock,
         };
-        let machine = M::recover(context, &self.0, &mut outputs);
-        let made = (&machine, outputs.as_slice());
         let (recorder, role, incarnation) = start;
+        let recover = || M::recover(context, &self.0, &mut outputs);
+        let machine = with_choices::<M, _>(choices, recorder, recover);
+        let made = (&machine, outputs.as_slice());
         recorder.start(|| role.clone(), incarnation, &self.0, clock, made);
         Box::new(TypedMachine {
             config,

@@ -4,7 +4,8 @@ use std::any::Any;
 use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
-use tribunal_machine::{Channel, ClockUse, Machine, NodeId};
+use tribunal_machine::assumptions::Assumptions;
+use tribunal_machine::{ClockUse, Machine, NodeId};
 
 use super::durable_state::{DynDurable, TypedDurable};
 use super::value::{AnyValue, BoxValue, downcast, downcast_ref};
@@ -18,7 +19,7 @@ use crate::service::{Body, Refusal, Service};
 pub(crate) struct MachineType {
     pub name: &'static str,
     pub format: u32,
-    pub channel: Channel,
+    pub assumptions: fn() -> Assumptions,
     pub clock: ClockUse,
     pub crash_kinds: fn() -> CrashKinds,
     pub read_message: fn(&[u8]) -> postcard::Result<BoxValue>,
@@ -47,7 +48,7 @@ pub(crate) const fn machine_type<M: Machine>() -> &'static MachineType {
         MachineType {
             name: M::NAME,
             format: M::FORMAT,
-            channel: M::CHANNEL,
+            assumptions: Assumptions::of::<M>,
             clock: M::CLOCK,
             crash_kinds: || CrashKinds {
                 messages: kinds::<M::Message>(),

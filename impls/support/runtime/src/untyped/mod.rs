@@ -10,7 +10,7 @@ mod durable_state;
 mod kind;
 mod value;
 
-pub(crate) use self::actor::{DynInput, DynMachine, DynOutput};
+pub(crate) use self::actor::{DynInput, DynMachine, DynOutput, to_typed};
 pub(crate) use self::durable_state::{DynConfig, DynDurable};
 pub(crate) use self::kind::{MachineType, ServiceType, machine_type, service_type};
 pub(crate) use self::value::{AnyValue, BoxValue, DynTimer};

@@ -37,15 +37,21 @@ pub(crate) trait DynTimer: Any + Debug + Send + Sync {
     fn feed(&self, hasher: &mut dyn Hasher);
 
     fn equals(&self, other: &dyn DynTimer) -> bool;
+
+    fn copy(&self) -> Box<dyn DynTimer>;
 }
 
-impl<T: Any + Debug + Send + Sync + Hash + Eq> DynTimer for T {
+impl<T: Any + Debug + Send + Sync + Hash + Eq + Copy> DynTimer for T {
     fn feed(&self, mut hasher: &mut dyn Hasher) {
         self.hash(&mut hasher);
     }
 
     fn equals(&self, other: &dyn DynTimer) -> bool {
         (other as &dyn Any).downcast_ref() == Some(self)
+    }
+
+    fn copy(&self) -> Box<dyn DynTimer> {
+        Box::new(*self)
     }
 }
 

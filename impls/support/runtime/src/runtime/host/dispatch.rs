@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tribunal_machine::{NodeId, Outcome, RequestId};
 
 use super::{MachineHost, StatusRequest};
@@ -56,6 +56,7 @@ impl MachineHost {
             for ReleasedOutput { output, early } in leaving {
                 self.dispatch(output, early);
             }
+            self.send_packets();
             if self.crashing.is_some() {
                 return Ok(());
             }
@@ -70,6 +71,8 @@ impl MachineHost {
         }
         let is_due = |request: &mut StatusRequest| self.gate.has_passed(request.after);
         while let Some(request) = self.status_queue.pop_front_if(is_due) {
+            // A harness asks for the status before it ends a run, so the trace must be complete.
+            self.recorder.flush()?;
             let (view, repairs) = (&request.view, request.repairs);
             let mut status = client_server::status_body(view, repairs, self.incarnation);
             if let Some(served) = request.served {
@@ -174,8 +177,28 @@ impl MachineHost {
         Ok(leaving)
     }
 
-    fn send(&self, to: NodeId, message: &dyn AnyValue, session: Option<u64>) {
-        let frame = message.write(framing::open());
+    fn send(&mut self, to: NodeId, message: &dyn AnyValue, session: Option<u64>) {
+        let Some(links) = &mut self.reliable else {
+            return self.send_frame(to, message.write(framing::open()), session);
+        };
+        match message.write(Vec::new()) {
+            Ok(bytes) => links.send(to, bytes),
+            Err(error) => tracing::error!(%to, %error, "a message could not be sent"),
+        }
+    }
+
+    /// Sends what reliable links have ready.
+    fn send_packets(&mut self) {
+        let Some(links) = &mut self.reliable else {
+            return;
+        };
+        for (to, packet) in links.take_packets(Instant::now()) {
+            self.send_frame(to, Ok([framing::open(), packet].concat()), None);
+        }
+    }
+
+    /// `frame` begins with [`framing::open`].
+    fn send_frame(&self, to: NodeId, frame: postcard::Result<Vec<u8>>, session: Option<u64>) {
         match frame.map_err(FrameError::from).and_then(framing::seal) {
             Ok(frame) => self.peers.send(to, session, frame),
             Err(error) => tracing::error!(%to, %error, "a message could not be sent"),

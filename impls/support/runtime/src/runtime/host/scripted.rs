@@ -9,6 +9,7 @@ use tribunal_machine::fingerprint::{Fingerprint, hash_of, message_to};
 use tribunal_machine::transition::{Event, Transition};
 use tribunal_machine::{Clock, NodeId, RequestId};
 
+use super::choice_source::ChoiceSource;
 use super::{MachineHost, Outgoing};
 use crate::runtime::NodeError;
 use crate::untyped::{DynDurable, DynInput};
@@ -33,6 +34,27 @@ pub struct ScriptedResult {
     pub left: Vec<SentOutput>,
 }
 
+/// A [`ScriptedInput`] with the cases of its free choices.
+#[doc(hidden)] // for the program
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ScriptedOrder {
+    #[serde(flatten)]
+    pub input: ScriptedInput,
+    #[serde(default)]
+    pub chosen: Vec<u8>,
+}
+
+/// A [`ScriptedResult`], and whether the node has gone beyond its order.
+#[doc(hidden)] // for the program
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ScriptedReply {
+    #[serde(flatten)]
+    pub result: ScriptedResult,
+    /// Whether it came to a free choice without a case, and took the first.
+    #[serde(default)]
+    pub is_ahead: bool,
+}
+
 /// A message or an answer that left a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SentOutput {
@@ -45,7 +67,7 @@ pub struct SentOutput {
 }
 
 /// The next order, or `None` if the harness is gone.
-pub(in crate::runtime) fn read_input() -> io::Result<Option<ScriptedInput>> {
+pub(in crate::runtime) fn read_input() -> io::Result<Option<ScriptedOrder>> {
     let mut line = String::new();
     match io::stdin().lock().read_line(&mut line)? {
         0 => Ok(None),
@@ -62,8 +84,8 @@ impl MachineHost {
         mut disk: Box<dyn DynDurable>,
     ) -> Result<(), NodeError> {
         self.captured = Some(Vec::new());
-        let mut order = Some(first);
-        while let Some(ScriptedInput { turn, message }) = order {
+        let mut input = Some(first);
+        while let Some(ScriptedInput { turn, message }) = input {
             self.clock.frozen = Some(Clock(turn.clock));
             let goes_on = !matches!(turn.event, Event::Crash { .. });
             self.apply_event(turn.event, &message, &mut *disk).await?;
@@ -71,15 +93,21 @@ impl MachineHost {
                 self.complete_frame(1, &mut *disk).await?;
             }
             self.flush_outputs()?;
-            let done = ScriptedResult {
+            let result = ScriptedResult {
                 state: self.machine.state_hash(),
                 disk: hash_of(disk.durable()),
                 left: self.captured.replace(Vec::new()).unwrap_or_default(),
             };
+            let is_ahead = self.choices.was_open;
+            let done = ScriptedReply { result, is_ahead };
             let mut line = serde_json::to_vec(&done).map_err(io::Error::from)?;
             line.push(b'\n');
             io::stdout().write_all(&line)?;
-            order = read_input()?;
+
+            input = read_input()?.map(|order| {
+                self.choices = ChoiceSource::given(order.chosen);
+                order.input
+            });
         }
         self.writer.stop();
         Ok(())

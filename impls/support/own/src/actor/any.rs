@@ -1,0 +1,397 @@
+//! Any actors as a protocol without clients. Their `ActorModel` gives the assumptions and the properties.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use stateright::Expectation;
+use stateright::actor::{
+    Actor, ActorModel, ActorModelState, Envelope, Id, LossyNetwork, Network, RandomChoices, Timers,
+};
+use tribunal_machine::Assumption;
+use tribunal_machine::machine::NodeId;
+use tribunal_search::check::NODES_MAX;
+use tribunal_search::system::{Growth, Judgement, PathFault};
+use tribunal_search::{catch_panic, report_flaw};
+
+use super::hosted::{
+    ActorDisk, ActorProtocol, HostedActor, Wakening, actor_id, first_word, forward_state_traits,
+};
+use super::types::{ActorTimer, ByHash};
+use crate::host::Host;
+use crate::model::{Cluster, ClusterPredicate, Goal, Model, Property, StateCheck};
+use crate::protocol::{Protocol, Setup};
+
+/// Actors with a name and their models. The macro `tribunal::actors!` implements this.
+pub trait ModelledActors: 'static {
+    /// The name on the command line.
+    const NAME: &'static str;
+
+    /// The type of all actors.
+    type Actor: Actor<
+            Msg: Serialize + DeserializeOwned + Send + Sync,
+            State: Send + Sync,
+            Timer: Send + Sync,
+            Random: Send + Sync,
+            Storage: Serialize + DeserializeOwned + Send + Sync,
+        > + 'static;
+
+    /// The models, which are built once.
+    fn models() -> &'static ActorModels<Self::Actor>;
+}
+
+/// The `ActorModel` for each size that has one.
+pub struct ActorModels<A: Actor> {
+    by_size: BTreeMap<u8, Box<dyn DynActorModel<A>>>,
+    sizes: &'static [u8],
+}
+
+/// An `ActorModel` without the types of its configuration and its history.
+trait DynActorModel<A: Actor>: Send + Sync {
+    fn actors(&self) -> &[A];
+
+    fn first_network(&self) -> &Network<A::Msg>;
+
+    fn assumptions(&self) -> Vec<Assumption>;
+
+    fn properties(&self) -> Vec<(&'static str, Expectation)>;
+
+    fn holds(&self, property: usize, state: ActorModelState<A>) -> bool;
+
+    fn is_within_boundary(&self, state: &dyn Fn() -> Option<ActorModelState<A>>) -> bool;
+
+    /// Whether the model would add this message to its history.
+    fn records(&self, envelope: Envelope<&A::Msg>) -> bool;
+}
+
+impl<A: Actor + Send + Sync + 'static> ActorModels<A> {
+    /// `build` makes the model for a number of nodes.
+    pub fn new<C, H>(build: fn(usize) -> ActorModel<A, C, H>) -> Self
+    where
+        A::Msg: Ord + Send + Sync,
+        A::Timer: Ord,
+        C: Send + Sync + 'static,
+        H: Clone + Debug + Hash + Send + Sync + 'static,
+    {
+        let mut by_size: BTreeMap<u8, Box<dyn DynActorModel<A>>> = BTreeMap::new();
+        for size in 1..=NODES_MAX {
+            // A model may ignore the number, and it may panic at one that makes no sense for it.
+            let model = catch_panic(|| build(size.into()));
+            if let Some(model) = model.ok().filter(|it| it.actors.len() == usize::from(size)) {
+                by_size.insert(size, Box::new(model));
+            }
+        }
+        let sizes = Vec::from_iter(by_size.keys().copied()).leak();
+        ActorModels { by_size, sizes }
+    }
+}
+
+impl<A: Actor> ActorModels<A> {
+    /// Hosts refuse every other size.
+    fn of_size(&self, nodes: usize) -> &dyn DynActorModel<A> {
+        &*self.by_size[&(nodes as u8)]
+    }
+
+    /// The model whose network and properties stand for those of all sizes. With the most nodes, it has the
+    /// most crashes.
+    fn largest(&self) -> Option<&dyn DynActorModel<A>> {
+        self.by_size.values().next_back().map(Box::as_ref)
+    }
+}
+
+impl<A, C, H> DynActorModel<A> for ActorModel<A, C, H>
+where
+    A: Actor + Send + Sync,
+    A::Msg: Ord + Send + Sync,
+    A::Timer: Ord,
+    C: Send + Sync,
+    H: Clone + Debug + Hash + Send + Sync,
+{
+    fn actors(&self) -> &[A] {
+        &self.actors
+    }
+
+    fn first_network(&self) -> &Network<A::Msg> {
+        &self.init_network
+    }
+
+    fn assumptions(&self) -> Vec<Assumption> {
+        let links = match self.init_network {
+            _ if self.lossy_network == LossyNetwork::Yes => None,
+            Network::UnorderedDuplicating(..) => None,
+            Network::UnorderedNonDuplicating(_) => Some(Assumption::ReliableLinks),
+            Network::Ordered(_) => Some(Assumption::OrderedLinks),
+        };
+        let crashes = (self.max_crashes == 0).then_some(Assumption::NoCrashes);
+        links.into_iter().chain(crashes).collect()
+    }
+
+    fn properties(&self) -> Vec<(&'static str, Expectation)> {
+        let all = self.properties.iter();
+        Vec::from_iter(all.map(|it| (it.name, it.expectation.clone())))
+    }
+
+    fn holds(&self, property: usize, state: ActorModelState<A>) -> bool {
+        (self.properties[property].condition)(self, &with_history(state, &self.init_history))
+    }
+
+    fn is_within_boundary(&self, state: &dyn Fn() -> Option<ActorModelState<A>>) -> bool {
+        let state = state().map(|state| with_history(state, &self.init_history));
+        state.is_none_or(|state| (self.within_boundary)(&self.cfg, &state))
+    }
+
+    fn records(&self, envelope: Envelope<&A::Msg>) -> bool {
+        let mut recorders = [self.record_msg_in, self.record_msg_out].into_iter();
+        recorders.any(|record| record(&self.cfg, &self.init_history, envelope).is_some())
+    }
+}
+
+fn with_history<A: Actor, H: Clone>(
+    state: ActorModelState<A>,
+    history: &H,
+) -> ActorModelState<A, H> {
+    ActorModelState {
+        actor_states: state.actor_states,
+        network: state.network,
+        timers_set: state.timers_set,
+        random_choices: state.random_choices,
+        crashed: state.crashed,
+        history: history.clone(),
+        actor_storages: state.actor_storages,
+    }
+}
+
+/// A node that runs one of the actors.
+pub struct ModelledNode<S: ModelledActors>(HostedActor<S::Actor>);
+
+forward_state_traits!(ModelledNode<S: ModelledActors>);
+
+type MessageOf<S> = <<S as ModelledActors>::Actor as Actor>::Msg;
+
+impl<S: ModelledActors> Protocol for ModelledNode<S> {
+    const NAME: &'static str = S::NAME;
+    const ABOUT: &'static str = "actors that were written for stateright";
+    type Message = ByHash<MessageOf<S>>;
+    type Timer = ActorTimer;
+    type Disk = ActorDisk<S::Actor>;
+    type Object = ();
+
+    fn start(disk: &Self::Disk, host: &mut Host<'_, Self>) -> Self {
+        let own = actor_id(host.id());
+        let first = model_of::<S>(host.setup()).first_network().iter_all();
+        let mut first = Vec::from_iter(first.filter(|it| it.src == own));
+        if !matches!(
+            model_of::<S>(host.setup()).first_network(),
+            Network::Ordered(_)
+        ) {
+            // Stateright keeps these in a hash table.
+            first.sort_by_key(|it| (it.dst, ByHash(it.msg)));
+        }
+        for envelope in first {
+            Self::send(envelope.dst, envelope.msg.clone(), host);
+        }
+
+        ModelledNode(HostedActor::start(actor_of::<S>(host.setup()), disk, host))
+    }
+
+    fn on_message(
+        &mut self,
+        from: NodeId,
+        ByHash(message): Self::Message,
+        host: &mut Host<'_, Self>,
+    ) {
+        let delivery = (actor_id(from), message);
+        self.0.deliver(actor_of::<S>(host.setup()), delivery, host);
+    }
+
+    fn on_timer(&mut self, timer: ActorTimer, host: &mut Host<'_, Self>) {
+        self.0.on_timer(actor_of::<S>(host.setup()), timer, host);
+    }
+
+    fn assumptions() -> Vec<Assumption> {
+        let models = S::models();
+        let mut all = models.largest().map_or(Vec::new(), |it| it.assumptions());
+        if models.sizes.len() < NODES_MAX.into() {
+            all.push(Assumption::Nodes(models.sizes));
+        }
+        all
+    }
+
+    fn properties() -> Vec<Property<Self>> {
+        let mut properties = Vec::new();
+        for (name, expectation, (check, _)) in Self::owners_properties() {
+            properties.extend(match expectation {
+                Expectation::Always => {
+                    Some(Property::always(name, "it is true in every state", check))
+                }
+                Expectation::Eventually => {
+                    Some(Property::in_the_end(name, "it is true in the end", check))
+                }
+                Expectation::Sometimes => None,
+            });
+        }
+        properties
+    }
+
+    fn goals() -> Vec<Goal<Self>> {
+        let all = Self::owners_properties();
+        let goals = all.filter(|(_, expectation, _)| *expectation == Expectation::Sometimes);
+        let goal = |(name, _, (_, reached))| Goal::new(name, "it is true in some state", reached);
+        goals.map(goal).collect()
+    }
+
+    fn kind(ByHash(message): &Self::Message) -> Option<String> {
+        first_word(&format!("{message:?}"))
+    }
+
+    fn growth(_: &Setup) -> Growth {
+        Growth::Anything
+    }
+
+    fn fault_remedy(fault: PathFault) -> Option<&'static str> {
+        Some(match fault {
+            PathFault::Crash => "the model's `max_crashes` allows that",
+            PathFault::Duplicate | PathFault::Loss => {
+                "links lose and repeat messages here, unless the model's network is not lossy, and is \
+                 non-duplicating or ordered"
+            }
+            PathFault::Overtaking => {
+                "the model's network allows that, unless it is ordered and not lossy"
+            }
+        })
+    }
+
+    fn is_beyond(cluster: &Cluster<Self>) -> bool {
+        let model = S::models().of_size(cluster.size());
+        !model.is_within_boundary(&|| Self::owners_state(cluster))
+    }
+}
+
+impl<S: ModelledActors> ActorProtocol<S::Actor> for ModelledNode<S> {
+    fn send(to: Id, message: MessageOf<S>, host: &mut Host<'_, Self>) {
+        let setup = host.setup();
+        let envelope = Envelope {
+            src: actor_id(setup.id),
+            dst: to,
+            msg: &message,
+        };
+        if model_of::<S>(setup).records(envelope) {
+            let why = "its model records a history, which no node has; register the server of a register \
+                       with `actor!`, or the whole model with `model!`";
+            assert!(!setup.is_process, "{why}");
+            report_flaw((S::NAME, None), || why.to_owned());
+        }
+
+        // As in stateright, a message to an actor that does not exist never arrives.
+        if let Some(peer) = host.nodes().find(|node| actor_id(*node) == to) {
+            host.send(peer, ByHash(message));
+        }
+    }
+
+    fn save(storage: <S::Actor as Actor>::Storage, host: &mut Host<'_, Self>) {
+        host.save(Some(ByHash(storage)));
+    }
+}
+
+fn model_of<S: ModelledActors>(setup: &Setup) -> &'static dyn DynActorModel<S::Actor> {
+    S::models().of_size(setup.nodes.len())
+}
+
+fn actor_of<S: ModelledActors>(setup: &Setup) -> &'static S::Actor {
+    &model_of::<S>(setup).actors()[usize::from(actor_id(setup.id))]
+}
+
+/// One of the owner's properties as an invariant, and as a goal.
+type Checks<P> = (StateCheck<P>, ClusterPredicate<P>);
+
+impl<S: ModelledActors> ModelledNode<S> {
+    /// A property is a plain function, so each place in the owner's list needs its own.
+    const CHECKS: [Checks<Self>; 16] = {
+        macro_rules! checks {
+            ($($place:literal)*) => { [$((Self::check::<$place>, Self::is_reached::<$place>)),*] };
+        }
+        checks!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15)
+    };
+
+    fn owners_properties() -> impl Iterator<Item = (&'static str, Expectation, Checks<Self>)> {
+        let all = S::models()
+            .largest()
+            .map_or(Vec::new(), |it| it.properties());
+        let most = Self::CHECKS.len();
+        assert!(
+            all.len() <= most,
+            "`actors!` takes at most {most} properties"
+        );
+
+        let with_checks = all.into_iter().zip(Self::CHECKS);
+        with_checks.map(|((name, expectation), checks)| (name, expectation, checks))
+    }
+
+    fn check<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> Judgement {
+        let is_of_end =
+            || S::models().of_size(cluster.size()).properties()[PLACE].1 == Expectation::Eventually;
+        match Self::holds(PLACE, cluster) {
+            Some(true) => Ok(()),
+            Some(false) => Err("its condition is false".to_owned()),
+            None if is_of_end() => Err("an actor still waits for its disk".to_owned()),
+            None => Ok(()),
+        }
+    }
+
+    fn is_reached<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> bool {
+        Self::holds(PLACE, cluster) == Some(true)
+    }
+
+    fn holds(place: usize, cluster: &Cluster<Self>) -> Option<bool> {
+        let model = S::models().of_size(cluster.size());
+        Some(model.holds(place, Self::owners_state(cluster)?))
+    }
+
+    /// The cluster as stateright has it. There is no such state while an actor waits for its disk.
+    fn owners_state(cluster: &Cluster<Self>) -> Option<ActorModelState<S::Actor>> {
+        let mut state = ActorModelState {
+            actor_states: Vec::new(),
+            network: Self::owners_network(cluster),
+            timers_set: Vec::new(),
+            random_choices: Vec::new(),
+            crashed: vec![false; cluster.size()],
+            history: (),
+            actor_storages: Vec::new(),
+        };
+        for node in cluster.nodes() {
+            let hosted = &cluster.shown(node)?.0.0;
+            let (mut timers, mut choices) = (Timers::new(), RandomChoices::default());
+            for wakening in hosted.timers.values().cloned() {
+                match wakening {
+                    Wakening::Timeout(timer) => _ = timers.set(timer),
+                    Wakening::Choice { key, value } => {
+                        choices.map.entry(key).or_default().push(value)
+                    }
+                }
+            }
+
+            let storage = cluster.durable(node).0.clone();
+            state.actor_states.push(Arc::new(hosted.state.clone()));
+            state.timers_set.push(timers);
+            state.random_choices.push(choices);
+            state.actor_storages.push(storage.map(|ByHash(it)| it));
+        }
+        Some(state)
+    }
+
+    fn owners_network(cluster: &Cluster<Self>) -> Network<MessageOf<S>> {
+        let envelopes = cluster.messages().map(|it| Envelope {
+            src: actor_id(it.from),
+            dst: actor_id(it.to),
+            msg: it.message.0.clone(),
+        });
+        match S::models().of_size(cluster.size()).first_network() {
+            Network::UnorderedDuplicating(..) => Network::new_unordered_duplicating(envelopes),
+            Network::UnorderedNonDuplicating(_) => Network::new_unordered_nonduplicating(envelopes),
+            Network::Ordered(_) => Network::new_ordered(envelopes),
+        }
+    }
+}

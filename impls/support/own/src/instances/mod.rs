@@ -1,0 +1,391 @@
+//! One fresh instance of a protocol after the other, in the same processes.
+//!
+//! An election ends after a moment, and a consensus after its first decision. A run would then test
+//! nothing for the rest of its time. So the key of a request names an *instance*: a cluster of its own,
+//! with its own nodes, messages, timers and disks. The first request for a key starts its instance, and
+//! the nodes tell each other the highest one. Only the latest [`LIVE_INSTANCES`] instances run.
+//!
+//! The protocol cannot tell an instance from a whole cluster. A node that starts an instance late is
+//! slow there, and so is one that has ended it.
+
+mod server;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use serde::{Deserialize, Serialize};
+use tribunal_machine::assumptions::{Assumption, Assumptions, Links};
+use tribunal_machine::machine::{
+    Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Output, Outputs, RequestId,
+    Span, View,
+};
+
+pub(crate) use self::server::start_call;
+use crate::machine::Node;
+use crate::protocol::{CallOf, Disk, Protocol, ReturnOf, Setup};
+
+/// The number of instances that run. At the usual pace, each lives for about five seconds.
+pub const LIVE_INSTANCES: u64 = 24;
+
+/// The number of an instance, from 1.
+pub(crate) type Instance = u64;
+
+/// One node in each live instance.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Instances<P> {
+    highest: Instance,
+    live: BTreeMap<Instance, Node<P>>,
+    /// The instance of each persist that is not durable yet, oldest first; `None` for our own.
+    saving: VecDeque<Option<Instance>>,
+    /// The instance of each request without an answer.
+    waiting: BTreeMap<RequestId, Instance>,
+    /// The peers with which a session is up.
+    sessions: BTreeSet<NodeId>,
+}
+
+/// A message or a record.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) enum Tagged<T> {
+    Of(Instance, T),
+    /// All instances up to this one have begun.
+    Highest(Instance),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum InstanceTimer<T> {
+    Of(Instance, T),
+    /// Repeats the highest instance for peers that have missed it.
+    Announce,
+}
+
+/// Without a call, it only starts the instance. Instance 0 starts none.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) struct InstanceRequest<C> {
+    instance: Instance,
+    call: Option<C>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct InstanceDisks<D> {
+    highest: Instance,
+    disks: BTreeMap<Instance, D>,
+}
+
+/// Sees the calls of the protocol's handlers, for the check of its properties on a run.
+pub(crate) trait InstanceWatcher<P: Protocol> {
+    /// The node is about to start from this disk.
+    fn before_start(&mut self, instance: Instance, disk: &P::Disk);
+
+    fn before_step(&mut self, instance: Instance, node: &Node<P>, input: &Input<Node<P>>);
+
+    /// A start or a step has given these outputs.
+    fn after_call(&mut self, instance: Instance, node: &Node<P>, outputs: &[Output<Node<P>>]);
+
+    /// The node takes no further step.
+    fn on_end(&mut self, instance: Instance, node: &Node<P>);
+}
+
+type Watcher<'a, P> = Option<&'a mut dyn InstanceWatcher<P>>;
+
+/// All that one step of the outer machine works with.
+struct InstanceHost<'a, 'w, P: Protocol> {
+    context: Context<'a, Node<P>>,
+    outputs: &'a mut Outputs<Instances<P>>,
+    watcher: Watcher<'w, P>,
+}
+
+/// The oldest instance that runs next to this one.
+fn oldest_live(highest: Instance) -> Instance {
+    highest.saturating_sub(LIVE_INSTANCES) + 1
+}
+
+impl<P: Protocol> Instances<P> {
+    pub(crate) fn node(&self, instance: Instance) -> Option<&Node<P>> {
+        self.live.get(&instance)
+    }
+
+    /// The oldest instance that this node has not ended.
+    pub(crate) fn oldest(&self) -> Instance {
+        oldest_live(self.highest)
+    }
+
+    pub(crate) fn recover_watched(
+        Context { config, clock }: Context<'_, Self>,
+        durable: &InstanceDisks<P::Disk>,
+        outputs: &mut Outputs<Self>,
+        watcher: Watcher<'_, P>,
+    ) -> Self {
+        let mut instances = Instances {
+            highest: durable.highest,
+            live: BTreeMap::new(),
+            saving: VecDeque::new(),
+            waiting: BTreeMap::new(),
+            sessions: BTreeSet::new(),
+        };
+        outputs.set_timer(InstanceTimer::Announce, Span::Retry);
+
+        let host = &mut InstanceHost {
+            context: Context { config, clock },
+            outputs,
+            watcher,
+        };
+        for instance in oldest_live(durable.highest)..=durable.highest {
+            let disk = durable.disks.get(&instance).cloned().unwrap_or_default();
+            instances.start(instance, &disk, host);
+        }
+        instances
+    }
+
+    pub(crate) fn step_watched(
+        &mut self,
+        Context { config, clock }: Context<'_, Self>,
+        input: Input<Self>,
+        outputs: &mut Outputs<Self>,
+        watcher: Watcher<'_, P>,
+    ) {
+        let host = &mut InstanceHost {
+            context: Context { config, clock },
+            outputs,
+            watcher,
+        };
+        match input {
+            Input::Message { from, message } => match message {
+                Tagged::Highest(instance) => self.advance_to(instance, host),
+                Tagged::Of(instance, message) => {
+                    self.advance_to(instance, host);
+                    self.call(instance, Input::Message { from, message }, host);
+                }
+            },
+            Input::Timer(InstanceTimer::Of(instance, timer)) => {
+                self.call(instance, Input::Timer(timer), host);
+            }
+            Input::Timer(InstanceTimer::Announce) => {
+                self.announce(host);
+                host.outputs.set_timer(InstanceTimer::Announce, Span::Retry);
+            }
+            Input::Request { id, request } => self.on_request(id, request, host),
+            Input::Link { peer, up } => self.on_link(peer, up, host),
+            Input::Persisted(count) => self.on_saved(count, host),
+        }
+    }
+
+    fn on_request(
+        &mut self,
+        id: RequestId,
+        InstanceRequest { instance, call }: InstanceRequest<CallOf<P>>,
+        host: &mut InstanceHost<'_, '_, P>,
+    ) {
+        if instance > self.highest {
+            self.advance_to(instance, host);
+            self.announce(host);
+        }
+
+        match call {
+            Some(request) if self.live.contains_key(&instance) => {
+                self.waiting.insert(id, instance);
+                self.call(instance, Input::Request { id, request }, host);
+            }
+            Some(_) => {
+                let never = Outcome::Never("this instance has ended".to_owned());
+                host.outputs.answer(id, never, Gate::Now);
+            }
+            None => host.outputs.answer(id, Outcome::Ok(None), Gate::Now),
+        }
+    }
+
+    fn on_link(&mut self, peer: NodeId, up: bool, host: &mut InstanceHost<'_, '_, P>) {
+        match up {
+            true => self.sessions.insert(peer),
+            false => self.sessions.remove(&peer),
+        };
+        for instance in self.oldest()..=self.highest {
+            self.call(instance, Input::Link { peer, up }, host);
+        }
+    }
+
+    fn on_saved(&mut self, count: usize, host: &mut InstanceHost<'_, '_, P>) {
+        let mut counts: BTreeMap<Instance, usize> = BTreeMap::new();
+        for instance in self.saving.drain(..count).flatten() {
+            *counts.entry(instance).or_default() += 1;
+        }
+        for (instance, count) in counts {
+            self.call(instance, Input::Persisted(count), host);
+        }
+    }
+
+    fn announce(&self, host: &mut InstanceHost<'_, '_, P>) {
+        let setup = host.context.config;
+        for peer in setup.nodes.iter().filter(|node| **node != setup.id) {
+            (host.outputs).send_gated(*peer, Tagged::Highest(self.highest), Gate::Now);
+        }
+    }
+
+    /// Starts the instances up to this one, and ends those that are then too old.
+    fn advance_to(&mut self, highest: Instance, host: &mut InstanceHost<'_, '_, P>) {
+        if highest <= self.highest {
+            return;
+        }
+        let first_new = oldest_live(highest).max(self.highest + 1);
+        self.highest = highest;
+        self.saving.push_back(None);
+        host.outputs.persist(vec![Tagged::Highest(highest)]);
+        self.end_old_instances(host);
+
+        for instance in first_new..=highest {
+            self.start(instance, &P::Disk::default(), host);
+            for peer in self.sessions.clone() {
+                self.call(instance, Input::Link { peer, up: true }, host);
+            }
+        }
+    }
+
+    /// Their timers are left to expire.
+    fn end_old_instances(&mut self, host: &mut InstanceHost<'_, '_, P>) {
+        let oldest = self.oldest();
+        for (instance, node) in self.live.extract_if(..oldest, |_, _| true) {
+            if let Some(watcher) = &mut host.watcher {
+                watcher.on_end(instance, &node);
+            }
+        }
+        for (id, _) in self
+            .waiting
+            .extract_if(.., |_, instance| *instance < oldest)
+        {
+            let unknown = Outcome::Unknown("the instance has ended without a response".to_owned());
+            host.outputs.answer(id, unknown, Gate::Now);
+        }
+    }
+
+    fn start(&mut self, instance: Instance, disk: &P::Disk, host: &mut InstanceHost<'_, '_, P>) {
+        if let Some(watcher) = &mut host.watcher {
+            watcher.before_start(instance, disk);
+        }
+        let mut outputs = host.outputs.for_inner();
+        let node = Node::recover(host.context, disk, &mut outputs);
+        self.live.insert(instance, node);
+
+        // The instance knows of no session yet, so its first messages are lost.
+        let has_sessions = Assumptions::of::<Node<P>>().links == Links::Sessions;
+        let own = host.context.config.id;
+        let mut outputs = outputs.take();
+        outputs.retain(|it| !(has_sessions && matches!(it, Output::Send { to, .. } if *to != own)));
+        self.forward(instance, outputs, host);
+    }
+
+    /// Gives an input to the node of an instance, unless that has ended.
+    fn call(
+        &mut self,
+        instance: Instance,
+        input: Input<Node<P>>,
+        host: &mut InstanceHost<'_, '_, P>,
+    ) {
+        let Some(node) = self.live.get_mut(&instance) else {
+            return;
+        };
+        if let Some(watcher) = &mut host.watcher {
+            watcher.before_step(instance, node, &input);
+        }
+        let mut outputs = host.outputs.for_inner();
+        node.step(host.context, input, &mut outputs);
+        self.forward(instance, outputs.take(), host);
+    }
+
+    fn forward(
+        &mut self,
+        instance: Instance,
+        outputs: Vec<Output<Node<P>>>,
+        host: &mut InstanceHost<'_, '_, P>,
+    ) {
+        if let Some(watcher) = &mut host.watcher {
+            watcher.after_call(instance, &self.live[&instance], &outputs);
+        }
+        for output in outputs {
+            match output {
+                Output::Persist(records) => {
+                    self.saving.push_back(Some(instance));
+                    let tagged = records.into_iter().map(|it| Tagged::Of(instance, it));
+                    host.outputs.persist(tagged.collect());
+                }
+                Output::Send { to, message, gate } => {
+                    (host.outputs).send_gated(to, Tagged::Of(instance, message), gate);
+                }
+                Output::Answer { id, outcome, gate } => {
+                    self.waiting.remove(&id);
+                    host.outputs.answer(id, wrap_outcome(outcome), gate);
+                }
+                Output::SetTimer { timer, span } => {
+                    (host.outputs).set_timer(InstanceTimer::Of(instance, timer), span);
+                }
+                Output::CancelTimer(timer) => {
+                    host.outputs
+                        .cancel_timer(InstanceTimer::Of(instance, timer));
+                }
+            }
+        }
+    }
+}
+
+fn wrap_outcome<R>(outcome: Outcome<R>) -> Outcome<Option<R>> {
+    match outcome {
+        Outcome::Ok(returned) => Outcome::Ok(Some(returned)),
+        Outcome::Never(why) => Outcome::Never(why),
+        Outcome::Unknown(why) => Outcome::Unknown(why),
+        Outcome::Redirect(node) => Outcome::Redirect(node),
+    }
+}
+
+impl<P: Protocol> Machine for Instances<P> {
+    const NAME: &'static str = "instances";
+    const FORMAT: u32 = P::FORMAT;
+    const CHANNEL: Channel = P::CHANNEL;
+    const CLOCK: ClockUse = P::CLOCK;
+    const HAS_BULK: bool = P::Disk::HAS_BULK;
+    const MAY_CHOOSE: bool = true;
+    type Config = Setup;
+    type Message = Tagged<P::Message>;
+    type Timer = InstanceTimer<P::Timer>;
+    type Request = InstanceRequest<CallOf<P>>;
+    /// `None` for a request without a call.
+    type Response = Option<ReturnOf<P>>;
+    type Record = Tagged<<P::Disk as Disk>::Saved>;
+    type Durable = InstanceDisks<P::Disk>;
+
+    fn apply(durable: &mut Self::Durable, record: &Self::Record) {
+        match record {
+            Tagged::Of(instance, saved) => durable.disks.entry(*instance).or_default().save(saved),
+            Tagged::Highest(highest) => {
+                durable.highest = *highest;
+                durable.disks = durable.disks.split_off(&oldest_live(*highest));
+            }
+        }
+    }
+
+    fn recover(
+        context: Context<'_, Self>,
+        durable: &Self::Durable,
+        outputs: &mut Outputs<Self>,
+    ) -> Self {
+        Self::recover_watched(context, durable, outputs, None)
+    }
+
+    fn step(
+        &mut self,
+        context: Context<'_, Self>,
+        input: Input<Self>,
+        outputs: &mut Outputs<Self>,
+    ) {
+        self.step_watched(context, input, outputs, None);
+    }
+
+    fn assumptions() -> Vec<Assumption> {
+        P::assumptions()
+    }
+
+    fn repairs(&self, setup: &Setup) -> bool {
+        self.live.values().any(|node| node.repairs(setup))
+    }
+
+    /// Each instance has its own leader and its own position.
+    fn view(&self, _: &Setup) -> View {
+        View::default()
+    }
+}

@@ -1,0 +1,61 @@
+//! The instances of a protocol as a server process.
+
+use serde_json::Value as Json;
+use tribunal_machine::later_bugs::LaterBug;
+use tribunal_runtime::adapter::{Client, ClientOptions, NodePlan};
+use tribunal_runtime::service::{Body, Refusal, Service};
+use tribunal_runtime::systems::{ConfigError, ServerMachine};
+use tribunal_runtime::trace::{Fix, NodeConfig};
+
+use super::{InstanceRequest, Instances};
+use crate::machine::Node;
+use crate::object::{EncodedCall, Object};
+use crate::protocol::{Protocol, Setup};
+
+/// The operation that only starts the instance of its key. With the key 0, it shows that a node serves.
+pub(crate) fn start_call() -> EncodedCall {
+    <()>::say(&<()>::change(0))
+}
+
+impl<P: Protocol> Service for Instances<P> {
+    fn request(kind: &str, body: &Body) -> Result<Self::Request, Refusal> {
+        // A client that knows nothing of instances gets the first.
+        let key = body.get("key").filter(|key| !key.is_null());
+        let instance = key.map_or(Some(1), Json::as_u64);
+        let instance = instance.ok_or_else(|| Refusal::malformed("a whole number", "key"))?;
+
+        let has_call = kind != start_call().f;
+        let call = has_call.then(|| Node::<P>::request(kind, body));
+        Ok(InstanceRequest {
+            instance,
+            call: call.transpose()?,
+        })
+    }
+
+    fn reply(kind: &str, response: Self::Response) -> Result<Body, Refusal> {
+        match response {
+            Some(returned) => Node::<P>::reply(kind, returned),
+            None => Ok(<()>::tell(&())),
+        }
+    }
+
+    fn refusal(why: String) -> Refusal {
+        Node::<P>::refusal(why)
+    }
+}
+
+impl<P: Protocol> ServerMachine for Instances<P> {
+    const FIXES: &'static [Fix] = Node::<P>::FIXES;
+
+    fn restore_bug(setup: &mut Setup, bug: LaterBug) {
+        Node::<P>::restore_bug(setup, bug);
+    }
+
+    fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
+        Node::<P>::config(role)
+    }
+
+    fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
+        Node::<P>::client(plan, plans, options)
+    }
+}

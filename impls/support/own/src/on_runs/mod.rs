@@ -1,0 +1,214 @@
+//! Checks a protocol's own properties on a run, from the traces of its nodes.
+//!
+//! The runtime merges the traces into one order of steps that is a path of the model. This module
+//! repeats each step, and `follower.rs` keeps the state that the model would then have. So a violation is
+//! a state that the protocol can reach, even if the real nodes were not in it at the same moment.
+
+mod follower;
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+use tribunal_machine::choices::Choices;
+use tribunal_machine::machine::{Clock, Context, Machine, NodeId, Outputs};
+use tribunal_runtime::systems::BuiltIn;
+use tribunal_runtime::trace::TraceError;
+use tribunal_runtime::trace::merge::{TracedCall, TracedCause, TracedInput};
+use tribunal_search::ModelSystem;
+use tribunal_search::bounds::Bounds;
+use tribunal_search::observed::{ObservedJudge, ObservedProperty};
+
+use self::follower::Follower;
+use crate::instances::{Instance, InstanceWatcher, Instances};
+use crate::machine::Node;
+use crate::model::Model;
+use crate::protocol::{Protocol, Setup};
+
+/// The number under which a protocol without instances is followed.
+const WHOLE_CLUSTER: Instance = 0;
+
+/// What the traces of a run say about a protocol's own properties.
+#[derive(Clone, Debug, Default)]
+pub struct RunFindings {
+    /// Each property, and whether it was checked.
+    pub properties: Vec<ObservedProperty>,
+    /// The first violation.
+    pub violation: Option<RunViolation>,
+    /// Whether every trace was followed to its end, or up to a violation.
+    pub is_complete: bool,
+    /// The starts and steps of the protocol's nodes.
+    pub steps: u64,
+    /// Those after which the properties were checked.
+    pub checked_steps: u64,
+    /// The number of instances; 0 if the run had none.
+    pub instances: u64,
+}
+
+/// A violation on a run.
+#[derive(Clone, Debug)]
+pub struct RunViolation {
+    /// The name of the property.
+    pub property: &'static str,
+    /// The contradiction.
+    pub why: String,
+    /// The instance, which is the key in the history.
+    pub instance: Option<u64>,
+    /// The node and the line of the step that leads to it; `None` for a property of the end.
+    pub step: Option<(NodeId, usize)>,
+    /// The state of each node.
+    pub nodes: Vec<String>,
+}
+
+/// The properties that a pass over the traces checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunProperties {
+    /// All of them.
+    All,
+    /// Only those of the end.
+    OfEnd,
+    /// All others, for a run whose faults have not ended.
+    OfSteps,
+}
+
+/// [`check_run`] for one protocol.
+pub type RunCheck =
+    fn(&BuiltIn, &BTreeMap<NodeId, PathBuf>, RunProperties) -> Result<RunFindings, TraceError>;
+
+/// The protocol's own properties, before any run.
+pub(crate) fn own_properties<P: Protocol>() -> Vec<ObservedProperty> {
+    let bounds = Bounds::of(Model::<P>::default_bounds().nodes);
+    ObservedJudge::new::<Model<P>>(&bounds, None).properties
+}
+
+/// `server` has recorded the traces.
+pub(crate) fn check_run<P: Protocol>(
+    server: &BuiltIn,
+    traces: &BTreeMap<NodeId, PathBuf>,
+    which: RunProperties,
+) -> Result<RunFindings, TraceError> {
+    let mut replay = RunReplay::<P> {
+        has_instances: server.has_instances,
+        which,
+        nodes: BTreeMap::new(),
+        follower: None,
+    };
+    let is_complete = server.replay_merged(traces, &mut |call| replay.take(call))?;
+
+    let Some(mut follower) = replay.follower else {
+        return Ok(RunFindings::default());
+    };
+    if is_complete {
+        follower.refresh(|node, instance| replay.nodes.get(&node)?.machine.node(instance));
+        follower.judge_last_states();
+    }
+    Ok(follower.into_findings(is_complete))
+}
+
+struct RunReplay<P: Protocol> {
+    has_instances: bool,
+    which: RunProperties,
+    nodes: BTreeMap<NodeId, ReplayedNode<P>>,
+    /// `None` until the first start has shown the settings.
+    follower: Option<Follower<P>>,
+}
+
+struct ReplayedNode<P> {
+    setup: Setup,
+    machine: RunMachine<P>,
+}
+
+/// The machine of a process.
+enum RunMachine<P> {
+    Whole(Node<P>),
+    Instances(Instances<P>),
+}
+
+impl<P: Protocol> RunMachine<P> {
+    fn node(&self, instance: Instance) -> Option<&Node<P>> {
+        match self {
+            RunMachine::Whole(node) => Some(node),
+            RunMachine::Instances(instances) => instances.node(instance),
+        }
+    }
+
+    fn oldest(&self) -> Instance {
+        match self {
+            RunMachine::Whole(_) => WHOLE_CLUSTER,
+            RunMachine::Instances(instances) => instances.oldest(),
+        }
+    }
+}
+
+impl<P: Protocol> RunReplay<P> {
+    fn take(&mut self, call: TracedCall<'_>) -> ControlFlow<()> {
+        if let (None, TracedCause::Start { config, .. }) = (&self.follower, &call.cause) {
+            let setup = config.downcast_ref().expect("a setup");
+            self.follower = Some(Follower::new(setup, self.which));
+        }
+        let Some(follower) = &mut self.follower else {
+            return ControlFlow::Break(());
+        };
+        if follower.begin_call(&call) {
+            follower.refresh(|node, instance| self.nodes.get(&node)?.machine.node(instance));
+        }
+
+        let (id, clock) = (call.node, call.clock);
+        Choices::given(call.chosen.to_vec()).during(|| match call.cause {
+            TracedCause::Start { config, disk } => {
+                let setup: Setup = *config.downcast().expect("a setup");
+                let machine = start(self.has_instances, (&setup, clock), disk, follower);
+                self.nodes.insert(id, ReplayedNode { setup, machine });
+            }
+            TracedCause::Step(input) => {
+                let node = self.nodes.get_mut(&id).expect("it has started");
+                node.step(clock, input, follower);
+            }
+        });
+
+        let oldest = self.nodes.values().map(|node| node.machine.oldest()).min();
+        follower.end_call(oldest.unwrap_or_default())
+    }
+}
+
+fn start<P: Protocol>(
+    has_instances: bool,
+    (config, clock): (&Setup, Clock),
+    disk: &dyn Any,
+    follower: &mut Follower<P>,
+) -> RunMachine<P> {
+    if has_instances {
+        let (context, disks) = (Context { config, clock }, disk.downcast_ref());
+        let disks = disks.expect("the disk of its machine");
+        let watcher: &mut dyn InstanceWatcher<P> = follower;
+        let started =
+            Instances::recover_watched(context, disks, &mut Outputs::new(), Some(watcher));
+        return RunMachine::Instances(started);
+    }
+
+    let (disk, mut outputs) = (disk.downcast_ref(), Outputs::new());
+    let disk = disk.expect("the disk of its machine");
+    follower.before_start(WHOLE_CLUSTER, disk);
+    let node = Node::recover(Context { config, clock }, disk, &mut outputs);
+    follower.after_call(WHOLE_CLUSTER, &node, outputs.as_slice());
+    RunMachine::Whole(node)
+}
+
+impl<P: Protocol> ReplayedNode<P> {
+    fn step(&mut self, clock: Clock, input: TracedInput, follower: &mut Follower<P>) {
+        let config = &self.setup;
+        match &mut self.machine {
+            RunMachine::Whole(node) => {
+                let (input, mut outputs) = (input.typed(), Outputs::new());
+                follower.before_step(WHOLE_CLUSTER, node, &input);
+                node.step(Context { config, clock }, input, &mut outputs);
+                follower.after_call(WHOLE_CLUSTER, node, outputs.as_slice());
+            }
+            RunMachine::Instances(instances) => {
+                let context = Context { config, clock };
+                instances.step_watched(context, input.typed(), &mut Outputs::new(), Some(follower));
+            }
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! The traces of all nodes as one sequence of steps, in which no message arrives before it was sent.
+//!
+//! Traces have no common clock, so this need not be the order in real time. But every such order is a
+//! path of the model (Lamport 1978; Chandy and Lamport 1985). The nodes take turns, one step each, so
+//! that steps without a causal order tend to overlap.
+
+use std::any::Any;
+use std::collections::{BTreeMap, HashMap};
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+use tribunal_machine::{Clock, Input, Machine, NodeId};
+
+use super::judge::TraceError;
+use super::line::{Fingerprint, TraceInput, TraceLine, TraceStart, message_to};
+use super::reader::{NumberedLine, TraceReader};
+use super::replay::DynReplay;
+use crate::untyped::{self, DynConfig, DynInput, MachineType};
+
+/// A start or a step of a node in a run.
+pub struct TracedCall<'a> {
+    /// The node.
+    pub node: NodeId,
+    /// The line of its trace, from 1.
+    pub line: usize,
+    /// Its clock.
+    pub clock: Clock,
+    /// The cases of its free choices.
+    pub chosen: &'a [u8],
+    /// Whether it is part of the end: the second half of what follows the last request and the last
+    /// start, at any node.
+    pub is_at_end: bool,
+    /// What happens.
+    pub cause: TracedCause<'a>,
+}
+
+/// The cause of a [`TracedCall`].
+pub enum TracedCause<'a> {
+    /// The node starts.
+    Start {
+        /// Its [`Machine::Config`].
+        config: DynConfig,
+        /// The [`Machine::Durable`] that it has found.
+        disk: &'a dyn Any,
+    },
+    /// The node takes an input.
+    Step(TracedInput),
+}
+
+/// An input without its types.
+pub struct TracedInput(DynInput);
+
+impl TracedInput {
+    /// The input, for the machine of the trace.
+    pub fn typed<M: Machine>(self) -> Input<M> {
+        untyped::to_typed(self.0)
+    }
+}
+
+/// Is told each call, and may end the replay.
+pub type OnTracedCall<'a> = &'a mut dyn FnMut(TracedCall<'_>) -> ControlFlow<()>;
+
+type ConfigOf<'a> = &'a dyn Fn(&TraceStart) -> Result<DynConfig, String>;
+
+/// The sender, the receiver and the content of a message.
+type MessageName = (NodeId, NodeId, Fingerprint);
+
+struct NodeTrace<'a> {
+    node: NodeId,
+    reader: TraceReader<'a>,
+    replay: DynReplay<'a>,
+    /// A delivery that waits until its message is sent.
+    waiting: Option<(NumberedLine, MessageName)>,
+    is_over: bool,
+}
+
+/// The calls that the replay has not come to yet.
+#[derive(Default)]
+struct CallsLeft {
+    all: usize,
+    /// Starts and requests.
+    from_outside: usize,
+    /// The number of all calls that were left after the last of those.
+    after_outside: usize,
+}
+
+impl CallsLeft {
+    fn count(traces: &BTreeMap<NodeId, PathBuf>) -> Result<Self, TraceError> {
+        let mut left = CallsLeft::default();
+        for path in traces.values() {
+            let mut reader = TraceReader::open(path)?;
+            while let Some(next) = reader.next()? {
+                left.all += usize::from(is_call(&next.line));
+                left.from_outside += usize::from(is_from_outside(&next.line));
+            }
+        }
+        Ok(left)
+    }
+
+    /// Counts a line. Returns whether it is part of the end. The trace of a running node may have grown.
+    fn take(&mut self, line: &TraceLine) -> bool {
+        self.all = self.all.saturating_sub(is_call(line).into());
+        if is_from_outside(line) {
+            self.from_outside = self.from_outside.saturating_sub(1);
+            self.after_outside = self.all;
+        }
+        self.from_outside == 0 && 2 * self.all <= self.after_outside
+    }
+}
+
+fn is_call(line: &TraceLine) -> bool {
+    matches!(line, TraceLine::Start(_) | TraceLine::Step(_))
+}
+
+fn is_from_outside(line: &TraceLine) -> bool {
+    match line {
+        TraceLine::Step(step) => matches!(step.input, TraceInput::Request { .. }),
+        other => is_call(other),
+    }
+}
+
+/// Replays the traces together. Returns whether it has come to the end of each: it stops early if it is
+/// told to, or if a trace differs from the machine.
+pub(crate) fn replay_merged(
+    traces: &BTreeMap<NodeId, PathBuf>,
+    kind: &'static MachineType,
+    config: ConfigOf<'_>,
+    on_call: OnTracedCall<'_>,
+) -> Result<bool, TraceError> {
+    let mut nodes = Vec::new();
+    for (node, path) in traces {
+        nodes.push(NodeTrace {
+            node: *node,
+            reader: TraceReader::open(path)?,
+            replay: DynReplay::new(kind, Box::new(config)),
+            waiting: None,
+            is_over: false,
+        });
+    }
+
+    let mut left = CallsLeft::count(traces)?;
+    let mut in_flight: HashMap<MessageName, usize> = HashMap::new();
+    loop {
+        let mut has_moved = false;
+        for trace in &mut nodes {
+            while let Some(next) = trace.next_line(kind, &mut in_flight)? {
+                has_moved = true;
+                let is_at_end = left.take(&next.line);
+                if trace.take(&next, is_at_end, config, on_call).is_none() {
+                    return Ok(false);
+                }
+                for (to, message) in trace.replay.sent.drain(..) {
+                    *in_flight.entry((trace.node, to, message)).or_default() += 1;
+                }
+                if is_call(&next.line) {
+                    break;
+                }
+            }
+        }
+        if !has_moved {
+            return Ok(nodes.iter().all(|trace| trace.is_over));
+        }
+    }
+}
+
+impl NodeTrace<'_> {
+    /// The next line, unless it delivers a message that is not in flight yet.
+    fn next_line(
+        &mut self,
+        kind: &MachineType,
+        in_flight: &mut HashMap<MessageName, usize>,
+    ) -> Result<Option<NumberedLine>, TraceError> {
+        if self.waiting.is_none() && !self.is_over {
+            let Some(next) = self.reader.next()? else {
+                self.is_over = true;
+                return Ok(None);
+            };
+            match self.delivered_message(kind, &next.line) {
+                Some(message) => self.waiting = Some((next, message)),
+                None => return Ok(Some(next)),
+            }
+        }
+
+        let is_sent = |(_, message): &mut (_, MessageName)| in_flight.contains_key(message);
+        let Some((next, message)) = self.waiting.take_if(is_sent) else {
+            return Ok(None);
+        };
+        if let Some(copies @ 2..) = in_flight.remove(&message) {
+            in_flight.insert(message, copies - 1);
+        }
+        Ok(Some(next))
+    }
+
+    fn delivered_message(&self, kind: &MachineType, line: &TraceLine) -> Option<MessageName> {
+        let TraceLine::Step(step) = line else {
+            return None;
+        };
+        let TraceInput::Message { from, message } = &step.input else {
+            return None;
+        };
+        let message = (kind.read_message)(message.as_slice()).ok()?;
+        Some((*from, self.node, message_to(self.node, &*message)))
+    }
+
+    /// Replays a line, and reports it if it is a call. `None` if the replay must end.
+    fn take(
+        &mut self,
+        next: &NumberedLine,
+        is_at_end: bool,
+        config: ConfigOf<'_>,
+        on_call: OnTracedCall<'_>,
+    ) -> Option<()> {
+        // The step takes the timer that expires, so its copy comes first.
+        let input = match &next.line {
+            TraceLine::Step(step) => Some(self.replay.copy_of(&step.input)?),
+            _ => None,
+        };
+        self.replay.check(next).ok()?;
+        self.replay.delivered.clear();
+
+        let (clock, cause) = match (&next.line, input) {
+            (TraceLine::Step(step), Some(input)) => {
+                (step.clock, TracedCause::Step(TracedInput(input)))
+            }
+            (TraceLine::Start(start), _) => {
+                let (config, disk) = (config(start).ok()?, self.replay.disk());
+                (start.clock, TracedCause::Start { config, disk })
+            }
+            _ => return Some(()),
+        };
+        let call = TracedCall {
+            node: self.node,
+            line: next.number,
+            clock: Clock(clock),
+            chosen: &next.chosen,
+            is_at_end,
+            cause,
+        };
+        on_call(call).continue_value()
+    }
+}

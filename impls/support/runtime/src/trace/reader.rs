@@ -1,0 +1,100 @@
+//! Reads the lines of a trace.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+
+use super::judge::TraceError;
+use super::line::{ChoiceLine, TraceLine};
+
+pub(super) struct TraceReader<'a> {
+    path: &'a Path,
+    lines: BufReader<File>,
+    text: Vec<u8>,
+    number: usize,
+    /// The cases of the next start or step.
+    chosen: Vec<u8>,
+}
+
+pub(super) struct NumberedLine {
+    /// From 1.
+    pub(super) number: usize,
+    pub(super) line: TraceLine,
+    /// For a start or a step, the cases of its free choices.
+    pub(super) chosen: Vec<u8>,
+}
+
+impl<'a> TraceReader<'a> {
+    pub(super) fn open(path: &'a Path) -> Result<Self, TraceError> {
+        let file = File::open(path).map_err(|source| io_error(path, source))?;
+        Ok(TraceReader {
+            path,
+            lines: BufReader::new(file),
+            text: Vec::new(),
+            number: 0,
+            chosen: Vec::new(),
+        })
+    }
+
+    /// The next event; `None` at the end.
+    pub(super) fn next(&mut self) -> Result<Option<NumberedLine>, TraceError> {
+        // An unreadable line, which may be incomplete because the process ended.
+        let mut cut: Option<TraceError> = None;
+        while self.read_line()? {
+            let line = match serde_json::from_slice::<TraceLine>(&self.text) {
+                Ok(line) => line,
+                Err(error) => {
+                    match serde_json::from_slice::<ChoiceLine>(&self.text) {
+                        Ok(ChoiceLine { chose }) => self.chosen = chose,
+                        Err(_) if cut.is_none() => cut = Some(self.malformed(&error)),
+                        Err(_) => return Err(self.malformed(&error)),
+                    }
+                    continue;
+                }
+            };
+            if let Some(error) = cut.filter(|_| !matches!(line, TraceLine::Start(_))) {
+                return Err(error);
+            }
+
+            // The thread that writes to the disk may add a line between a choice and its step.
+            let is_call = matches!(line, TraceLine::Start(_) | TraceLine::Step(_));
+            let chosen = is_call.then(|| std::mem::take(&mut self.chosen));
+            return Ok(Some(NumberedLine {
+                number: self.number,
+                line,
+                chosen: chosen.unwrap_or_default(),
+            }));
+        }
+        Ok(None)
+    }
+
+    /// Returns whether there was a line.
+    fn read_line(&mut self) -> Result<bool, TraceError> {
+        self.text.clear();
+        self.number += 1;
+        let read = self.lines.read_until(b'\n', &mut self.text);
+        Ok(read.map_err(|source| io_error(self.path, source))? > 0)
+    }
+
+    fn malformed(&self, error: &serde_json::Error) -> TraceError {
+        TraceError::Malformed {
+            path: self.path.to_owned(),
+            line: self.number,
+            column: error.column(),
+            why: error.to_string(),
+        }
+    }
+}
+
+/// The name of the machine that has begun a trace.
+pub(crate) fn first_machine(path: &Path) -> Option<String> {
+    match TraceReader::open(path).ok()?.next().ok()??.line {
+        TraceLine::Start(start) => Some(start.machine),
+        _ => None,
+    }
+}
+
+fn io_error(path: &Path, source: std::io::Error) -> TraceError {
+    let path = path.to_owned();
+    TraceError::Io { path, source }
+}

@@ -1,0 +1,371 @@
+//! Judges the properties of a system in states that real nodes were seen in.
+//!
+//! The caller describes each node as a model would have it. A run has no plan of operations, no budgets
+//! and no common clock. So a property that reads one of those is set aside, with the reason.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tribunal_machine::assumptions::Links;
+use tribunal_machine::{Clock, ClockUse, Machine, NodeId};
+
+use crate::checking::panics::catch_panic;
+use crate::definition::bounds::{Bounds, Budget, Granularity, Reductions};
+use crate::definition::system::{Judgement, LEFT_BEHIND, ModelSystem, Violation};
+use crate::erased::dyn_system::{AnyProperty, CheckKind, DynSystem, SystemSpec};
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::state::encoding::{Encoded, read_back};
+use crate::state::labels::{AnyEnvelope, AnyNode};
+use crate::state::network::{Envelope, Network};
+use crate::state::node::Node;
+use crate::state::read_tracking::{Parts, track_reads};
+use crate::state::shared::Shared;
+use crate::steps::model::{AnyModel, Settings};
+
+/// Judging may take this long, and beyond that as long as the rest of the replay. A large state is
+/// copied for each judgement, so a run can have more states than there is time for.
+const FREE_TIME: Duration = Duration::from_secs(1);
+
+/// A node as properties see it.
+#[derive(Clone)]
+pub struct ObservedNode(Shared<AnyNode>);
+
+impl ObservedNode {
+    /// A node that is not shown has outputs that wait for its disk.
+    pub fn new<S: ModelSystem>(
+        system: &S,
+        machine: S::Machine,
+        durable: <S::Machine as Machine>::Durable,
+        is_shown: bool,
+    ) -> Self {
+        ObservedNode(AnyNode::of(system, Node::observed(machine, durable, is_shown)).into())
+    }
+}
+
+/// A message between two nodes.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct ObservedMessage(Shared<AnyEnvelope>);
+
+impl ObservedMessage {
+    /// The message as its receiver decodes it.
+    pub fn new<M: Machine>(from: NodeId, to: NodeId, message: &M::Message) -> Self {
+        let decoded = read_back(M::NAME, Encoded::Message, message);
+        let envelope = Envelope::<M> {
+            from,
+            to,
+            message: decoded.unwrap_or_else(|| message.clone()),
+            sent: Clock(0),
+        };
+        ObservedMessage(AnyEnvelope::of(envelope).into())
+    }
+
+    /// Its receiver.
+    pub fn to(&self) -> NodeId {
+        self.0.to
+    }
+}
+
+/// The nodes of a cluster, and the messages that have not arrived.
+#[derive(Default)]
+pub struct ObservedCluster {
+    /// The nodes, by name.
+    pub nodes: BTreeMap<NodeId, ObservedNode>,
+    /// Whether a node has crashed.
+    pub has_crashed: bool,
+    /// By the order in which they were sent.
+    in_flight: BTreeMap<u64, ObservedMessage>,
+    /// The places of each message in `in_flight`.
+    places: HashMap<ObservedMessage, VecDeque<u64>>,
+    sent_count: u64,
+}
+
+impl ObservedCluster {
+    /// A message leaves its sender.
+    pub fn send(&mut self, message: ObservedMessage) {
+        self.sent_count += 1;
+        let places = self.places.entry(message.clone()).or_default();
+        places.push_back(self.sent_count);
+        self.in_flight.insert(self.sent_count, message);
+    }
+
+    /// A message arrives.
+    pub fn deliver(&mut self, message: &ObservedMessage) {
+        let Some(places) = self.places.get_mut(message) else {
+            return;
+        };
+        if let Some(place) = places.pop_front() {
+            self.in_flight.remove(&place);
+        }
+        if places.is_empty() {
+            self.places.remove(message);
+        }
+    }
+
+    /// Takes back all messages of a node.
+    pub fn forget_messages_of(&mut self, node: NodeId) {
+        self.in_flight.retain(|_, message| message.0.from != node);
+        self.places.retain(|message, _| message.0.from != node);
+    }
+}
+
+/// One of the system's own properties, and what became of it.
+#[derive(Clone, Debug)]
+pub struct ObservedProperty {
+    /// Its name.
+    pub name: &'static str,
+    /// The reason why it cannot be judged on a run, once that is known.
+    pub set_aside: Option<&'static str>,
+    /// Whether it has applied to some state or step.
+    pub is_tested: bool,
+    /// `None` for [`LEFT_BEHIND`].
+    property: Option<AnyProperty>,
+}
+
+impl ObservedProperty {
+    /// Whether it must hold only in the end.
+    pub fn is_of_end(&self) -> bool {
+        self.property.is_none_or(|it| it.is_of_end())
+    }
+
+    fn is_invariant(&self) -> bool {
+        use CheckKind::{Cluster, Node, Pair};
+        (self.property).is_some_and(|it| matches!(it.check, Cluster | Node | Pair))
+    }
+}
+
+/// The properties of one system, for the states of a run.
+pub struct ObservedJudge {
+    /// The system's own properties.
+    pub properties: Vec<ObservedProperty>,
+    system: Arc<dyn DynSystem>,
+    links: Links,
+    /// A state without nodes, clients and messages.
+    empty: AnyCluster,
+    /// Whether a property has asked for the messages. Listing them takes time, since lost ones pile up.
+    lists_messages: bool,
+    began: Instant,
+    judging: Duration,
+}
+
+impl ObservedJudge {
+    /// `bounds` give the size and the settings of the cluster.
+    pub fn new<S: ModelSystem>(bounds: &Bounds, bug: Option<&'static str>) -> Self {
+        Self::of(&SystemSpec::of::<S>(), bounds, bug)
+    }
+
+    fn of(spec: &SystemSpec, bounds: &Bounds, bug: Option<&'static str>) -> Self {
+        let system = (spec.build)(bounds, bug);
+        let empty = AnyCluster {
+            nodes: Default::default(),
+            network: Network::Bag(Default::default()),
+            history: system.first_history().into(),
+            ghost: system.observe_start(&[], &[]).0.into(),
+            budget: Budget::full(bounds),
+            had_faults: false,
+            halted: 0,
+            broken: None,
+            salt: 0,
+            touched: ALL_TOUCHED,
+            tables: None,
+        };
+
+        let mut own = system.properties();
+        own.retain(|it| !it.is_optional && !matches!(it.check, CheckKind::History(_)));
+        let mut properties = Vec::from_iter(own.into_iter().map(|it| observed(spec, it)));
+        if names_leftovers(spec, Arc::clone(&system), bounds) {
+            properties.push(ObservedProperty {
+                name: LEFT_BEHIND,
+                set_aside: None,
+                is_tested: false,
+                property: None,
+            });
+        }
+
+        ObservedJudge {
+            properties,
+            system,
+            links: spec.assumptions.links,
+            empty,
+            lists_messages: false,
+            began: Instant::now(),
+            judging: Duration::ZERO,
+        }
+    }
+
+    /// Whether there is time to judge the next step.
+    pub fn has_time(&self) -> bool {
+        2 * self.judging <= 2 * FREE_TIME + self.began.elapsed()
+    }
+
+    /// The present time, for [`ObservedJudge::count_time`].
+    pub fn now(&self) -> Instant {
+        Instant::now()
+    }
+
+    /// Counts the time since `since` as spent on judging.
+    pub fn count_time(&mut self, since: Instant) {
+        self.judging += since.elapsed();
+    }
+
+    /// The first invariant that a state violates.
+    pub fn find_violation(&mut self, cluster: &ObservedCluster) -> Option<Violation> {
+        (0..self.properties.len()).find_map(|place| {
+            let is_invariant = self.properties[place].is_invariant();
+            let why = is_invariant
+                .then(|| self.judge(place, cluster, true))??
+                .err()?;
+            Some(Violation::new(self.properties[place].name, why))
+        })
+    }
+
+    /// The rules about steps that apply to a step from this state.
+    pub fn applying_rules(&mut self, cluster: &ObservedCluster) -> Vec<&'static str> {
+        let mut rules = Vec::new();
+        for place in 0..self.properties.len() {
+            let ObservedProperty { name, property, .. } = self.properties[place];
+            let is_rule = property.is_some_and(|it| matches!(it.check, CheckKind::Observed));
+            let applies = |system: &dyn DynSystem, state: &_| system.applies(name, state);
+            if is_rule && self.ask(place, cluster, true, applies) == Some(Ok(true)) {
+                self.properties[place].is_tested = true;
+                rules.push(name);
+            }
+        }
+        rules
+    }
+
+    /// Judges a property of the end. `None` if it is set aside.
+    pub fn judge_end(&mut self, place: usize, cluster: &ObservedCluster) -> Option<Judgement> {
+        // A trace cannot tell a message that is lost from one that is still on its way.
+        let may_be_lost = !self.links.are_reliable() || cluster.has_crashed;
+        match self.judge(place, cluster, true)? {
+            Err(_) if may_be_lost && self.lists_messages => self.judge(place, cluster, false),
+            judged => Some(judged),
+        }
+    }
+
+    /// Each node in a line, for a report.
+    pub fn describe(&self, cluster: &ObservedCluster) -> Vec<String> {
+        let nodes = cluster.nodes.iter();
+        Vec::from_iter(
+            nodes.map(|(id, node)| format!("{id}: {}", self.system.describe(*id, &node.0))),
+        )
+    }
+
+    fn judge(
+        &mut self,
+        place: usize,
+        cluster: &ObservedCluster,
+        has_messages: bool,
+    ) -> Option<Judgement> {
+        let property = self.properties[place].property;
+        let judged = self.ask(place, cluster, has_messages, |system, state| {
+            let applies = property.is_none_or(|it| system.applies(it.name, state));
+            applies.then(|| judge_state(system, property, state))
+        })?;
+
+        let judged = judged.unwrap_or_else(|panic| Some(Err(format!("its check panics: {panic}"))));
+        self.properties[place].is_tested |= judged.is_some();
+        Some(judged.unwrap_or(Ok(())))
+    }
+
+    /// The answer to a question of a property, or its panic. `None` if the property is set aside.
+    fn ask<T>(
+        &mut self,
+        place: usize,
+        cluster: &ObservedCluster,
+        has_messages: bool,
+        question: impl Fn(&dyn DynSystem, &AnyCluster) -> T,
+    ) -> Option<Result<T, String>> {
+        while self.properties[place].set_aside.is_none() {
+            let state = self.state_of(cluster, has_messages && self.lists_messages);
+            let (answer, read) = track_reads(|| catch_panic(|| question(&*self.system, &state)));
+
+            self.properties[place].set_aside = self.reason_to_set_aside(read);
+            let lacked_messages = read.overlaps(Parts::MESSAGES) && !self.lists_messages;
+            self.lists_messages |= lacked_messages;
+            if !lacked_messages && self.properties[place].set_aside.is_none() {
+                return Some(answer);
+            }
+        }
+        None
+    }
+
+    fn reason_to_set_aside(&self, read: Parts) -> Option<&'static str> {
+        if read.overlaps(Parts::CLIENTS | Parts::ANY_RESULT) {
+            Some("it reads the planned operations of a model")
+        } else if read.overlaps(Parts::BUDGETS) {
+            Some("it reads the budgets of a search")
+        } else if read.overlaps(Parts::CLOCKS) {
+            Some(NO_COMMON_TIME)
+        } else if read.overlaps(Parts::MESSAGES) && self.links == Links::Sessions {
+            Some("traces do not show which messages a broken session has lost")
+        } else {
+            None
+        }
+    }
+
+    fn state_of(&self, cluster: &ObservedCluster, has_messages: bool) -> AnyCluster {
+        let messages = cluster.in_flight.values().take_while(|_| has_messages);
+        AnyCluster {
+            nodes: cluster.nodes.values().map(|it| it.0.clone()).collect(),
+            network: Network::Bag(messages.map(|it| it.0.clone()).collect()),
+            // Real nodes start without sessions, which those of a model do only after a fault.
+            had_faults: cluster.has_crashed || self.links == Links::Sessions,
+            ..self.empty.clone()
+        }
+    }
+}
+
+const NO_COMMON_TIME: &str = "it depends on clocks, and traces have no common time";
+
+fn observed(spec: &SystemSpec, property: AnyProperty) -> ObservedProperty {
+    let mut observed = ObservedProperty {
+        name: property.name,
+        set_aside: None,
+        is_tested: false,
+        property: Some(property),
+    };
+    if matches!(property.check, CheckKind::Recoverable(_)) && !property.is_of_end() {
+        observed.set_aside = Some("it is about all paths, and a run has only one");
+    }
+    // An order of the steps that respects the messages may still break the bound on drift.
+    if observed.is_invariant() && spec.clock != ClockUse::Untimed {
+        observed.set_aside = Some(NO_COMMON_TIME);
+    }
+    observed
+}
+
+/// Whether the system has a [`ModelSystem::left_behind`] of its own: the default reads nothing.
+fn names_leftovers(spec: &SystemSpec, system: Arc<dyn DynSystem>, bounds: &Bounds) -> bool {
+    let settings = Settings {
+        bounds: *bounds,
+        granularity: Granularity::Staged,
+        reductions: Reductions::NONE,
+    };
+    let Ok(model) = catch_panic(|| AnyModel::new(system, spec, settings, 0)) else {
+        return false;
+    };
+    let judge = || judge_state(&*model.system, None, &model.start);
+    let (_, read) = track_reads(|| catch_panic(judge));
+    read != Parts::FAULTS
+}
+
+fn judge_state(
+    system: &dyn DynSystem,
+    property: Option<AnyProperty>,
+    state: &AnyCluster,
+) -> Judgement {
+    let nodes = Vec::from_iter(state.nodes());
+    let Some(AnyProperty { index, check, .. }) = property else {
+        return system.left_behind(state, &nodes);
+    };
+    match check {
+        CheckKind::Node => (nodes.iter()).try_for_each(|node| system.judge(index, state, &[*node])),
+        CheckKind::Pair => nodes.iter().enumerate().try_for_each(|(place, one)| {
+            let mut others = nodes[place + 1..].iter();
+            others.try_for_each(|other| system.judge(index, state, &[*one, *other]))
+        }),
+        _ => system.judge(index, state, &[]),
+    }
+}

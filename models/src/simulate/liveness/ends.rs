@@ -1,0 +1,65 @@
+//! The properties of the end hold, once all nodes are back and clients have stopped.
+//!
+//! Such a property is often true before anything has happened, or while a message is on its way. So
+//! it counts only after the cluster has run for a while.
+
+use tribunal_machine::NodeId;
+
+use crate::definition::system::Violation;
+use crate::erased::dyn_system::AnyProperty;
+use crate::simulate::clients::{ClientLoad, SettlingAim};
+use crate::simulate::phase::SimPhase;
+use crate::simulate::rng::RngStream;
+use crate::simulate::world::SimCluster;
+
+use super::stall::{Stall, silence_hint, time_limit};
+use super::{LivenessPhase, LivenessResult};
+
+/// Election timeouts before a property counts. By then, every timer that was set has expired.
+const UNJUDGED_TIMEOUTS: u64 = 3;
+
+impl LivenessPhase<'_> {
+    pub(super) fn judges_end(&self, property: &AnyProperty) -> bool {
+        property.is_of_end() && self.only.is_none_or(|only| only == property.name)
+    }
+
+    pub(super) fn await_end(&self, world: SimCluster) -> Option<LivenessResult> {
+        let all_healed = LivenessPhase { core: &[], ..*self };
+        let load = ClientLoad::Awaiting(Vec::new());
+        let mut phase = all_healed.begin(world, RngStream::Calm, load);
+        phase.begin_settling(SettlingAim::None);
+
+        let unjudged = UNJUDGED_TIMEOUTS * phase.conditions.election;
+        phase
+            .run_until(u64::MAX, unjudged, self.stopped)
+            .then_some(())?;
+
+        let properties = phase.world.model.properties.clone();
+        for property in properties.iter().filter(|it| self.judges_end(it)) {
+            phase.begin_settling(SettlingAim::End(property.index));
+            phase.run_to_end(self.stopped).then_some(())?;
+            if phase.world.broken.is_some() {
+                break;
+            }
+            if let Some(stall) = missed_end(&phase, property) {
+                return Some((phase, Some(stall)));
+            }
+        }
+        Some((phase, None))
+    }
+}
+
+fn missed_end(phase: &SimPhase, property: &AnyProperty) -> Option<Stall> {
+    let world = &phase.world;
+    let judged = world.model.system.judge(property.index, &world.state, &[]);
+    let reason = judged.err()?;
+
+    let all: Vec<NodeId> = world.state.nodes().collect();
+    let why = format!(
+        "all nodes are up and connected, and clients have stopped, but after {:?} of virtual time \
+         {reason}{}",
+        time_limit(phase),
+        silence_hint(phase, &all)
+    );
+    Some(Stall::new(phase, Violation::new(property.name, why), None))
+}
