@@ -53,6 +53,9 @@ pub const ROLLING: &str = "rolling";
 /// The fact that a fault was skipped because its moment did not come.
 pub const MISSED_MOMENT: &str = "missed_moment";
 
+/// The fact with the number of cut links, if no node sent anything over them.
+pub(crate) const QUIET_LINKS: &str = "quiet_links";
+
 /// The fact with the role by which a fault chose its node.
 pub(crate) const ROLE: &str = "role";
 
@@ -191,6 +194,11 @@ impl FaultReport {
     /// Whether it was aimed at a moment that did not come.
     pub fn has_missed_moment(&self) -> bool {
         self.evidence.facts.contains_key(MISSED_MOMENT)
+    }
+
+    /// Whether it has cut its links, but had no effect because no node sent anything over them.
+    pub fn has_met_quiet_links(&self) -> bool {
+        self.evidence.facts.contains_key(QUIET_LINKS)
     }
 
     /// Whether it chose its node by a role, such as the leader.

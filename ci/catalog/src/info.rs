@@ -12,13 +12,14 @@ use tribunal_adapter::service::{Placement, Service};
 use tribunal_adapter::settings::Settings;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_adapter::{
-    Capability, Contract, Manifest, ManifestSystem, System, manifest, toml_fields,
+    Capability, Contract, Extent, Manifest, ManifestSystem, System, manifest, toml_fields,
 };
 use tribunal_checker::total_queue::Delivery;
 use tribunal_containers::stack::{ContainerService, ContainerStack};
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
-use tribunal_nemesis::{CrashChoice, FaultKind, OwnFault};
+use tribunal_nemesis::{CrashChoice, ExitEffect, FaultKind, OwnFault};
+use tribunal_own::Registration;
 use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::{joined, shell_path};
@@ -392,19 +393,50 @@ impl SystemInfo {
     }
 
     fn built_in(server: &'static BuiltIn) -> SystemInfo {
+        let assumptions = server.assumptions();
+        let (mut faults, mut contract) = (FaultKind::DEFAULT.to_vec(), Contract::default());
+        if !assumptions.has_crashes {
+            let may_end = |kind: &FaultKind| kind.info().ends != ExitEffect::Never;
+            faults.retain(|kind| !may_end(kind));
+            for kind in FaultKind::ALL.iter().filter(|kind| may_end(kind)) {
+                contract.set_limit(kind.name(), Extent::None.into());
+            }
+        }
+
         SystemInfo {
             name: server.name.to_owned(),
             capabilities: server.capabilities,
             workload: server.workload,
             own_workloads: Vec::new(),
-            nodes: 5,
-            faults: FaultKind::DEFAULT.to_vec(),
-            contract: Contract::default(),
+            nodes: assumptions.size_near(5),
+            faults,
+            contract,
             conventions: Conventions::of_built_in(server.name),
             source: SystemSource::BuiltIn(server),
             containers: None,
             only_service: None,
         }
+    }
+
+    /// Its protocol and the server of its runs, if it is written with `Protocol`.
+    pub fn own_protocol(&self) -> Option<(Registration, &'static BuiltIn)> {
+        let SystemSource::BuiltIn(server) = self.source else {
+            return None;
+        };
+        Some((registered::own_protocol(server.name)?, server))
+    }
+
+    /// Whether the user's program has added it. It then runs like a built-in system, but as little is known
+    /// of its habits as of those of a third-party one.
+    pub fn is_users_protocol(&self) -> bool {
+        self.is_built_in() && registered::is_own(&self.name)
+    }
+
+    /// All that a verdict on it takes for granted, each in a few words.
+    pub fn assumptions(&self) -> Vec<String> {
+        // The built-in systems assume nothing that their runs rely on.
+        let own = find_entry(&self.name).filter(|_| self.is_users_protocol());
+        own.map_or_else(Vec::new, |it| it.model.assumptions())
     }
 
     pub fn manifest(&self) -> Option<&Manifest> {
@@ -529,7 +561,7 @@ impl SystemInfo {
         let mut extents = self
             .services()
             .filter_map(|it| it.contract.stands.get(kind.name()));
-        extents.any(|extent| *extent != tribunal_adapter::Extent::None)
+        extents.any(|extent| *extent != Extent::None)
     }
 
     /// The ends after which its manifest wants a node to be restarted.
@@ -590,6 +622,9 @@ impl SystemInfo {
         let SystemSource::BuiltIn(system) = self.source else {
             return Ok(());
         };
+        if let Some(why) = (system.assumptions()).refusal_of_size(&self.name, nodes.into()) {
+            return Err(usage(why));
+        }
         let checked = system.check_settings(nodes, &tuning.settings, tuning.spans());
         checked.map_err(|why| usage(format!("--set: {why}")))
     }

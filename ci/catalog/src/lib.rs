@@ -96,7 +96,7 @@ fn unknown_system(name: &str) -> String {
     }
 }
 
-/// The server of a system, or a usage error that lists what else the system supports.
+/// The server for runs of a system, or a usage error that lists what else the system supports.
 fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
     let Some(entry) = find_entry(name) else {
         let unknown = unknown_system(name);
@@ -107,7 +107,8 @@ fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
         );
     };
     if let Some(server) = entry.server {
-        return Ok(server);
+        let of_instances = registered::own_protocol(name).and_then(|it| it.instance_server);
+        return Ok(of_instances.unwrap_or(server));
     }
     let program = program::name();
     Err(usage(match entry.model.part_of() {

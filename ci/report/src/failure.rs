@@ -54,6 +54,8 @@ pub enum FailureKind {
     ForbiddenLine(String),
     /// Two lines of logs contradict each other, in the way that has this title.
     BrokenInvariant(&'static str),
+    /// The traces violate the protocol's own property with this name.
+    BrokenProperty(&'static str),
 
     // Reasons for an unknown verdict.
     CheckerGaveUp,
@@ -119,6 +121,7 @@ impl fmt::Display for FailureKind {
             OwnCheck => "the workload's own checker found a violation",
             TestFailed(how) => how,
             BrokenInvariant(title) => title,
+            BrokenProperty(name) => return write!(f, "{name} is violated"),
             AssertionFailed(message) => return write!(f, "`{message}` failed"),
             ForbiddenLine(pattern) => return write!(f, "a line matches `{pattern}`"),
 

@@ -35,6 +35,7 @@ pub const ASSERTIONS: &str = "assertions";
 pub const DURABILITY: &str = "durability";
 pub const INVARIANTS: &str = "invariants";
 pub const LOG: &str = "log-lines";
+pub const PROPERTIES: &str = "properties";
 
 /// A smaller difference may be only the time until a client sends the next request of that kind.
 const OWN_OUTAGE_SECONDS: f64 = 1.0;
@@ -103,6 +104,9 @@ pub struct RunReport {
     /// What was asked for and not reached.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untested: Vec<CoverageGap>,
+    /// What a user's protocol takes for granted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub assumptions: Vec<String>,
     pub checks: Vec<Check>,
     pub replay: String,
     pub seconds: f64,

@@ -164,6 +164,9 @@ pub fn verdict_with_reason(report: &RunReport) -> String {
                 ));
             }
             clauses.extend(scenarios::describe_unreached(&report.scenarios));
+            if !report.assumptions.is_empty() {
+                clauses.push(format!("assumed: {}", report.assumptions.join(", ")));
+            }
             clauses.join("; ")
         }
         None => report.verdict.to_string(),

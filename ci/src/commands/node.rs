@@ -129,6 +129,10 @@ pub struct NodeOptions {
     #[arg(long, value_name = "JSON", hide = true)]
     pub led: Option<String>,
 
+    /// Run one instance of the protocol for each key of the requests
+    #[arg(long, hide = true)]
+    pub instances: bool,
+
     /// Let clients make the node crash between two outputs, for a test harness
     #[arg(long)]
     pub crashable: bool,
@@ -166,7 +170,15 @@ fn start(options: &NodeOptions) -> anyhow::Result<u8> {
     if let Some(bug) = options.bug.as_deref() {
         lookup::bug(system.name, system.bugs, bug)?;
     }
-    serve(system, runtime_options, options)
+    if !options.instances {
+        return serve(system, runtime_options, options);
+    }
+
+    let own = registered::own_protocol(system.name);
+    let Some(of_instances) = own.and_then(|it| it.instance_server) else {
+        refuse!("{} has no instances; leave out --instances", system.name);
+    };
+    serve(of_instances, runtime_options, options)
 }
 
 #[cfg(unix)]

@@ -11,9 +11,11 @@ use tribunal_histories::Value;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_own::{ClientCalls, EncodedCall, Registration};
 use tribunal_runtime::adapter::Invocation;
+use tribunal_search::system::Clients;
 use tribunal_systems::registered;
 
-use super::{Contest, Judge, LoadParams, Workload, WorkloadInfo};
+use super::instances::{self, InstanceWorkload};
+use super::{Contest, Judge, LoadParams, RunDefaults, Workload, WorkloadInfo};
 
 /// How many calls are looked at to learn what they are called.
 const SAMPLED_CALLS: u64 = 64;
@@ -33,28 +35,22 @@ pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
     Some(entry.or_insert_with(|| Box::leak(Box::new(describe(*added)))))
 }
 
-/// Refuses a protocol if the test whether it serves would change the object that is checked. Notes
-/// if its histories may take too long to check.
-pub fn check(name: &str) -> anyhow::Result<()> {
-    let added = registered::own_protocol(name);
-    let Some(calls) = added.map(|own| own.asks).filter(|calls| !calls.has_keys) else {
-        return Ok(());
+/// Prints a note if all operations of a protocol are in one history, which may take too long to check.
+pub fn note_single_history(name: &str) {
+    let Some(calls) = registered::own_protocol(name).map(|own| own.asks) else {
+        return;
     };
-    if (calls.read)().is_none() {
-        refuse!(
-            "the object of {name} has neither keys nor a call that only reads, so that nobody can see \
-             whether the cluster serves without changing it; give it `read`, or let the protocol \
-             have many of them: `type Object = Keyed<…>`"
-        );
-    }
+    let is_single = !calls.has_keys && calls.start_instance.is_none();
+    let is_searched =
+        calls.clients == Clients::Checked && matches!(calls.specification, Spec::Own(_));
+
     // In a network namespace, the outer process has already printed this.
-    if matches!(calls.specification, Spec::Own(_)) && !is_inside() {
+    if is_single && is_searched && !is_inside() {
         eprintln!(
             "note: all operations of {name} are on one object, and checking a long history of it can end \
              without a verdict; `type Object = Keyed<…>` spreads them over many short ones"
         );
     }
-    Ok(())
 }
 
 fn describe(added: Registration) -> WorkloadInfo {
@@ -66,10 +62,22 @@ fn describe(added: Registration) -> WorkloadInfo {
         name: added.name,
         about: "the operations that this protocol offers",
         operations: names.leak(),
-        judge: Judge::History(Checker::Order(calls.specification)),
+        judge: match calls.clients {
+            Clients::Checked => Judge::History(Checker::Order(calls.specification)),
+            Clients::Unchecked | Clients::None => Judge::Properties,
+        },
         object: super::ObjectKind::Custom(added.name),
-        make: Box::leak(Box::new(move |params| -> Box<dyn Workload> {
-            Box::new(CustomWorkload::new(calls, params))
+        defaults: match calls.start_instance {
+            Some(_) => instances::DEFAULTS,
+            None => RunDefaults::BASE,
+        },
+        has_instances: calls.start_instance.is_some(),
+        make: Box::leak(Box::new(move |params: LoadParams| -> Box<dyn Workload> {
+            let of_object = Box::new(CustomWorkload::new(calls, params.clone()));
+            match calls.start_instance {
+                Some(start) => Box::new(InstanceWorkload::new(of_object, start(), &params)),
+                None => of_object,
+            }
         })),
         ..super::BASE
     }

@@ -14,6 +14,7 @@ mod bank;
 mod crdt;
 pub mod custom;
 mod echo;
+mod instances;
 mod jobs;
 mod keys;
 mod list_append;
@@ -53,7 +54,7 @@ use tribunal_checker::{
 };
 use tribunal_histories::objects::{AnswerKind, signature};
 use tribunal_histories::{Header, Value};
-use tribunal_report::run::{OWN_CHECK, TESTS};
+use tribunal_report::run::{OWN_CHECK, PROPERTIES, TESTS};
 use tribunal_runtime::adapter::{Capability, Completion, Invocation};
 use tribunal_runtime::client::SUSPECTS;
 use tribunal_search::simulate::SimWorkload;
@@ -287,6 +288,8 @@ pub struct WorkloadInfo {
     pub make: &'static MakeWorkload,
     /// The programs that a manifest names for it.
     pub own: Option<&'static OwnPrograms>,
+    /// Whether each key stands for a fresh instance of a protocol.
+    pub has_instances: bool,
 }
 
 impl PartialEq for WorkloadInfo {
@@ -333,6 +336,9 @@ pub enum ObjectKind {
     Tests,
 }
 
+/// The help of `--ops-per-key` repeats it, and a test compares them.
+pub const DEFAULT_OPS_PER_KEY: u32 = 300;
+
 /// The defaults of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct RunDefaults {
@@ -344,6 +350,8 @@ pub struct RunDefaults {
     pub keys: u16,
     /// More of them cannot be asked for at once.
     pub keys_max: u16,
+    /// Roughly how many operations a key serves.
+    pub ops_per_key: u32,
     /// The measure of transactions, where that can be chosen.
     pub txns: Option<TxnParams>,
 }
@@ -354,6 +362,7 @@ impl RunDefaults {
         faults: None,
         keys: 6,
         keys_max: u16::MAX,
+        ops_per_key: DEFAULT_OPS_PER_KEY,
         txns: None,
     };
 
@@ -382,6 +391,8 @@ pub enum Judge {
     OwnCheck,
     /// Only the user's tests.
     Tests,
+    /// Only the properties of a protocol whose responses promise nothing.
+    Properties,
 }
 
 impl Judge {
@@ -416,6 +427,7 @@ impl Judge {
             Judge::Detection => "detection",
             Judge::OwnCheck => OWN_CHECK,
             Judge::Tests => TESTS,
+            Judge::Properties => PROPERTIES,
         }
     }
 }
@@ -463,6 +475,7 @@ const BASE: WorkloadInfo = WorkloadInfo {
     defaults: RunDefaults::BASE,
     make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::of_sets(params)),
     own: None,
+    has_instances: false,
 };
 
 const LIST_APPEND: WorkloadInfo = WorkloadInfo {
@@ -742,7 +755,9 @@ impl WorkloadInfo {
                 if !is_read {
                     workload.observe(0, &drawn, &Completion::Ok(drawn.value.clone()));
                 }
+                // A simulation is one instance, whose calls have no key.
                 let Invocation { f, key, value } = drawn;
+                let key = if self.has_instances { Value::Null } else { key };
                 WorkloadOp {
                     f,
                     key,
@@ -763,7 +778,10 @@ impl WorkloadInfo {
 
     /// Whether its object has a specification of its own.
     pub fn is_own(&self) -> bool {
-        matches!(self.judge, Judge::History(Checker::Order(Spec::Own(_))))
+        matches!(
+            self.judge,
+            Judge::History(Checker::Order(Spec::Own(_))) | Judge::Properties
+        )
     }
 
     /// What judges its runs. It differs from `judge` for `log`, because a history with this name in

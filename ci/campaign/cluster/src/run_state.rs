@@ -45,6 +45,8 @@ pub struct RunState {
     client_nodes: usize,
     /// Whether a node with clients may refuse them all while others serve.
     pub has_standbys: bool,
+    /// Whether a follower may refuse its clients. Those of built-in systems redirect them.
+    pub may_refuse: bool,
     /// The manifest's `limits.settle`, which raises every wait for reads that lag. Zero without it.
     pub promised_settle: Duration,
     pub options: ClientOptions,
@@ -111,6 +113,7 @@ impl RunState {
             .with_context(|| format!("write {}", folder.history().display()))?;
 
         let has_standbys = service.is_some_and(|it| it.has_standbys);
+        let may_refuse = system.described_in().is_some() || plan.system.info.is_users_protocol();
         let terms = recovery_terms(plan, &*system, &*workload, has_standbys);
 
         Ok(RunState {
@@ -118,6 +121,7 @@ impl RunState {
             plans,
             client_nodes: plan.system.client_nodes().into(),
             has_standbys,
+            may_refuse,
             promised_settle: plan.system.promised_settle().unwrap_or_default(),
             options: ClientOptions {
                 timeout: load.timeout.0,

@@ -206,10 +206,10 @@ pub fn has_timed_out(completion: &Completion, took: Duration) -> bool {
     completion.is_timeout() && took >= TIMEOUT_MIN
 }
 
-/// Whether a node of a third-party system refused the request before the timeout, like a standby.
+/// Whether a node of a third-party system or of a user's protocol refused the request before the timeout, like a standby.
 pub fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
     let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
-    has_failed && !is_late(run, completion, took) && run.system.described_in().is_some()
+    has_failed && !is_late(run, completion, took) && run.may_refuse
 }
 
 pub(crate) fn is_late(run: &RunState, completion: &Completion, took: Duration) -> bool {

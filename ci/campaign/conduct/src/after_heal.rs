@@ -15,7 +15,9 @@ use tribunal_report::phase::Phase;
 use super::extra_time::ExtraTime;
 use super::jobs::JobWatch;
 use super::settling::Settling;
-use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states, recovery};
+use super::{
+    Conductor, convergence, digests, final_reads, in_doubt, own_ends, printed_states, recovery,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -47,6 +49,11 @@ impl Conductor<'_> {
             Some(agreement) => agreement,
             None => digests::compare(&live, self.catch_up_limit()).await,
         };
+
+        if self.plan.system.trace && self.course.is_healed() && self.course.recovered.is_some() {
+            let (info, limit) = (&self.plan.system.info, self.plan.recovery_limit());
+            self.course.has_met_ends = own_ends::await_ends(&live, info, limit).await?;
+        }
         Ok(())
     }
 

@@ -15,7 +15,7 @@
 //! |---|---|
 //! | [`pressure`], [`edges`], [`load`], [`rounds`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
 //! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
-//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`] | the phases after that |
+//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`], [`own_ends`] | the phases after that |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
 //! | [`recovery`], [`idle_followers`], [`leaders`], [`shares`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
@@ -44,6 +44,7 @@ pub mod machine;
 mod minority_loss;
 pub mod on_demand;
 mod overtime;
+mod own_ends;
 pub mod own_tests;
 mod pressure;
 pub mod printed_states;

@@ -33,7 +33,7 @@ pub async fn await_survivors(plan: &Plan, run: &Arc<RunState>, last: LastFault) 
         operations,
         away: last.nodes().to_vec(),
         limit,
-        may_refuse: !plan.system.info.is_built_in(),
+        may_refuse: run.may_refuse,
     }));
     recovery::await_service(run).await;
     run.recovery().set_absence(None);

@@ -5,6 +5,7 @@
 //! - A series needs each kind in only one of its runs, and `--faults all` needs only one kind.
 //! - A default kind is not needed if it has nothing to hit, or if it was never tried and another
 //!   fault took effect.
+//! - A user's protocol may be quiet while its links are cut.
 //! - A fault whose trigger point did not come leaves the verdict alone, unless a scenario requires it.
 
 use tribunal_nemesis::{FaultKind, FaultReport, node_name};
@@ -60,6 +61,11 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         .faults
         .needed_kinds(&plan.system.info, &record.schedule);
     needed.retain(|kind| !has_missed_all_moments(*kind, faults));
+    if plan.system.info.is_users_protocol() {
+        for kind in needed.extract_if(.., |kind| has_met_only_quiet_links(*kind, faults)) {
+            about += &format!("; the nodes sent nothing over the links of any {kind}");
+        }
+    }
     if plan.faults.is_default && effective > 0 {
         // The report of the scenarios names what has had no turn.
         needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
@@ -178,6 +184,12 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
 fn has_missed_all_moments(kind: FaultKind, faults: &[FaultReport]) -> bool {
     let mut mine = faults.iter().filter(|fault| fault.fault == kind).peekable();
     mine.peek().is_some() && mine.all(FaultReport::has_missed_moment)
+}
+
+/// Whether a kind of fault has cut links, and none had an effect because the nodes had nothing to say.
+fn has_met_only_quiet_links(kind: FaultKind, faults: &[FaultReport]) -> bool {
+    let mut mine = faults.iter().filter(|fault| fault.fault == kind);
+    !mine.clone().any(|fault| fault.effective) && mine.any(FaultReport::has_met_quiet_links)
 }
 
 /// Reports a kind of fault that never took effect. One effective fault is enough: the cluster may

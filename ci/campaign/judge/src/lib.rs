@@ -51,6 +51,8 @@ mod outages;
 mod overload;
 pub mod own_check;
 #[cfg(unix)]
+mod own_properties;
+#[cfg(unix)]
 mod own_tests;
 #[cfg(unix)]
 mod replicas;

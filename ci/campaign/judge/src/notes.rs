@@ -24,7 +24,7 @@ use tribunal_report::run::{Check, PhaseReport, RunNote, ThinKind, ThinNote};
 use tribunal_scripts::Step;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
-use tribunal_workload::WorkloadInfo;
+use tribunal_workload::{Judge, WorkloadInfo};
 
 use super::live::LiveResult;
 use super::{
@@ -158,7 +158,9 @@ fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
     let mut notes = Vec::new();
     let has_replicas = plan.system.nodes > 1
         && !plan.system.info.is_composed()
-        && !plan.load.workload.has_only_tests();
+        && !plan.load.workload.has_only_tests()
+        && !plan.load.workload.has_instances
+        && plan.checks.judge != Judge::Properties;
     if course.interrupted {
         notes.push(format!(
             "{}: the checks cover only what was recorded, without final reads or a comparison of \
@@ -255,7 +257,8 @@ fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
         notes.push(ThinKind::RefusedFinalReads.note(NoteText::finding(note)));
     }
 
-    if !record.clients.has_final_reads && record.clients.meter.all.ok > 0 {
+    let could_read_back = plan.checks.judge != Judge::Properties;
+    if could_read_back && !record.clients.has_final_reads && record.clients.meter.all.ok > 0 {
         let name = plan.load.workload.name;
         let finding =
             format!("the workload {name} has no read, so nothing was read back in the end");

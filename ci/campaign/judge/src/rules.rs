@@ -10,7 +10,7 @@ use tribunal_plan::Plan;
 use tribunal_record::RunRecord;
 use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_report::run::{
-    ASSERTIONS, Check, DIGEST, EXPECT, INVARIANTS, LIVENESS, LOG, OWN_CHECK, TESTS,
+    ASSERTIONS, Check, DIGEST, EXPECT, INVARIANTS, LIVENESS, LOG, OWN_CHECK, PROPERTIES, TESTS,
 };
 use tribunal_terminal::exit::Conclusion;
 
@@ -126,6 +126,11 @@ pub const RULES: &[Rule] = &[
         "a node's trace differs from the steps of its state machine",
         Finding::EvidenceOf(&["trace"]),
         &[Contract],
+    ),
+    invalid(
+        "the traces violate one of your protocol's properties, or one of the end does not come true",
+        Finding::EvidenceOf(&[PROPERTIES]),
+        &[Overload, Contract],
     ),
     invalid(
         "your own checker rejects the history",

@@ -115,6 +115,7 @@ pub fn summarize(
         failed_in: None,
         beyond_contract,
         untested,
+        assumptions: plan.system.info.assumptions(),
         notes,
 
         // The command adds these when it has written the page.

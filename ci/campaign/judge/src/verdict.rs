@@ -21,7 +21,8 @@ use super::live::{self, LiveResult};
 use super::rules::Case;
 use super::{
     activity, assertions, containers, detection, expectations, invariants, leads, limits, liveness,
-    node_ends, overload, own_check, own_tests, replicas, summary, termination, traces, user_orders,
+    node_ends, overload, own_check, own_properties, own_tests, replicas, summary, termination,
+    traces, user_orders,
 };
 
 /// A run's report, which is not in its folder yet.
@@ -84,7 +85,7 @@ async fn check_history(
             vec![check_detection(plan.system.nodes, record, folder)?],
             None,
         ),
-        Judge::OwnCheck | Judge::Tests => (Vec::new(), None),
+        Judge::OwnCheck | Judge::Tests | Judge::Properties => (Vec::new(), None),
     };
 
     if let Some(programs) = plan.load.workload.own {
@@ -162,6 +163,7 @@ async fn check_record(
     checks.extend(invariants::check(record));
     checks.extend(replicas::check(course));
     checks.extend(termination::check(course));
+    checks.extend(own_properties::check(plan, course, folder).await?);
     checks.extend(traces::check(system, folder, &course.faults).await?);
     checks.extend(liveness::check(plan, record));
     if let Some(wanted) = system.info.conventions.availability {

@@ -25,7 +25,6 @@ pub const DEFAULT_RATE: f64 = 500.0;
 /// Most operations of `jobs` only poll, and take processor time from the workers.
 const JOBS_RATE: f64 = 100.0;
 const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
-pub const DEFAULT_OPS_PER_KEY: u32 = 300;
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
 
 /// Enough for a worker to restart, reconnect and work off the backlog of a long fault. Only a run
@@ -122,7 +121,7 @@ impl LoadPlan {
             retry: options.retry,
             settle: settle_limit(system, workload),
             keys: options.keys.unwrap_or(defaults.keys),
-            ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),
+            ops_per_key: options.ops_per_key.unwrap_or(defaults.ops_per_key),
             txn_keys: options.txn_keys.or(defaults.txns.map(|txns| txns.keys)),
             reads: options.reads.or(defaults.txns.map(|txns| txns.reads)),
             zipf: options.zipf,
@@ -262,7 +261,7 @@ pub fn choose_workload(
     let chosen = *lookup::find(NameKind::Other("workload"), name, &workloads, |it| it.name)?;
 
     if let ObjectKind::Custom(object) = chosen.object {
-        tribunal_workload::custom::check(object)?;
+        tribunal_workload::custom::note_single_history(object);
     }
     if info.supports(chosen) {
         return Ok(chosen);

@@ -158,7 +158,7 @@ pub struct UserOptions {
     /// Delay each write further, by a random time up to this [default: 0s; 10ms in a default run of paxos, raft, zab or two-phase]
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub disk_jitter: Option<Time>,
-    /// Record every step of every node, for `tribunal verify RUN --trace`
+    /// Record every step of every node, for `tribunal verify RUN --trace` [default: on for a protocol of your own that has properties]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking")]
     pub trace: Option<bool>,
     /// Number of log entries after which a node compacts its log [default: the system's; 150 in a default run of paxos, raft or zab]

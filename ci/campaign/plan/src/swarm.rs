@@ -20,10 +20,10 @@ use tribunal_report::files::SCHEDULE;
 use tribunal_report::moments::LoadChoice;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::{Share, Time};
-use tribunal_workload::{Judge, ObjectKind, Sizes, WorkloadInfo};
+use tribunal_workload::{DEFAULT_OPS_PER_KEY, Judge, ObjectKind, Sizes, WorkloadInfo};
 
 use super::fault_flags::{FaultOptions, FaultsArg};
-use super::load::{DEFAULT_OPS_PER_KEY, DEFAULT_RATE};
+use super::load::DEFAULT_RATE;
 use super::series::{DrawnParts, SeriesState};
 use super::types::{List, SettingArg};
 use super::{Plan, UserOptions, support, variety};
@@ -396,7 +396,8 @@ impl Swarm {
         if self.options.concurrency.is_none() && self.options.keys.is_none() {
             plan.load.concurrency *= factor;
             if plan.load.ops_per_key > FEW_OPS_PER_KEY {
-                plan.load.keys *= factor.div_ceil(2);
+                let most = plan.load.workload.defaults.keys_max;
+                plan.load.keys = (plan.load.keys * factor.div_ceil(2)).min(most);
             }
             choices.push(DrawnOption::Clients.with(plan.load.concurrency));
         }

@@ -91,7 +91,7 @@ impl SystemPlan {
             disk_delay: options.disk_delay,
             disk_jitter: options.disk_jitter,
             compact_after: options.compact_after,
-            trace: options.trace.unwrap_or(false),
+            trace: options.trace.unwrap_or_else(|| needs_traces(&info)),
             info,
         };
 
@@ -260,6 +260,12 @@ impl SystemPlan {
         }
         mistakes
     }
+}
+
+/// Whether a user's protocol has properties of its own, which only traces can show.
+fn needs_traces(info: &SystemInfo) -> bool {
+    let own = info.own_protocol().filter(|_| info.is_users_protocol());
+    own.is_some_and(|(own, _)| !(own.own_properties)().is_empty())
 }
 
 fn suggest_operation(operation: &str, known: &[&str]) -> String {

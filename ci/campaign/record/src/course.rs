@@ -77,6 +77,8 @@ pub struct Course {
     pub unanswered: Option<Vec<MissedReads>>,
     pub settlement: Settlement,
     pub digests: Digests,
+    /// Whether the traces have shown all that a protocol promises for the end.
+    pub has_met_ends: bool,
     /// The phases whose wait for reads got extra time on an overloaded host, in which nothing changed.
     pub made_up_waits: Vec<Phase>,
 

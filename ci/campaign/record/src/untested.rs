@@ -93,7 +93,15 @@ pub fn faults_without_result<'a>(
 /// comes after it, as the kill of a single node does.
 fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
     let is_promised = || system.serves_without(&nodes_hit(fault));
-    leaves_majority(system, fault) && (!fault.fault.ends_processes() || is_promised())
+    leaves_majority(system, fault)
+        && (!fault.fault.ends_processes() || is_promised())
+        && !needs_every_node(system)
+}
+
+/// Whether a user's protocol promises to serve only while all its nodes are up and connected.
+fn needs_every_node(system: &SystemPlan) -> bool {
+    let can_do_without = |node| system.serves_without(&[node]);
+    system.info.is_users_protocol() && !(1..=system.nodes).any(can_do_without)
 }
 
 /// The faults under which a success shows that a run has tested something. Most holds last only for

@@ -32,7 +32,7 @@ fn checker(plan: &Plan) -> Option<Checker> {
     };
     match judge {
         Judge::History(checker) => Some(checker),
-        Judge::Detection | Judge::OwnCheck | Judge::Tests => None,
+        Judge::Detection | Judge::OwnCheck | Judge::Tests | Judge::Properties => None,
     }
 }
 

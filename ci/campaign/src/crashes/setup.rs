@@ -275,7 +275,9 @@ pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
 fn can_show_loss(workload: &WorkloadInfo) -> bool {
     match workload.judge {
         // The nodes need not store anything.
-        Judge::Detection | Judge::Tests | Judge::History(Checker::Echo) => false,
+        Judge::Detection | Judge::Tests | Judge::Properties | Judge::History(Checker::Echo) => {
+            false
+        }
         // A read may be stale.
         Judge::History(
             Checker::Converging(_)

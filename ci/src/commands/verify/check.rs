@@ -64,6 +64,13 @@ pub fn check(case: InputFile, reading: &Reading, notice: &EarlyNotice) -> anyhow
         Judge::Detection => judge_detection(&case, reading, report)?,
         Judge::OwnCheck => own::count_operations(&case, reading, report)?,
         Judge::Tests => own::judge_executions(&case, reading, report)?,
+        Judge::Properties => {
+            let mut report = own::count_operations(&case, reading, report)?;
+            let why = "the responses of this protocol promise nothing, so its history has nothing to \
+                       check; the run has judged its properties";
+            report.make_unknown(why.to_owned());
+            report
+        }
     };
 
     Ok(Checked {

@@ -82,7 +82,7 @@ impl Reading {
         let (checker, spec) = match judge {
             Judge::History(checker @ Checker::Order(spec)) => (Some(checker), Some(spec)),
             Judge::History(checker) => (Some(checker), None),
-            Judge::Detection | Judge::OwnCheck | Judge::Tests => (None, None),
+            Judge::Detection | Judge::OwnCheck | Judge::Tests | Judge::Properties => (None, None),
         };
         let is_level = matches!(checker, Some(Checker::Level(_)));
         let is_bank = matches!(checker, Some(Checker::Bank { .. }));

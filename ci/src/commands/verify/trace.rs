@@ -7,6 +7,7 @@ use serde::Serialize;
 use tabled::builder::Builder;
 use tribunal_catalog::SystemSource;
 use tribunal_judge::traces;
+use tribunal_runtime::systems::BuiltIn;
 use tribunal_runtime::trace::replay::TraceCounts;
 use tribunal_runtime::trace::{FixedBug, TraceError, Violation};
 use tribunal_terminal::exit::{Conclusion, usage};
@@ -67,7 +68,13 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
         );
     }
 
-    let judged = system.judge_traces_naming_fixes(&traces::paths(plan.system.nodes, run));
+    // Earlier versions ran some protocols without instances.
+    let paths = traces::paths(plan.system.nodes, run);
+    let plain = plan.system.info.own_protocol().map(|(own, _)| own.server);
+    let has_recorded = |server: &&BuiltIn| paths.values().any(|path| server.has_recorded(path));
+    let system = plain.filter(has_recorded).unwrap_or(system);
+
+    let judged = system.judge_traces_naming_fixes(&paths);
     let (judged, fixed_bugs) = judged.map_err(|error| match &error {
         TraceError::Io { source, .. } => usage(format!("cannot {error}: {source}")),
         _ => usage(error.to_string()),

@@ -6,6 +6,7 @@ use self::heal::CutClaim;
 use super::*;
 use crate::faults::partition::{CutLinks, PartitionOptions};
 use crate::links::{Counters, Link};
+use crate::report::QUIET_LINKS;
 use crate::schedule::{NodePair, plural};
 
 pub(super) mod heal;
@@ -96,6 +97,7 @@ fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Coun
         it.because(format!("{whole} of {links} links show no sign of the cut"));
     } else if !has_traffic {
         it.because("no node sent anything over the cut links");
+        it.fact(QUIET_LINKS, links as i64);
     }
 
     it.report.effective = cut == links && has_traffic;

@@ -1,0 +1,164 @@
+//! Checks a protocol's own properties on the traces of its nodes, and names those that it cannot check.
+
+use anyhow::Context;
+use serde_json::json;
+use tribunal_own::{RunFindings, RunProperties, RunViolation};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::{RunFolder, trace_of};
+use tribunal_record::course::Course;
+use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::phase::Phase;
+use tribunal_report::run::{Check, PROPERTIES};
+use tribunal_search::observed::ObservedProperty;
+use tribunal_terminal::output::{joined, shell_path};
+use tribunal_terminal::units::{plural, with_commas};
+use tribunal_workload::Judge;
+
+use super::traces;
+
+/// `None` for a system without properties of its own, unless nothing else judges it.
+pub async fn check(
+    plan: &Plan,
+    course: &Course,
+    folder: &RunFolder,
+) -> anyhow::Result<Option<Check>> {
+    let system = &plan.system;
+    let Some((own, server)) = system.info.own_protocol() else {
+        return Ok(None);
+    };
+    let is_only_judge = plan.checks.judge == Judge::Properties;
+    let properties = (own.own_properties)();
+
+    // The runs of a built-in system ask for this with `--trace`.
+    let is_wanted = !properties.is_empty() && (system.trace || system.info.is_users_protocol());
+    if !is_wanted && !is_only_judge {
+        return Ok(None);
+    }
+    if !is_wanted || !system.trace {
+        let findings = RunFindings {
+            properties,
+            ..RunFindings::default()
+        };
+        return Ok(Some(without_violation(
+            &findings,
+            is_only_judge,
+            |_| "the run has no traces",
+        )));
+    }
+
+    let has_end = course.is_healed() && course.recovered.is_some() && !course.has_ended_early();
+    let which = match has_end {
+        true => RunProperties::All,
+        false => RunProperties::OfSteps,
+    };
+    let paths = traces::paths(system.nodes, folder.absolute());
+    let checking = tokio::task::spawn_blocking(move || (own.check_run)(server, &paths, which));
+    let mut findings = match checking.await.context("a checker panicked")? {
+        Ok(findings) => findings,
+        Err(error) => return Ok(Some(gave_up(error.to_string()))),
+    };
+
+    // This pass may have had no time for the very state in which the wait saw the end.
+    findings
+        .violation
+        .take_if(|it| it.step.is_none() && course.has_met_ends);
+    Ok(Some(match &findings.violation {
+        Some(violation) => describe_violation(violation, folder),
+        None if !findings.is_complete => {
+            gave_up("the traces of the nodes do not fit together".to_owned())
+        }
+        None => without_violation(&findings, is_only_judge, |property| {
+            match property.is_of_end() && !has_end {
+                true => "the run did not come to its end",
+                false => "its condition was never met",
+            }
+        }),
+    }))
+}
+
+fn gave_up(why: String) -> Check {
+    let reason = FailureKind::CheckerGaveUp.because(why);
+    Check::unknown(
+        PROPERTIES,
+        "the traces were not followed to their end",
+        reason,
+    )
+}
+
+fn without_violation(
+    findings: &RunFindings,
+    is_only_judge: bool,
+    why_untested: impl Fn(&ObservedProperty) -> &'static str,
+) -> Check {
+    let (checked, unchecked): (Vec<_>, Vec<_>) =
+        (findings.properties.iter()).partition(|it| it.is_tested && it.set_aside.is_none());
+
+    let mut parts = Vec::new();
+    if !checked.is_empty() {
+        let names = joined(checked.iter().map(|it| it.name), ", ");
+        parts.push(format!("{names}: {}", describe_steps(findings)));
+    }
+    for property in unchecked {
+        let why = property.set_aside.unwrap_or_else(|| why_untested(property));
+        parts.push(format!("not checked: {} ({why})", property.name));
+    }
+    if parts.is_empty() {
+        parts.push("the protocol has none".to_owned());
+    }
+
+    let about = parts.join("; ");
+    if checked.is_empty() && is_only_judge {
+        let why = "no response promises anything, and no property of the protocol was checked";
+        return Check::unknown(PROPERTIES, about, FailureKind::NothingToCheck.because(why));
+    }
+    Check::valid(PROPERTIES, about)
+}
+
+/// `in 900 of 1,200 steps of 12 instances`
+fn describe_steps(findings: &RunFindings) -> String {
+    let mut text = format!("in {} steps", with_commas(findings.steps));
+    if findings.checked_steps < findings.steps {
+        let [checked, all] = [findings.checked_steps, findings.steps].map(with_commas);
+        text = format!("in {checked} of {all} steps");
+    }
+    if findings.instances > 0 {
+        text += &format!(" of {}", plural(findings.instances, "instance"));
+    }
+    text
+}
+
+fn describe_violation(violation: &RunViolation, folder: &RunFolder) -> Check {
+    let RunViolation {
+        property,
+        why,
+        instance,
+        step,
+        nodes,
+    } = violation;
+    let place = instance.map_or_else(String::new, |it| format!(" in instance {it}"));
+
+    let (when, waited) = match step {
+        Some((node, line)) => {
+            let trace = shell_path(&trace_of(folder.shown(), node.0));
+            (format!("after {trace}:{line}"), Waited::Never)
+        }
+        None => (
+            "when the run ended".to_owned(),
+            Waited::During(Phase::Digests),
+        ),
+    };
+    let shown = format!("the nodes{place} {when}:\n{}", nodes.join("\n"));
+    let witness = json!({
+        "property": property,
+        "why": why,
+        "instance": instance,
+        "node": step.map(|(node, _)| node.to_string()),
+        "line": step.map(|(_, line)| line),
+        "states": nodes,
+    });
+
+    let about = format!("{property} is violated{place}");
+    let says = FailureKind::BrokenProperty(property)
+        .because(format!("{about}: {}.", why.trim_end_matches('.')));
+    Check::invalid(PROPERTIES, about, witness, shown, waited).saying(says)
+}
