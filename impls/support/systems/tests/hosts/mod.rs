@@ -2,10 +2,12 @@
 //! runs in a search, in simulations and as real nodes. The header of
 //! `impls/support/machine/src/machine.rs` has the list in words.
 
+mod assumed;
 mod probe;
 mod server;
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::ops::ControlFlow::Continue;
 
 use expect_test::expect;
@@ -25,7 +27,7 @@ fn in_a_search(model: &dyn System) -> BTreeSet<Sighting> {
     take_sightings()
 }
 
-fn in_seeds(model: &dyn System) -> BTreeSet<Sighting> {
+fn run_seeds(model: &dyn System) {
     let options = SimulateOptions {
         bug: None,
         seeds: Seeds { first: 1, last: 20 },
@@ -34,31 +36,31 @@ fn in_seeds(model: &dyn System) -> BTreeSet<Sighting> {
     };
     let report = model.simulate(&options, &mut |_| Continue(())).unwrap();
     assert_eq!(report.verdict, Verdict::Valid, "{report:?}");
-    take_sightings()
+}
+
+/// What a search, the seeds and a server have shown.
+fn table_of<S: Debug + Ord>(all: &[S], hosts: [&BTreeSet<S>; 3]) -> String {
+    let mut table = format!("{:<26}search seeds  server\n", "");
+    for sighting in all {
+        let mark = |host: &BTreeSet<S>| if host.contains(sighting) { "yes" } else { "no" };
+        let [search, seeds, server] = hosts.map(mark);
+        let name = format!("{sighting:?}");
+        table += &format!("{name:<26}{search:<7}{seeds:<7}{server}\n");
+    }
+    table
 }
 
 #[test]
 fn a_protocol_observes_nothing_on_a_server_that_a_check_would_spare_it() {
     let model = (Registration::new::<Probe>().model)();
-    let (search, seeds) = (in_a_search(&*model), in_seeds(&*model));
+    let search = in_a_search(&*model);
+    run_seeds(&*model);
+    let seeds = take_sightings();
     let server = server::on_real_nodes();
 
     let in_check = &search | &seeds;
     assert_eq!(&server - &in_check, BTreeSet::new());
 
-    let mut table = format!("{:<26}search seeds  server\n", "");
-    for sighting in Sighting::ALL {
-        let mark = |host: &BTreeSet<Sighting>| {
-            if host.contains(&sighting) {
-                "yes"
-            } else {
-                "no"
-            }
-        };
-        let [search, seeds, server] = [&search, &seeds, &server].map(mark);
-        let name = format!("{sighting:?}");
-        table += &format!("{name:<26}{search:<7}{seeds:<7}{server}\n");
-    }
     expect![[r#"
                                   search seeds  server
         RequestIdAgain            no     no     no
@@ -77,5 +79,5 @@ fn a_protocol_observes_nothing_on_a_server_that_a_check_would_spare_it() {
         AnswerOfAnotherNode       no     no     no
         SecondAnswer              no     no     no
     "#]]
-    .assert_eq(&table);
+    .assert_eq(&table_of(&Sighting::ALL, [&search, &seeds, &server]));
 }

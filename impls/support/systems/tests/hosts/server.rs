@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, yield_now};
-use tribunal_own::{Node, NodeId};
+use tribunal_own::{Node, NodeId, Protocol};
 use tribunal_runtime::client::Connection;
 use tribunal_runtime::runtime::{CHECKPOINT_BYTES, ClockOptions, Options, ReadyNode, run};
 use tribunal_runtime::service::Body;
@@ -23,15 +23,10 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// Asks both nodes, and then again after each has restarted: n1 from its journal, and n2 from a
 /// checkpoint.
 pub fn on_real_nodes() -> BTreeSet<Sighting> {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().build().unwrap();
-    let folder = tempfile::tempdir().unwrap();
-
-    let rounds = async {
-        let relays = [Relay::open().await, Relay::open().await];
+    with_real_nodes(async |relays, folder| {
         for _ in 0..2 {
-            let one = start(NodeId(1), &relays, folder.path()).await;
-            let two = start(NodeId(2), &relays, folder.path()).await;
+            let one = start::<Probe>(NodeId(1), relays, folder).await;
+            let two = start::<Probe>(NodeId(2), relays, folder).await;
             one.ask_until_answered().await;
             two.ask_until_answered().await;
             while !has_seen(Sighting::TimerExpired) {
@@ -40,14 +35,25 @@ pub fn on_real_nodes() -> BTreeSet<Sighting> {
             one.stop().await;
             two.stop().await;
         }
-    };
-    let ended = runtime.block_on(async { tokio::time::timeout(LIMIT, rounds).await });
-    ended.expect("both nodes answer");
+    });
     take_sightings()
 }
 
+/// Runs a script with the addresses and the folder for two nodes.
+pub fn with_real_nodes(script: impl AsyncFnOnce(&[Relay; 2], &Path)) {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+
+    let ended = runtime.block_on(async {
+        let relays = [Relay::open().await, Relay::open().await];
+        tokio::time::timeout(LIMIT, script(&relays, folder.path())).await
+    });
+    ended.expect("the nodes get through the script");
+}
+
 /// A fixed address for a node, which gets another port at each start.
-struct Relay {
+pub struct Relay {
     address: SocketAddr,
     target: watch::Sender<Option<SocketAddr>>,
 }
@@ -56,30 +62,39 @@ impl Relay {
     async fn open() -> Relay {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (target, current) = watch::channel(None);
+        let (target, mut current) = watch::channel(None);
         tokio::spawn(async move {
             while let Ok((mut near, _)) = listener.accept().await {
-                let Some(target) = *current.borrow() else {
+                let Some(target) = *current.borrow_and_update() else {
                     continue;
                 };
+                let mut later = current.clone();
                 tokio::spawn(async move {
-                    let mut far = TcpStream::connect(target).await?;
-                    tokio::io::copy_bidirectional(&mut near, &mut far).await
+                    let mut far = TcpStream::connect(target).await.ok()?;
+                    tokio::select! {
+                        _ = tokio::io::copy_bidirectional(&mut near, &mut far) => Some(()),
+                        _ = later.changed() => None,
+                    }
                 });
             }
         });
         Relay { address, target }
     }
+
+    /// Ends its connections. The nodes open new ones.
+    pub fn cut(&self) {
+        self.target.send_modify(|_| {});
+    }
 }
 
-struct RunningNode {
+pub struct RunningNode {
     id: NodeId,
     clients: SocketAddr,
     stop: oneshot::Sender<()>,
     ended: JoinHandle<()>,
 }
 
-async fn start(id: NodeId, relays: &[Relay; 2], folder: &Path) -> RunningNode {
+pub async fn start<P: Protocol>(id: NodeId, relays: &[Relay; 2], folder: &Path) -> RunningNode {
     let relay_of = |node: NodeId| &relays[usize::from(node.0) - 1];
     let peer = NodeId(3 - id.0);
     let config = NodeConfig {
@@ -90,14 +105,14 @@ async fn start(id: NodeId, relays: &[Relay; 2], folder: &Path) -> RunningNode {
         settings: Default::default(),
     };
     let options = options(&config, relay_of(peer).address, folder);
-    let setup = Node::<Probe>::config(&config).unwrap();
+    let setup = Node::<P>::config(&config).unwrap();
 
     let (stop, stopped) = oneshot::channel();
     let (announce, announced) = oneshot::channel();
     let ended = tokio::spawn(async move {
         let ready = |ready: &ReadyNode| announce.send(ready.clone()).unwrap();
         let stopped = async { _ = stopped.await };
-        run::<Node<Probe>>(options, setup, ready, stopped)
+        run::<Node<P>>(options, setup, ready, stopped)
             .await
             .unwrap();
     });
@@ -157,7 +172,7 @@ impl RunningNode {
         }
     }
 
-    async fn stop(self) {
+    pub async fn stop(self) {
         self.stop.send(()).unwrap();
         self.ended.await.unwrap();
     }

@@ -4,6 +4,7 @@ use proptest::collection::vec;
 use proptest::option::weighted;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
+use tribunal_own::Assumption;
 use tribunal_search::bounds::ANY;
 use tribunal_search::{Granularity, Limit};
 
@@ -15,6 +16,7 @@ pub const PHASES: u8 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Usual,
+    Clientless,
     /// It has an `on_saved`.
     Saving,
     Sessions,
@@ -56,6 +58,9 @@ pub enum Response {
 pub enum Effect {
     Advance,
     SetPhase(u8),
+    /// Free choices.
+    ChoosePhase,
+    ChooseFlag,
     /// Changes the field that `Hash` may leave out.
     Flip,
     NotePartner,
@@ -127,12 +132,17 @@ pub struct RecoveryRule {
     pub when: Option<Test>,
     pub repairs: bool,
     pub exists: bool,
+    /// Whether `to` is a property of the end, so that `from` means nothing.
+    pub is_of_end: bool,
 }
 
 #[derive(Clone, Debug)]
 pub struct Case {
     pub kind: Kind,
     pub rules: Vec<Rule>,
+    /// The assumption about links, if there is one.
+    pub links: Option<Assumption>,
+    pub has_crashes: bool,
     /// Whether `Hash` leaves out a field of the nodes.
     pub has_partial_hash: bool,
     /// Whether the object is a register. Otherwise it allows every response.
@@ -153,15 +163,56 @@ pub struct Case {
 
 pub fn any_case() -> impl Strategy<Value = Case> {
     use Kind::*;
-    let kind = select(&[Usual, Usual, Usual, Saving, Saving, Sessions, Timed][..]);
-    (kind.prop_flat_map(case_of), 0..4).prop_map(|(case, focus)| match focus {
+    let kind = select(
+        &[
+            Usual, Usual, Usual, Saving, Saving, Sessions, Timed, Clientless,
+        ][..],
+    );
+    let focused = (kind.prop_flat_map(case_of), 0..4).prop_map(|(case, focus)| match focus {
         1 => case.with_all_shortcuts(),
         2 => case.with_all_shortcuts().with_duty_to_answer(),
         _ => case,
-    })
+    });
+    focused.prop_map(Case::within_definition)
 }
 
 impl Case {
+    pub fn assumptions(&self) -> Vec<Assumption> {
+        let crashes = (!self.has_crashes).then_some(Assumption::NoCrashes);
+        let sizes = [Assumption::Nodes(&[1, 2, 3, 5])];
+        self.links.into_iter().chain(crashes).chain(sizes).collect()
+    }
+
+    /// Leaves out what a search refuses, and what the definition of a cluster leaves open.
+    fn within_definition(mut self) -> Self {
+        let mut effects = self.rules.iter().flat_map(|rule| &rule.effects);
+        let chooses = effects.any(|it| matches!(it, Effect::ChoosePhase | Effect::ChooseFlag));
+
+        self.limits.retain(|(limit, _)| match limit {
+            Limit::Crashes | Limit::Halts | Limit::Damages => self.has_crashes,
+            Limit::Operations | Limit::Reads => self.kind != Kind::Clientless,
+            // What follows a free choice may exceed it.
+            Limit::InFlight => !chooses,
+            _ => true,
+        });
+
+        let Some(recovery) = &mut self.recovery else {
+            return self;
+        };
+        recovery.is_of_end &= self.kind != Kind::Timed;
+        if recovery.is_of_end {
+            (recovery.repairs, recovery.exists, recovery.when) = (true, true, None);
+            // A path to the end may have more timeouts than it is granted.
+            for rule in &mut self.rules {
+                rule.effects.retain(|it| !matches!(it, Effect::SetTimer(_)));
+            }
+        } else {
+            // Otherwise the conditions would see a node that has not finished its start.
+            recovery.repairs &= !chooses;
+        }
+        self
+    }
+
     /// A search keeps all its shortcuts only if many independent choices are right, so chance seldom
     /// gets there. The rule about steps then sees the machines, without reading a state.
     fn with_all_shortcuts(self) -> Self {
@@ -221,7 +272,7 @@ fn case_of(kind: Kind) -> impl Strategy<Value = Case> {
     let properties = (
         invariant(),
         weighted(0.7, step_rule()),
-        weighted(0.08, recovery_rule()),
+        weighted(0.14, recovery_rule()),
         weighted(0.15, test(40)),
         weighted(0.1, test(3)),
     );
@@ -236,14 +287,19 @@ fn case_of(kind: Kind) -> impl Strategy<Value = Case> {
         select(granularity.to_vec()),
     );
 
-    (protocol, properties, bounds, any::<u16>()).prop_map(
-        move |(protocol, properties, bounds, salt)| {
+    let links = select(&[Assumption::ReliableLinks, Assumption::OrderedLinks][..]);
+    let assumptions = (weighted(0.3, links), one_in(10));
+
+    (protocol, assumptions, properties, bounds, any::<u16>()).prop_map(
+        move |(protocol, (links, has_no_crashes), properties, bounds, salt)| {
             let (rules, has_partial_hash, is_strict, must_answer, has_bug) = protocol;
             let (invariant, step_rule, recovery, goal, may_wait) = properties;
             let (nodes, limits, granularity) = bounds;
             Case {
                 kind,
                 rules,
+                links,
+                has_crashes: !has_no_crashes,
                 has_partial_hash,
                 is_strict,
                 must_answer,
@@ -280,7 +336,7 @@ fn rules(kind: Kind) -> impl Strategy<Value = Vec<Rule>> {
     match kind {
         Kind::Saving => triggers.push(Saved),
         Kind::Sessions => triggers.extend([Link(false), Link(true)]),
-        Kind::Usual | Kind::Timed => {}
+        Kind::Usual | Kind::Clientless | Kind::Timed => {}
     }
 
     let random = |most| Vec::from_iter(triggers.iter().map(|it| vec(rule(*it), 0..=most)));
@@ -380,6 +436,8 @@ fn effects() -> impl Strategy<Value = Vec<Effect>> {
         Advance,
         Flip,
         Flip,
+        ChoosePhase,
+        ChooseFlag,
         NotePartner,
         ReadClock,
         ReadSetup,
@@ -425,7 +483,9 @@ fn limits(kind: Kind) -> impl Strategy<Value = Vec<(Limit, u8)>> {
     choices.extend(match kind {
         Kind::Sessions => [(Breaks, 1), (Breaks, 1), (Breaks, 2)],
         Kind::Timed => [(Ticks, 1), (Ticks, 2), (Ticks, 3)],
-        Kind::Usual | Kind::Saving => [(Duplicates, 1), (Duplicates, 1), (Duplicates, ANY)],
+        Kind::Usual | Kind::Clientless | Kind::Saving => {
+            [(Duplicates, 1), (Duplicates, 1), (Duplicates, ANY)]
+        }
     });
     (select(&[0, 1, 1][..]), vec(select(choices), 1..=3))
         .prop_map(|(writes, others)| [vec![(Operations, writes)], others].concat())
@@ -475,13 +535,14 @@ fn recovery_rule() -> impl Strategy<Value = RecoveryRule> {
         })
     };
     let conditions = (condition(6), condition(3), weighted(0.2, condition(2)));
-    (conditions, any::<bool>(), any::<bool>()).prop_map(|((from, to, when), repairs, exists)| {
+    (conditions, any::<[bool; 3]>()).prop_map(|((from, to, when), [repairs, exists, is_of_end])| {
         RecoveryRule {
             from,
             to,
             when,
             repairs,
             exists,
+            is_of_end,
         }
     })
 }

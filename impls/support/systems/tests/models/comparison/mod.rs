@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
 
 use self::case::{Case, Kind, any_case};
-use self::protocol::{RandomProtocol, Saving, Sessions, Timed, Usual};
+use self::protocol::{Clientless, RandomProtocol, Saving, Sessions, Timed, Usual};
 use self::searches::Agreement;
 
 /// One of so many cases is also simulated, which takes as long as ten searches.
@@ -55,6 +55,7 @@ fn compare_cases(seed: u64, cases: u32, states_max: usize) -> BTreeMap<Agreement
     let result = runner.run(&any_case(), |case| {
         let agreement = match case.kind {
             Kind::Usual => compare::<Usual>(&case, states_max),
+            Kind::Clientless => compare::<Clientless>(&case, states_max),
             Kind::Saving => compare::<Saving>(&case, states_max),
             Kind::Sessions => compare::<Sessions>(&case, states_max),
             Kind::Timed => compare::<Timed>(&case, states_max),

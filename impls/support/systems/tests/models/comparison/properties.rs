@@ -110,7 +110,13 @@ pub fn of_case<P: RandomProtocol>() -> Vec<Property<P>> {
             repairs: rule.repairs,
             exists: rule.exists,
         };
-        let property = Property::new("Recovers", "", Check::Recoverable(recovery));
+        let property = match rule.is_of_end {
+            true => Property::<P>::in_the_end("Recovers", "", |_, it| {
+                let holds = self::case().recovery.as_ref().unwrap().to.holds_in(it);
+                holds.then_some(()).ok_or_else(|| "not yet".to_owned())
+            }),
+            false => Property::new("Recovers", "", Check::Recoverable(recovery)),
+        };
         match rule.when {
             Some(_) => {
                 property.when(|_, it| is_met(&self::case().recovery.as_ref().unwrap().when, it))
@@ -142,8 +148,9 @@ impl<P: RandomProtocol> PlainProperties<P> {
         let Some(rule) = &case().recovery else {
             return true;
         };
-        let start = self.0.after_faults(state, rule.repairs);
-        if !is_met(&rule.when, &self.view(&start)) || !rule.from.holds_in(&self.view(&start)) {
+        let starts = self.0.after_faults(state, rule.repairs);
+        let start = &self.view(&starts[0]);
+        if !is_met(&rule.when, start) || !(rule.is_of_end || rule.from.holds_in(start)) {
             return true;
         }
 
@@ -151,7 +158,8 @@ impl<P: RandomProtocol> PlainProperties<P> {
             bounds: grant(Bounds::of(self.0.bounds.nodes)),
             ..self.0.clone()
         };
-        without_faults.has_path(start, |it| rule.to.holds_in(&self.view(it))) == rule.exists
+        let is_target = |it: &_| rule.to.holds_in(&self.view(it));
+        without_faults.has_path(starts, !rule.is_of_end, is_target) == rule.exists
     }
 }
 

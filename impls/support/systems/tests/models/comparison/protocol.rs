@@ -6,9 +6,10 @@ use std::sync::{Arc, RwLock};
 use serde::{Deserialize, Serialize};
 use tribunal_own::objects::{Register, RegisterCall};
 use tribunal_own::{
-    Bounds, Bug, Channel, ClockUse, Cluster, Disk, Goal, Growth, Host, Judgement, Limit, Model,
-    NodeId, Object, Profile, Property, Protocol, RequestId, Setting, Setup, Span,
+    Assumption, Bounds, Bug, Channel, ClockUse, Cluster, Disk, Goal, Growth, Host, Judgement,
+    Limit, Model, NodeId, Object, Profile, Property, Protocol, RequestId, Setting, Setup, Span,
 };
+use tribunal_search::system::Clients;
 
 use super::case::{Case, Effect, PHASES, Response, Target, Trigger};
 use super::properties;
@@ -59,9 +60,13 @@ impl Disk for Data {
 }
 
 /// A register if the case says so, and else an object that allows every response.
-pub enum Lenient {}
+pub enum Lenient<const HAS_CLIENTS: bool> {}
 
-impl Object for Lenient {
+impl<const HAS_CLIENTS: bool> Object for Lenient<HAS_CLIENTS> {
+    const CLIENTS: Clients = match HAS_CLIENTS {
+        true => Clients::Checked,
+        false => Clients::None,
+    };
     type State = Option<i64>;
     type Call = RegisterCall;
     type Return = Option<i64>;
@@ -101,7 +106,12 @@ impl Hash for Memory {
 }
 
 pub trait RandomProtocol:
-    Protocol<Message = Note, Timer = bool, Disk = Data, Object = Lenient>
+    Protocol<
+        Message = Note,
+        Timer = bool,
+        Disk = Data,
+        Object: Object<Call = RegisterCall, Return = Option<i64>>,
+    >
 {
     fn memory(&self) -> &Memory;
 
@@ -169,6 +179,8 @@ impl Memory {
         match effect {
             Effect::Advance => self.data.phase = (self.data.phase + 1).min(PHASES - 1),
             Effect::SetPhase(phase) => self.data.phase = phase,
+            Effect::ChoosePhase => self.data.phase = host.choose([self.data.phase, PHASES - 1]),
+            Effect::ChooseFlag => self.flag = host.choose([false, true]),
             Effect::Flip => self.flag = !self.flag,
             Effect::NotePartner => self.partner = input.from,
             Effect::ReadClock => self.data.phase = (host.clock().0 % 2) as u8,
@@ -229,6 +241,9 @@ fn phase_of_setup<P: RandomProtocol>(host: &Host<'_, P>) -> u8 {
 /// Declares a protocol with every item of the trait, and with the further ones that are given.
 macro_rules! random_protocol {
     ($name:ident { $($further:item)* }) => {
+        random_protocol!($name, Lenient<true> { $($further)* });
+    };
+    ($name:ident, $object:ty { $($further:item)* }) => {
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         pub struct $name(Memory);
 
@@ -252,7 +267,7 @@ macro_rules! random_protocol {
             type Message = Note;
             type Timer = bool;
             type Disk = Data;
-            type Object = Lenient;
+            type Object = $object;
 
             $($further)*
 
@@ -283,6 +298,10 @@ macro_rules! random_protocol {
             fn on_link(&mut self, peer: NodeId, up: bool, host: &mut Host<'_, Self>) {
                 let input = Received { from: Some(peer), request: None, level: LAST_LEVEL };
                 self.0.react(Trigger::Link(up), input, host);
+            }
+
+            fn assumptions() -> Vec<Assumption> {
+                case().assumptions()
             }
 
             fn properties() -> Vec<Property<Self>> {
@@ -359,6 +378,8 @@ macro_rules! random_protocol {
 }
 
 random_protocol!(Usual {});
+
+random_protocol!(Clientless, Lenient<false> {});
 
 random_protocol!(Saving {
     fn on_saved(&mut self, count: usize, host: &mut Host<'_, Self>) {

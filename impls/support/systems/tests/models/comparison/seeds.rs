@@ -40,14 +40,15 @@ pub fn follow_seed<P: RandomProtocol>(case: &Case) -> Result<(), TestCaseError> 
     let view_of = |state: &_| format!("{nobody:?}: {}", reading.view(&properties.view(state)));
 
     // A step may leave the view as it is. And a seed goes back to an earlier state after each recovery.
-    let mut candidates = vec![HashSet::from([cluster.start().state])];
+    let starts = cluster.starts().into_iter();
+    let mut candidates: Vec<HashSet<_>> = vec![HashSet::from_iter(starts.map(|it| it.state))];
     for view in views.iter().take(STEPS_MAX) {
         let fitting = candidates.iter().rev().find_map(|states| {
             let steps = states.iter().flat_map(|state| {
                 let steps = cluster.steps(state).into_iter();
-                steps.map(|step| cluster.take(state, &step).state)
+                steps.flat_map(|step| cluster.take(state, &step))
             });
-            let next = states.iter().cloned().chain(steps);
+            let next = states.iter().cloned().chain(steps.map(|it| it.state));
             let fitting = HashSet::from_iter(next.filter(|state| view_of(state) == *view));
             Some(fitting).filter(|it| !it.is_empty())
         });
@@ -81,6 +82,7 @@ fn run_seed<P: RandomProtocol>(
         is_strict: false,
         must_answer: false,
         step_rule: None,
+        recovery: None,
         ..case.clone()
     });
 

@@ -88,6 +88,16 @@ fn list<T: Debug>(items: impl Iterator<Item = T>) -> String {
     format!("{:?}", Vec::from_iter(items))
 }
 
+/// Only on reliable links does the number of equal messages mean something.
+fn list_messages<T: Debug + Ord>(messages: impl Iterator<Item = T>) -> String {
+    let mut messages = Vec::from_iter(messages);
+    messages.sort();
+    if case().links.is_none() {
+        messages.dedup();
+    }
+    list(messages.iter())
+}
+
 impl<P: RandomProtocol> Readable for Cluster<P> {
     fn read(&self, part: Part) -> String {
         let nodes = self.nodes();
@@ -97,13 +107,7 @@ impl<P: RandomProtocol> Readable for Cluster<P> {
             Part::Believed => list(nodes.map(|id| self.believed(id).view())),
             Part::Disks => list(nodes.map(|id| self.durable(id))),
             Part::Clocks => list(nodes.map(|id| self.clock(id))),
-            Part::Messages => {
-                let mut messages =
-                    Vec::from_iter(self.messages().map(|it| (it.from, it.to, it.message)));
-                messages.sort();
-                messages.dedup();
-                list(messages.iter())
-            }
+            Part::Messages => list_messages(self.messages().map(|it| (it.from, it.to, it.message))),
             Part::Results => list((0..self.operations().len()).map(|place| self.result(place))),
             Part::Operations => list(self.operations().iter().map(|it| {
                 let stage = match it.stage {
@@ -140,10 +144,7 @@ impl<P: RandomProtocol> Readable for PlainView<'_, P> {
             Part::Clocks => list(nodes.map(|node| node.clock)),
             Part::Messages => {
                 let letters = state.network.letters.iter();
-                let mut messages = Vec::from_iter(letters.map(|it| (it.from, it.to, it.message)));
-                messages.sort();
-                messages.dedup();
-                list(messages.iter())
+                list_messages(letters.map(|it| (it.from, it.to, it.message)))
             }
             Part::Results => list((0..clients.0.len()).map(|place| clients.result(place))),
             Part::Operations => list(clients.0.iter().map(|it| {

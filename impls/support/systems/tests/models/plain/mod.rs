@@ -2,19 +2,21 @@
 //! `tribunal_machine::machine` state it.
 //!
 //! It has no reduction, no cache, and no code of the real model. It takes from a system only what that
-//! declares: its machine, its operations and its object. Clients do not retry, and no time of arrival is
+//! declares: its machine with its assumptions, its operations and its object. Clients do not retry, and no time of arrival is
 //! assumed.
 
+pub mod choices;
 pub mod clients;
 pub mod network;
 pub mod node;
 pub mod search;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use tribunal_machine::{ClockUse, Input, Machine, NodeId, Output, RequestId};
+use tribunal_machine::{Assumption, ClockUse, Input, Machine, NodeId, Output, RequestId};
 use tribunal_search::{Bounds, Granularity, Limit, ModelSystem};
 
+use self::choices::{Cases, all_outcomes};
 use self::clients::Clients;
 use self::network::{Letter, Network};
 use self::node::{Host, Node};
@@ -66,6 +68,7 @@ pub struct Taken<M: Machine> {
     pub has_sent: bool,
     /// The messages to halted nodes. They vanish at once, but need room first.
     pub vanished: usize,
+    cases: Cases,
 }
 
 #[derive(Clone)]
@@ -89,24 +92,38 @@ impl<M: Machine> State<M> {
 }
 
 impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
-    /// Every node starts, and then learns of its session with every other.
-    pub fn start(&self) -> Taken<M> {
+    /// The possible starts of the cluster.
+    pub fn starts(&self) -> Vec<Taken<M>> {
+        all_outcomes(|cases| self.start(cases), |taken| &taken.cases)
+    }
+
+    /// Every node starts, and then learns of its session with every other. Once it has made a free
+    /// choice, it learns of the rest in later steps.
+    fn start(&self, cases: Cases) -> Taken<M> {
         let ids = Vec::from_iter((1..=self.bounds.nodes).map(NodeId));
-        let mut taken = Taken::from(State {
+        let state = State {
             nodes: BTreeMap::new(),
             network: Network::new(&ids),
             clients: Clients::new(self.system.plan().len()),
             spent: BTreeMap::new(),
             had_faults: false,
-        });
+        };
+        let (mut taken, mut have_chosen) = (Taken::new(state, cases), BTreeSet::new());
+
         for &id in &ids {
-            let mut host = self.host(id);
+            let made = taken.cases.made;
+            let mut host = self.host(id, &mut taken);
             let node = host.start(M::Durable::default(), self.system.clock_at_start(id));
             taken.state.nodes.insert(id, node);
             self.finish(id, host, &mut taken);
+            have_chosen.extend((taken.cases.made > made).then_some(id));
         }
         for (id, peer) in taken.state.network.news() {
-            self.tell(id, peer, &mut taken);
+            let made = taken.cases.made;
+            if !have_chosen.contains(&id) {
+                self.tell(id, peer, &mut taken);
+            }
+            have_chosen.extend((taken.cases.made > made).then_some(id));
         }
         taken
     }
@@ -115,8 +132,11 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
     pub fn steps(&self, state: &State<M>) -> Vec<Step<M>> {
         let mut steps = Vec::new();
         for letter in state.network.deliverable() {
-            if state.network.is_unordered() {
-                steps.extend([Step::Duplicate(letter.clone()), Step::Lose(letter.clone())]);
+            if state.network.is_lossy() {
+                steps.push(Step::Duplicate(letter.clone()));
+            }
+            if state.network.may_lose(&letter) {
+                steps.push(Step::Lose(letter.clone()));
             }
             steps.push(Step::Deliver(letter));
         }
@@ -150,6 +170,9 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
             steps.push(Step::Tick(id));
         }
 
+        if M::assumptions().contains(&Assumption::NoCrashes) {
+            return;
+        }
         steps.push(Step::Halt(id));
         let repairs = |(id, node): (&_, &Node<M>)| node.machine.repairs(&self.system.config(*id));
         let may_damage = state.nodes.len() > 1 && !state.nodes.iter().any(repairs);
@@ -186,25 +209,37 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         }
     }
 
-    /// Takes a step, unless that would exceed a bound.
-    pub fn take_within_bounds(&self, state: &State<M>, step: &Step<M>) -> Option<Taken<M>> {
+    /// The outcomes of a step that exceed no bound.
+    pub fn take_within_bounds(&self, state: &State<M>, step: &Step<M>) -> Vec<Taken<M>> {
         let limit = self.limit_of(step);
         if limit.is_some_and(|limit| state.spent(limit) >= self.bounds.get(limit)) {
-            return None;
+            return Vec::new();
         }
 
-        let mut taken = self.take(state, step);
-        if let Some(limit) = limit {
-            *taken.state.spent.entry(limit).or_default() += 1;
+        let mut outcomes = self.take(state, step);
+        for taken in &mut outcomes {
+            if let Some(limit) = limit {
+                *taken.state.spent.entry(limit).or_default() += 1;
+            }
         }
         let room = usize::from(self.bounds.get(Limit::InFlight));
-        let in_flight = taken.state.network.letters.len() + taken.vanished;
-        let overflows = room > 0 && taken.has_sent && in_flight > room;
-        (!overflows).then_some(taken)
+        outcomes.retain(|taken| {
+            let in_flight = taken.state.network.letters.len() + taken.vanished;
+            !(room > 0 && taken.has_sent && in_flight > room)
+        });
+        outcomes
     }
 
-    pub fn take(&self, state: &State<M>, step: &Step<M>) -> Taken<M> {
-        let mut taken = Taken::from(state.clone());
+    /// The outcomes of a step. Without a free choice, there is one.
+    pub fn take(&self, state: &State<M>, step: &Step<M>) -> Vec<Taken<M>> {
+        all_outcomes(
+            |cases| self.take_with(state, step, cases),
+            |taken| &taken.cases,
+        )
+    }
+
+    fn take_with(&self, state: &State<M>, step: &Step<M>, cases: Cases) -> Taken<M> {
+        let mut taken = Taken::new(state.clone(), cases);
         let state = &mut taken.state;
         match step.clone() {
             Step::Deliver(letter) => {
@@ -212,7 +247,7 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
                 self.receive(letter, &mut taken);
             }
             Step::Duplicate(letter) => self.receive(letter, &mut taken),
-            Step::Lose(letter) => state.network.remove(&letter),
+            Step::Lose(letter) => state.network.lose(&letter),
             Step::Expire(id, timer) => self.act(id, &mut taken, |host, node| {
                 node.timers.remove(&timer);
                 host.handle(node, Input::Timer(timer));
@@ -275,6 +310,7 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
 
     fn restart(&self, id: NodeId, kept: usize, is_damaged: bool, taken: &mut Taken<M>) {
         go_down(id, &mut taken.state);
+        taken.state.network.note_restart(id);
         self.act(id, taken, |host, node| {
             let mut disk = node.disk_with(kept);
             if is_damaged {
@@ -284,15 +320,16 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         });
     }
 
-    fn host(&self, id: NodeId) -> Host<M> {
+    fn host(&self, id: NodeId, taken: &mut Taken<M>) -> Host<M> {
         Host::new(
             self.system.config(id),
             self.granularity == Granularity::Atomic,
+            std::mem::take(&mut taken.cases),
         )
     }
 
     fn act(&self, id: NodeId, taken: &mut Taken<M>, act: impl FnOnce(&mut Host<M>, &mut Node<M>)) {
-        let mut host = self.host(id);
+        let mut host = self.host(id, taken);
         act(&mut host, taken.state.nodes.get_mut(&id).unwrap());
         self.finish(id, host, taken);
     }
@@ -321,20 +358,23 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         }
         taken.outputs.extend(host.left);
         taken.changes.extend(host.changes);
+        taken.cases = host.cases;
     }
 
     /// Whether anything but a fault can still have an effect, even with larger bounds, and even if every
-    /// message that may be lost is lost. Otherwise the cluster is stuck, unless it may end here.
+    /// message that may be lost is lost. Otherwise the cluster is stuck, unless it may end here. A free
+    /// choice counts as an effect.
     pub fn can_go_on(&self, state: &State<M>) -> bool {
         self.steps(state).iter().any(|step| match step {
             Step::Persist(..) | Step::Tell(..) => true,
-            Step::Deliver(_) => !state.network.is_unordered(),
+            Step::Deliver(_) => !state.network.is_lossy(),
+            Step::Expire(..) | Step::Request(..) if self.take(state, step).len() > 1 => true,
             Step::Expire(..) => {
-                let taken = self.take(state, step);
+                let taken = self.take(state, step).remove(0);
                 taken.state.nodes != state.nodes || !taken.outputs.is_empty()
             }
             Step::Request(_, place) => {
-                let taken = self.take(state, step);
+                let taken = self.take(state, step).remove(0);
                 let is_refused = taken.state.clients.has_failed(*place);
                 let refuses = |output| clients::refuses(output, *place);
                 let is_all = taken.state.nodes == state.nodes && taken.outputs.iter().all(refuses);
@@ -349,40 +389,51 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         })
     }
 
-    /// The state from which a recovery begins: all that may be lost is lost.
-    pub fn after_faults(&self, state: &State<M>, repairs: bool) -> State<M> {
+    /// The states from which a recovery can begin: all that lossy links have in flight is lost.
+    pub fn after_faults(&self, state: &State<M>, repairs: bool) -> Vec<State<M>> {
         let mut start = state.clone();
-        if start.network.is_unordered() {
+        if start.network.is_lossy() {
             start.network.letters.clear();
-        }
-
-        let halted = Vec::from_iter(state.nodes.keys().filter(|id| state.nodes[id].is_halted));
-        if repairs {
-            start.nodes.values_mut().for_each(|it| it.is_halted = false);
-            for id in halted {
-                start = self.take(&start, &Step::Crash(*id, 0)).state;
-            }
         }
         start.spent.clear();
         start.had_faults = true;
-        start
+        if !repairs {
+            return vec![start];
+        }
+
+        start.nodes.values_mut().for_each(|it| it.is_halted = false);
+        let mut starts = vec![start];
+        for id in state.nodes.keys().filter(|id| state.nodes[id].is_halted) {
+            let restarted = starts
+                .iter()
+                .flat_map(|it| self.take(it, &Step::Crash(*id, 0)));
+            starts = restarted.map(|taken| taken.state).collect();
+        }
+        starts
     }
 
     /// Whether a path without losses leads to a target, within the bounds.
-    pub fn has_path(&self, start: State<M>, is_target: impl Fn(&State<M>) -> bool) -> bool {
-        let mut seen = HashSet::from([start.clone()]);
-        let mut waiting = vec![start];
+    pub fn has_path(
+        &self,
+        starts: Vec<State<M>>,
+        has_requests: bool,
+        is_target: impl Fn(&State<M>) -> bool,
+    ) -> bool {
+        let is_allowed = |step: &&Step<M>| match step {
+            Step::Lose(_) => false,
+            Step::Request(..) => has_requests,
+            _ => true,
+        };
+
+        let mut seen: HashSet<_> = starts.iter().cloned().collect();
+        let mut waiting = starts;
         while let Some(state) = waiting.pop() {
             if is_target(&state) {
                 return true;
             }
-            for step in self.steps(&state) {
-                if !matches!(step, Step::Lose(_))
-                    && let Some(taken) = self.take_within_bounds(&state, &step)
-                    && seen.insert(taken.state.clone())
-                {
-                    waiting.push(taken.state);
-                }
+            for step in self.steps(&state).iter().filter(is_allowed) {
+                let next = self.take_within_bounds(&state, step).into_iter();
+                waiting.extend(next.map(|it| it.state).filter(|it| seen.insert(it.clone())));
             }
         }
         false
@@ -396,14 +447,15 @@ fn go_down<M: Machine>(id: NodeId, state: &mut State<M>) {
     state.clients.stop_waiting_at(id);
 }
 
-impl<M: Machine> From<State<M>> for Taken<M> {
-    fn from(state: State<M>) -> Self {
+impl<M: Machine> Taken<M> {
+    fn new(state: State<M>, cases: Cases) -> Self {
         Taken {
             state,
             outputs: Vec::new(),
             changes: Vec::new(),
             has_sent: false,
             vanished: 0,
+            cases,
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The messages in flight: in any order, or in sessions.
+//! The messages in flight: in any order or in order, on links that are lossy, reliable, or have sessions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use tribunal_machine::{Channel, Machine, NodeId};
+use tribunal_machine::{Assumption, Channel, Machine, NodeId};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Letter<M: Machine> {
@@ -28,24 +28,50 @@ pub struct Network<M: Machine> {
     pub letters: Vec<Letter<M>>,
     /// By a node and its peer. Empty without sessions.
     ends: BTreeMap<(NodeId, NodeId), End>,
+    /// The nodes that have ever gone down, and those that have come back. Empty unless links are reliable.
+    faulty: BTreeSet<NodeId>,
+    restarted: BTreeSet<NodeId>,
+}
+
+fn is_reliable<M: Machine>() -> bool {
+    let is_it = |it: &_| matches!(it, Assumption::ReliableLinks | Assumption::OrderedLinks);
+    M::assumptions().iter().any(is_it)
+}
+
+fn keeps_order<M: Machine>() -> bool {
+    M::CHANNEL == Channel::Fifo || M::assumptions().contains(&Assumption::OrderedLinks)
+}
+
+fn has_sessions<M: Machine>() -> bool {
+    M::CHANNEL == Channel::Fifo && !is_reliable::<M>()
 }
 
 impl<M: Machine> Network<M> {
     pub fn new(nodes: &[NodeId]) -> Self {
         let mut ends = BTreeMap::new();
-        for &node in nodes.iter().filter(|_| M::CHANNEL == Channel::Fifo) {
+        for &node in nodes.iter().filter(|_| has_sessions::<M>()) {
             let peers = nodes.iter().filter(|peer| **peer != node);
             ends.extend(peers.map(|peer| ((node, *peer), End::Rising)));
         }
-        let letters = Vec::new();
-        Network { letters, ends }
+        Network {
+            letters: Vec::new(),
+            ends,
+            faulty: BTreeSet::new(),
+            restarted: BTreeSet::new(),
+        }
     }
 
-    pub fn is_unordered(&self) -> bool {
-        M::CHANNEL == Channel::Unordered
+    /// Whether any message can be lost or duplicated.
+    pub fn is_lossy(&self) -> bool {
+        M::CHANNEL == Channel::Unordered && !is_reliable::<M>()
     }
 
-    /// A node needs no session with itself, nor with anybody on an unordered network.
+    /// Reliable links promise nothing to a node that has gone down.
+    pub fn may_lose(&self, letter: &Letter<M>) -> bool {
+        self.is_lossy() || self.faulty.contains(&letter.from) || self.faulty.contains(&letter.to)
+    }
+
+    /// A node needs no session with itself, nor with anybody on other links.
     fn end(&self, node: NodeId, peer: NodeId) -> End {
         self.ends.get(&(node, peer)).copied().unwrap_or(End::Up)
     }
@@ -64,7 +90,7 @@ impl<M: Machine> Network<M> {
             return false;
         }
         self.letters.push(letter);
-        let is_unordered = self.is_unordered();
+        let is_unordered = !keeps_order::<M>();
         self.letters
             .sort_by_key(|it| (it.from, it.to, is_unordered.then(|| it.message.clone())));
         true
@@ -73,7 +99,7 @@ impl<M: Machine> Network<M> {
     /// A session delivers its oldest message, for as long as the receiver believes in it.
     pub fn deliverable(&self) -> Vec<Letter<M>> {
         let mut letters = self.letters.clone();
-        if !self.is_unordered() {
+        if keeps_order::<M>() {
             letters.dedup_by_key(|letter| (letter.from, letter.to));
         }
         letters.dedup();
@@ -84,6 +110,22 @@ impl<M: Machine> Network<M> {
     pub fn remove(&mut self, letter: &Letter<M>) {
         let place = self.letters.iter().position(|other| other == letter);
         self.letters.remove(place.unwrap());
+    }
+
+    /// Only a restart leaves a gap in an ordered link.
+    pub fn lose(&mut self, letter: &Letter<M>) {
+        let link = (letter.from, letter.to);
+        let has_restart = self.restarted.contains(&link.0) || self.restarted.contains(&link.1);
+        match keeps_order::<M>() && !has_restart {
+            true => self.letters.retain(|it| (it.from, it.to) != link),
+            false => self.remove(letter),
+        }
+    }
+
+    pub fn note_restart(&mut self, node: NodeId) {
+        if is_reliable::<M>() {
+            self.restarted.insert(node);
+        }
     }
 
     /// The nodes that have yet to learn something about their session with a peer.
@@ -124,8 +166,11 @@ impl<M: Machine> Network<M> {
             self.cut(peer, node);
             self.reconnect(node, peer);
         }
-        if !self.is_unordered() {
+        if has_sessions::<M>() {
             self.letters.retain(|letter| letter.to != node);
+        }
+        if is_reliable::<M>() {
+            self.faulty.insert(node);
         }
     }
 

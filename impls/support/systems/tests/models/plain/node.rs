@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use tribunal_machine::{Clock, Context, Gate, Input, Machine, Output, Outputs};
 
+use super::choices::Cases;
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Node<M: Machine> {
     pub machine: M,
@@ -41,22 +43,26 @@ pub struct Host<M: Machine> {
     /// The messages and responses that have left, in order.
     pub left: Vec<Output<M>>,
     pub changes: Vec<(Option<M>, M)>,
+    pub cases: Cases,
 }
 
 impl<M: Machine> Host<M> {
-    pub fn new(config: M::Config, is_atomic: bool) -> Self {
+    pub fn new(config: M::Config, is_atomic: bool, cases: Cases) -> Self {
         Host {
             config,
             is_atomic,
             left: Vec::new(),
             changes: Vec::new(),
+            cases,
         }
     }
 
     /// A node that knows only what is on its disk.
     pub fn start(&mut self, disk: M::Durable, clock: Clock) -> Node<M> {
         let mut outputs = Outputs::new();
-        let machine = M::recover(self.context(clock), &disk, &mut outputs);
+        let config = &self.config;
+        let machine =
+            (self.cases).during(|| M::recover(Context { config, clock }, &disk, &mut outputs));
         self.changes.push((None, machine.clone()));
 
         let mut node = Node {
@@ -74,8 +80,11 @@ impl<M: Machine> Host<M> {
 
     pub fn handle(&mut self, node: &mut Node<M>, input: Input<M>) {
         let (before, mut outputs) = (node.machine.clone(), Outputs::new());
-        let context = self.context(node.clock);
-        node.machine.step(context, input, &mut outputs);
+        let (config, clock) = (&self.config, node.clock);
+        (self.cases).during(|| {
+            node.machine
+                .step(Context { config, clock }, input, &mut outputs)
+        });
         if node.machine != before {
             self.changes.push((Some(before), node.machine.clone()));
         }
@@ -120,10 +129,5 @@ impl<M: Machine> Host<M> {
         while self.is_atomic && !node.pending.is_empty() {
             self.complete(node, 1);
         }
-    }
-
-    fn context(&self, clock: Clock) -> Context<'_, M> {
-        let config = &self.config;
-        Context { config, clock }
     }
 }

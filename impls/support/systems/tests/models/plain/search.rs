@@ -8,7 +8,7 @@ use tribunal_machine::Machine;
 use tribunal_search::ModelSystem;
 
 use super::clients::is_linearizable;
-use super::{PlainCluster, State, Step};
+use super::{PlainCluster, State, Step, Taken};
 
 /// The properties of a system, besides that of its object.
 pub trait Properties<M: Machine>: Send + Sync + 'static {
@@ -60,22 +60,34 @@ pub fn search<S: ModelSystem>(
 impl<S: ModelSystem<Machine = M>, M: Machine, P: Properties<M>> Model for Search<S, P> {
     /// With whether the step to it was allowed.
     type State = (State<M>, bool);
-    type Action = Step<M>;
+    /// With the number of its outcome.
+    type Action = (Step<M>, usize);
 
     fn init_states(&self) -> Vec<Self::State> {
-        let start = self.cluster.start();
-        let is_allowed = self.are_allowed(&start.state, &start.changes);
-        vec![(start.state, is_allowed)]
+        let judged = |start: Taken<M>| {
+            let is_allowed = self.are_allowed(&start.state, &start.changes);
+            (start.state, is_allowed)
+        };
+        self.cluster.starts().into_iter().map(judged).collect()
     }
 
-    fn actions(&self, (state, _): &Self::State, steps: &mut Vec<Step<M>>) {
-        if self.seen.lock().unwrap().len() <= self.states_max {
-            steps.extend(self.cluster.steps(state));
+    fn actions(&self, (state, _): &Self::State, actions: &mut Vec<Self::Action>) {
+        if self.seen.lock().unwrap().len() > self.states_max {
+            return;
+        }
+        for step in self.cluster.steps(state) {
+            let outcomes = match M::MAY_CHOOSE {
+                true => self.cluster.take_within_bounds(state, &step).len(),
+                false => 1,
+            };
+            actions.extend((0..outcomes).map(|outcome| (step.clone(), outcome)));
         }
     }
 
-    fn next_state(&self, (state, _): &Self::State, step: Step<M>) -> Option<Self::State> {
-        let taken = self.cluster.take_within_bounds(state, &step)?;
+    fn next_state(&self, (state, _): &Self::State, action: Self::Action) -> Option<Self::State> {
+        let (step, outcome) = action;
+        let outcomes = self.cluster.take_within_bounds(state, &step);
+        let taken = outcomes.into_iter().nth(outcome)?;
         let is_allowed = self.are_allowed(state, &taken.changes);
         Some((taken.state, is_allowed))
     }
