@@ -49,7 +49,7 @@ step_lints() {
     fi
     cargo clippy --workspace --all-targets -- -D warnings
     # `--all-targets` leaves out a test program that `cargo test` does not build.
-    cargo clippy --workspace --test protocols --test classics -- -D warnings
+    cargo clippy --workspace --test protocols --test classics --test runs -- -D warnings
 }
 
 # The README's command, on a machine that has nothing else.
@@ -224,9 +224,10 @@ step_textbook() {
     suite textbook --jobs 2 --format json | .ci/detection_rate.py
 }
 
-# Plain checks of protocols that were written from the manual. Each check uses all cores.
+# Plain checks of protocols that were written from the manual, each on all cores. Then a run of every protocol of the tests.
 step_classics() {
     cargo test --release --package tribunal --test classics -- --test-threads 1
+    cargo test --release --package tribunal --test runs
 }
 
 step_regression() {

@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 
 use serde::{Deserialize, Serialize};
+use tribunal::Registration;
 use tribunal::protocol::objects::{Consensus, Counter, Keyed, Register, Transactions};
 use tribunal::protocol::{
     Cluster, Disk, Growth, Host, LastValue, Log, NodeId, Object, Protocol, Replicated, RequestId,
@@ -169,9 +170,9 @@ impl<C: Combination> Protocol for Keeper<C> {
     }
 }
 
-/// Names a combination, and returns the exit code of its check.
-macro_rules! check {
-    ($name:expr, $object:ty, $disk:ty, $flags:expr) => {{
+/// Names a combination.
+macro_rules! keeper {
+    ($name:expr, $object:ty, $disk:ty) => {{
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         enum Named {}
         impl Combination for Named {
@@ -180,8 +181,39 @@ macro_rules! check {
             type Call = <$object as Object>::Call;
             type Disk = $disk;
         }
-        $flags.map(|flags| exit_code::<Keeper<Named>>("check", flags))
+        tribunal::system::<Keeper<Named>>()
     }};
+}
+
+/// Returns the exit code of each check of a combination.
+macro_rules! check {
+    ($name:expr, $object:ty, $disk:ty, $flags:expr) => {{
+        let system = keeper!($name, $object, $disk);
+        $flags.map(|flags| tribunal::typed([system], &format!("check {} {flags}", $name)))
+    }};
+}
+
+/// Each object on one disk.
+pub fn systems() -> [Registration; 8] {
+    type CallOf<O> = <O as Object>::Call;
+    [
+        keeper!("register", Register, Log<CallOf<Register>>),
+        keeper!("counter", Counter, Log<CallOf<Counter>>),
+        keeper!("consensus", Consensus, Log<CallOf<Consensus>>),
+        keeper!("transactions", Transactions, Log<CallOf<Transactions>>),
+        keeper!("tickets", Tickets, Log<Call>),
+        keeper!(
+            "keyed-register",
+            Keyed<Register>,
+            Log<CallOf<Keyed<Register>>>
+        ),
+        keeper!(
+            "keyed-consensus",
+            Keyed<Consensus>,
+            Log<CallOf<Keyed<Consensus>>>
+        ),
+        keeper!("keyed-tickets", Keyed<Tickets>, Log<CallOf<Keyed<Tickets>>>),
+    ]
 }
 
 /// Defines a test of one object on all disks.

@@ -3,16 +3,16 @@
 //!
 //! Each test runs whole checks, of about a minute in a release build: `.ci/run classics`.
 
-mod chain_repair;
-mod client_sessions;
-mod combinations;
-mod kafka;
-mod lightweight_transactions;
-mod one_entry_raft;
-mod presumed_commit;
-mod quorum;
-mod synod;
-mod viewstamped;
+pub mod chain_repair;
+pub mod client_sessions;
+pub mod combinations;
+pub mod kafka;
+pub mod lightweight_transactions;
+pub mod one_entry_raft;
+pub mod presumed_commit;
+pub mod quorum;
+pub mod synod;
+pub mod viewstamped;
 
 use tribunal::protocol::Protocol;
 

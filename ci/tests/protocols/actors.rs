@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use stateright::actor::register::RegisterMsg;
 use stateright::actor::{Actor, Id, Out};
+use tribunal::Registration;
 
 /// The first server keeps the value, and answers the clients of the others too.
 struct Central {
@@ -72,12 +73,105 @@ impl Actor for Central {
     }
 }
 
-fn typed(words: &str) -> u8 {
-    let systems = [
+/// The only server. It takes a write each time that it gets it, unless it has seen the client before.
+struct Single {
+    first: char,
+    has_sessions: bool,
+}
+
+impl Actor for Single {
+    type Msg = Message;
+    type State = (char, BTreeSet<Id>);
+    type Storage = ();
+    type Timer = ();
+    type Random = ();
+
+    fn on_start(&self, _: Id, _: &Option<()>, _: &mut Out<Self>) -> Self::State {
+        (self.first, BTreeSet::new())
+    }
+
+    fn on_msg(
+        &self,
+        _: Id,
+        state: &mut Cow<Self::State>,
+        client: Id,
+        message: Message,
+        out: &mut Out<Self>,
+    ) {
+        match message {
+            RegisterMsg::Get(request) => out.send(client, RegisterMsg::GetOk(request, state.0)),
+            RegisterMsg::Put(request, value) => {
+                if !self.has_sessions || state.to_mut().1.insert(client) {
+                    state.to_mut().0 = value;
+                }
+                out.send(client, RegisterMsg::PutOk(request));
+            }
+            _ => {}
+        }
+    }
+}
+
+fn single(first: char, has_sessions: bool) -> Single {
+    Single {
+        first,
+        has_sessions,
+    }
+}
+
+pub fn systems() -> [Registration; 5] {
+    [
         tribunal::actor!("central", Central, |_, _| Central { saves: true }),
         tribunal::actor!("volatile", Central, |_, _| Central { saves: false }),
-    ];
-    tribunal::typed(systems, words)
+        tribunal::actor!(
+            "dash",
+            Single,
+            |_, _| single('-', false),
+            first_value = '-',
+            assumes = [ReliableLinks, NoCrashes, Nodes(&[1])],
+        ),
+        tribunal::actor!(
+            "repeated",
+            Single,
+            |_, _| single('\0', false),
+            assumes = [NoCrashes, Nodes(&[1])]
+        ),
+        tribunal::actor!(
+            "sessions",
+            Single,
+            |_, _| single('\0', true),
+            assumes = [NoCrashes, Nodes(&[1])]
+        ),
+    ]
+}
+
+fn typed(words: &str) -> u8 {
+    tribunal::typed(systems(), words)
+}
+
+#[test]
+fn an_actor_states_its_first_value_and_its_network() {
+    assert_eq!(typed("check dash --operations 2 --reads 1"), 0);
+}
+
+#[test]
+fn clients_repeat_a_request() {
+    assert_eq!(
+        typed("check repeated --operations 2 --reads 1 --duplicates 0"),
+        0
+    );
+    assert_eq!(
+        typed("check repeated --operations 2 --reads 1 --duplicates 1"),
+        1
+    );
+}
+
+#[test]
+fn clients_ask_again() {
+    assert_eq!(
+        typed("check sessions --operations 2 --reads 1 --duplicates 1"),
+        0
+    );
+    assert_eq!(typed("check sessions --seed-count 0"), 1);
 }
 
 #[test]

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use tribunal::protocol::{Bug, Cluster, Host, LastValue, NodeId, Object, Protocol, RequestId};
 use tribunal::system;
 
-enum List {}
+pub enum List {}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-enum Call {
+pub enum Call {
     Append(u64),
     Read,
 }
@@ -36,7 +36,7 @@ impl Object for List {
 
 /// A list on n1, which tells all other nodes of each request, and leaves every append open.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Doubts(Vec<u64>);
+pub struct Doubts(Vec<u64>);
 
 impl Protocol for Doubts {
     const NAME: &'static str = "doubts";

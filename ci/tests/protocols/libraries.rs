@@ -6,7 +6,7 @@ use tribunal::protocol::{Command, Library, NodeId, Output, Setup};
 use tribunal::{library, system};
 
 #[path = "../../../impls/support/own/templates/library.rs"]
-mod stand_in;
+pub mod stand_in;
 
 #[test]
 fn a_new_library_is_right_and_its_wrong_version_is_not() {
@@ -27,7 +27,7 @@ fn a_command_gets_its_own_protocol_if_another_test_has_one_of_the_same_name() {
 }
 
 /// Tells others at every fifth tick only.
-struct Forgetful {
+pub struct Forgetful {
     ticks: u8,
     tells_all: bool,
 }

@@ -2,21 +2,24 @@
 //! manual.
 
 #[path = "../../../docs/examples/abd/src/abd.rs"]
-mod abd;
-mod actors;
+pub mod abd;
+pub mod actors;
+pub mod aloof;
 #[path = "../../../docs/examples/chain/src/chain.rs"]
-mod chain;
-mod claims;
-mod forwards;
-mod gaps;
+pub mod chain;
+pub mod claims;
+pub mod forwards;
+pub mod gaps;
 #[path = "../../../docs/examples/lease/src/lease.rs"]
-mod lease;
-mod libraries;
+pub mod lease;
+pub mod libraries;
 #[path = "../../../impls/support/own/templates/protocol.rs"]
-mod mine;
-mod mistakes;
+pub mod mine;
+pub mod mistakes;
+pub mod models;
+pub mod papers;
 #[path = "../../../docs/examples/primary-backup/src/primary_backup.rs"]
-mod primary_backup;
+pub mod primary_backup;
 
 use std::fs;
 use std::path::Path;
@@ -83,6 +86,21 @@ fn the_page_shows_what_the_crates_have() {
         let is_there = sources.iter().any(|source| source.contains(&shown));
         assert!(is_there, "no crate has this:\n{piece}");
     }
+}
+
+#[test]
+fn the_page_on_papers_shows_what_the_crates_have() {
+    let page = include_str!("../../../docs/papers.md");
+    let mut pieces = page
+        .split("```rust\n")
+        .skip(1)
+        .filter_map(|rest| rest.split("```").next());
+    assert_eq!(
+        pieces.next(),
+        Some(include_str!("../../../docs/examples/ring/src/ring.rs"))
+    );
+    assert!(include_str!("papers/or_set.rs").contains(pieces.next().unwrap()));
+    assert_eq!(pieces.next(), None);
 }
 
 #[test]
