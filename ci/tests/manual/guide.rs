@@ -61,6 +61,7 @@ pages! {
     ci: "docs/ci.md" in EmptyFolder,
     checking: "docs/checking.md" in EmptyFolder,
     own_protocol: "docs/own-protocol.md" in EmptyFolder,
+    papers: "docs/papers.md" in EmptyFolder,
     histories: "docs/histories.md" in EmptyFolder,
     limits: "docs/limits.md" in EmptyFolder,
 }
