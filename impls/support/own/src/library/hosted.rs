@@ -11,7 +11,8 @@ use tribunal_search::system::Growth;
 
 use super::fingerprint::{InputSamples, compare_nodes};
 use super::node::{InputChain, LibraryDisk, LiveNode, NodeInput, ObjectState, are_refusals};
-use super::{Call, Library, Packet, pool};
+use super::pool::Ticket;
+use super::{Call, Library, Packet};
 use crate::host::Host;
 use crate::model::{Cluster, Model, Property, padded};
 use crate::protocol::{CallOf, Protocol, Setup};
@@ -37,7 +38,7 @@ pub struct HostedNode<L: Library> {
     voters: Option<Arc<[NodeId]>>,
     object: Arc<ObjectState<L>>,
     /// Where the node is, if it is still at hand.
-    ticket: u64,
+    ticket: Ticket,
     pub(super) samples: Arc<InputSamples<L>>,
 }
 
@@ -91,7 +92,7 @@ impl<L: Library> HostedNode<L> {
     }
 
     fn handle_input(&mut self, input: NodeInput<Call<L>>, host: &mut Host<'_, Self>) {
-        let mut live = pool::take(self.ticket).unwrap_or_else(|| self.rebuild());
+        let mut live: LiveNode<L> = self.ticket.take().unwrap_or_else(|| self.rebuild());
         if uses_fingerprint(host.setup()) {
             self.samples.add(&input);
         }
@@ -99,7 +100,7 @@ impl<L: Library> HostedNode<L> {
         let is_refused = matches!(input, NodeInput::Request(..)) && are_refusals(&actions);
         actions.into_iter().for_each(|act| act.perform(host));
         if is_refused {
-            return pool::give_back(self.ticket, live);
+            return self.ticket.give_back(live);
         }
         let leader = live.library.leader();
         let is_tickless = host.setting(HEARTBEATS.name) == 0;
@@ -130,7 +131,7 @@ impl<L: Library> HostedNode<L> {
                 compare_nodes(&before, self);
             }
             *self = before;
-            return pool::give_back(self.ticket, live);
+            return self.ticket.give_back(live);
         }
         self.digest = digest;
         self.samples = Arc::default();
@@ -145,7 +146,7 @@ impl<L: Library> HostedNode<L> {
         if *self.object != live.object {
             self.object = Arc::new(live.object.clone());
         }
-        self.ticket = pool::put(live);
+        self.ticket = Ticket::new(live, self.setup().is_process);
     }
 }
 
@@ -192,7 +193,7 @@ impl<L: Library> Protocol for HostedNode<L> {
             decided: 0,
             voters: None,
             object: Arc::default(),
-            ticket: 0,
+            ticket: Ticket::Pooled(0),
             samples: Arc::default(),
         };
         node.cache_node(live);
@@ -292,6 +293,7 @@ impl<L: Library> Clone for HostedNode<L> {
             history: self.history.clone(),
             voters: self.voters.clone(),
             object: Arc::clone(&self.object),
+            ticket: self.ticket.clone(),
             samples: Arc::clone(&self.samples),
             ..*self
         }
@@ -301,7 +303,7 @@ impl<L: Library> Clone for HostedNode<L> {
 impl<L: Library> PartialEq for HostedNode<L> {
     fn eq(&self, other: &Self) -> bool {
         let is_same = self.digest == other.digest;
-        if is_same && self.ticket != other.ticket && uses_fingerprint(self.setup()) {
+        if is_same && !self.ticket.is_same(&other.ticket) && uses_fingerprint(self.setup()) {
             compare_nodes(self, other);
         }
         is_same
