@@ -24,7 +24,7 @@ use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::{joined, shell_path};
 use tribunal_terminal::program;
-use tribunal_workload::{TESTS_ONLY, WORKLOADS, WorkloadInfo};
+use tribunal_workload::{TESTS_ONLY, WORKLOADS, WorkloadInfo, custom};
 
 use super::conventions::Conventions;
 use super::lookup::{self, faults_named};
@@ -393,6 +393,7 @@ impl SystemInfo {
     }
 
     fn built_in(server: &'static BuiltIn) -> SystemInfo {
+        let own_workload = registered::own_protocol(server.name).and_then(|it| custom::entry(&it));
         let assumptions = server.assumptions();
         let (mut faults, mut contract) = (FaultKind::DEFAULT.to_vec(), Contract::default());
         if !assumptions.has_crashes {
@@ -406,7 +407,7 @@ impl SystemInfo {
         SystemInfo {
             name: server.name.to_owned(),
             capabilities: server.capabilities,
-            workload: server.workload,
+            workload: own_workload.map_or(server.workload, |it| it.name),
             own_workloads: Vec::new(),
             nodes: assumptions.size_near(5),
             faults,
@@ -706,6 +707,8 @@ impl SystemInfo {
     pub fn supports(&self, workload: &WorkloadInfo) -> bool {
         match self.manifest() {
             Some(manifest) => workload.is_supported_by(&manifest.says.operations),
+            // Earlier versions gave a protocol the built-in workload of its name, and its runs say so.
+            None if self.is_users_protocol() && workload.name == self.name => true,
             None => tribunal_workload::named(self.workload)
                 .is_some_and(|it| it.object == workload.object),
         }

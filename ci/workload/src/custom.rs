@@ -15,7 +15,7 @@ use tribunal_search::system::Clients;
 use tribunal_systems::registered;
 
 use super::instances::{self, InstanceWorkload};
-use super::{Contest, Judge, LoadParams, RunDefaults, Workload, WorkloadInfo};
+use super::{Contest, Judge, LoadParams, RunDefaults, WORKLOADS, Workload, WorkloadInfo};
 
 /// How many calls are looked at to learn what they are called.
 const SAMPLED_CALLS: u64 = 64;
@@ -53,13 +53,21 @@ pub fn note_single_history(name: &str) {
     }
 }
 
+/// A protocol may be called `counter`, and the built-in workload of that name does not fit its object.
+fn workload_name(protocol: &'static str) -> &'static str {
+    match WORKLOADS.iter().any(|it| it.name == protocol) {
+        true => format!("own-{protocol}").leak(),
+        false => protocol,
+    }
+}
+
 fn describe(added: Registration) -> WorkloadInfo {
     let calls = added.asks;
     let changes = (0..SAMPLED_CALLS).map(|number| (calls.change)(number).f);
     let names: BTreeSet<String> = changes.chain((calls.read)().map(|read| read.f)).collect();
     let names: Vec<&'static str> = names.into_iter().map(|name| &*name.leak()).collect();
     WorkloadInfo {
-        name: added.name,
+        name: workload_name(added.name),
         about: "the operations that this protocol offers",
         operations: names.leak(),
         judge: match calls.clients {
