@@ -130,7 +130,7 @@ macro_rules! actors {
     }};
 }
 
-/// Any `stateright::Model`, for [`main_with`]. It gets `check` and a place in suites. Takes its
+/// Any `stateright::Model`, for [`main_with`]. It gets `check`, `explore` and a place in suites. Takes its
 /// name on the command line, and the model.
 ///
 /// ```ignore

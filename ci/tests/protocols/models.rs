@@ -35,6 +35,7 @@ impl Model for Counter {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::<Self>::always("within", |model, count| *count <= model.limit),
+            Property::<Self>::sometimes("far", |model, count| *count == model.limit),
             Property::<Self>::eventually("full", |model, count| *count >= model.limit),
         ]
     }
@@ -83,7 +84,39 @@ fn senders(size: usize, network: Network<u8>) -> ActorModel<Sender> {
     })
 }
 
-pub fn systems() -> [Registration; 6] {
+/// The first actor sends 1 and 2 to the second, which counts them only in that order.
+pub struct Picky;
+
+impl Actor for Picky {
+    type Msg = u8;
+    type State = u8;
+    type Storage = ();
+    type Timer = ();
+    type Random = ();
+
+    fn on_start(&self, id: Id, _: &Option<()>, out: &mut Out<Self>) -> u8 {
+        if id == Id::from(0) {
+            out.send(Id::from(1), 1);
+            out.send(Id::from(1), 2);
+        }
+        0
+    }
+
+    fn on_msg(&self, _: Id, count: &mut Cow<u8>, _: Id, number: u8, _: &mut Out<Self>) {
+        if number == **count + 1 {
+            *count.to_mut() = number;
+        }
+    }
+}
+
+fn picky() -> ActorModel<Picky> {
+    let network = Network::new_unordered_nonduplicating([]);
+    ActorModel::new((), ())
+        .init_network(network)
+        .actors([Picky, Picky])
+}
+
+pub fn systems() -> [Registration; 8] {
     [
         tribunal::model!("careful", |limit| counter(limit, true), nodes = 5),
         tribunal::model!("hasty", counter(9, false)),
@@ -92,6 +125,17 @@ pub fn systems() -> [Registration; 6] {
             size,
             Network::new_ordered([])
         )),
+        tribunal::actors!("picky", Picky, |_| {
+            picky().property(Expectation::Eventually, "both", |_, state| {
+                *state.actor_states[1] == 2
+            })
+        }),
+        tribunal::actors!("bounded", Picky, |_| {
+            let model = picky().within_boundary(|_, state| *state.actor_states[1] < 2);
+            model.property(Expectation::Always, "few", |_, state| {
+                *state.actor_states[1] < 2
+            })
+        }),
         tribunal::actors!("unordered", Sender, |size| {
             senders(size, Network::new_unordered_nonduplicating([]))
         }),
@@ -132,5 +176,12 @@ fn the_network_of_actors_gives_their_assumptions() {
             code,
             "{name}"
         );
+    }
+}
+
+#[test]
+fn as_in_stateright_an_ignored_message_waits_and_a_boundary_hides_states() {
+    for name in ["picky", "bounded"] {
+        assert_eq!(typed(&format!("check {name} --seeds 50")), 0, "{name}");
     }
 }

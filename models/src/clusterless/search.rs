@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use stateright::Property as Always;
 
+use crate::checking::judge::NO_PANIC;
 use crate::checking::search::{SearchModel, StateVerdict};
 use crate::definition::bounds::Bounds;
 use crate::definition::system::{Judgement, Violation};
@@ -98,10 +99,10 @@ impl<P: StateSpace> PlainSearch<P> {
         }
     }
 
-    /// The invariants that are judged, each with its index.
+    /// The invariants that are judged, each with its index. A panic cuts a search, so it always counts.
     pub(super) fn judged_properties(&self) -> impl Iterator<Item = (usize, NamedCheck)> {
         let all = self.invariants.iter().copied().enumerate();
-        all.filter(|(_, (name, _))| self.only.is_none_or(|only| only == *name))
+        all.filter(|(_, (name, _))| *name == NO_PANIC || self.only.is_none_or(|only| only == *name))
     }
 
     fn judge(&self, state: &P::State) -> Option<Violation> {

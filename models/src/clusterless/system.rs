@@ -20,7 +20,7 @@ use crate::definition::system::WorkloadOp;
 use crate::explorer::Exploration;
 use crate::registry::{AboutProperty, System, serve_explorer};
 use crate::results::coverage::GOALS_MAX;
-use crate::results::report::{PropertyKind, PropertyReport, Report};
+use crate::results::report::{PropertyKind, PropertyReport, PropertyResult, Report};
 use crate::simulate::{self, OnSimProgress, SimulateOptions};
 use crate::state::read_tracking::Parts;
 
@@ -211,17 +211,19 @@ impl<P: StateSpace> System for ClusterlessSystem<P> {
                 report.set_violation(broken.why.clone(), steps.clone(), nearest.is_some());
             }
         }
+
+        let is_cut = (plain.model.actions_max()).is_some_and(|most| end.counts.depth > most as u64);
         for ((name, about), count) in plain.goals.iter().zip(&end.coverage.goals) {
-            properties.push(PropertyReport::goal(name, about, *count, exhausted));
+            let mut goal = PropertyReport::goal(name, about, *count, exhausted);
+            // A longer path may reach it.
+            if is_cut && goal.result == PropertyResult::NotReached {
+                goal.result = PropertyResult::NotTested;
+            }
+            properties.push(goal);
         }
 
         let mut outcome = SearchOutcome::from(run.report(&end, properties));
-        let is_cut = |most: usize| end.counts.depth > most as u64;
-        outcome.omissions.own_bound = plain
-            .model
-            .actions_max()
-            .is_some_and(is_cut)
-            .then_some(DEPTH);
+        outcome.omissions.own_bound = is_cut.then_some(DEPTH);
         outcome.omissions.unsearched = plain.model.unsearched();
         if !self.has_nodes {
             outcome.report.bounds.retain(|(name, _)| *name != "nodes");

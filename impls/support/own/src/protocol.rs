@@ -382,6 +382,12 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
+    /// Whether a run needs fresh instances, whatever the object is.
+    #[doc(hidden)] // for stateright's actors
+    fn is_short_lived() -> bool {
+        false
+    }
+
     /// Whether a search stops at this state, as at stateright's boundary.
     #[doc(hidden)] // for stateright's actors
     fn is_beyond(cluster: &Cluster<Self>) -> bool {

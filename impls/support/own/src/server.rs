@@ -39,7 +39,7 @@ pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
     if const { P::Object::HAS_KEYS || P::Object::HAS_TRANSACTIONS } {
         return None;
     }
-    needs_instances::<P::Object>().then(|| {
+    (P::is_short_lived() || needs_instances::<P::Object>()).then(|| {
         let system = BuiltIn::new::<Instances<P>>(P::NAME, P::ABOUT, P::BUGS);
         let mut system = describe_server::<P>(system);
         system.has_instances = true;

@@ -47,6 +47,8 @@ pub trait ModelledActors: 'static {
 pub struct ActorModels<A: Actor> {
     by_size: BTreeMap<u8, Box<dyn DynActorModel<A>>>,
     sizes: &'static [u8],
+    /// The properties that any size has, each once.
+    properties: Vec<(&'static str, Expectation)>,
 }
 
 /// An `ActorModel` without the types of its configuration and its history.
@@ -59,7 +61,8 @@ trait DynActorModel<A: Actor>: Send + Sync {
 
     fn properties(&self) -> Vec<(&'static str, Expectation)>;
 
-    fn holds(&self, property: usize, state: ActorModelState<A>) -> bool;
+    /// `None` if this size lacks the property, or the state is beyond the boundary.
+    fn holds(&self, property: &(&str, Expectation), state: ActorModelState<A>) -> Option<bool>;
 
     fn is_within_boundary(&self, state: &dyn Fn() -> Option<ActorModelState<A>>) -> bool;
 
@@ -85,7 +88,18 @@ impl<A: Actor + Send + Sync + 'static> ActorModels<A> {
             }
         }
         let sizes = Vec::from_iter(by_size.keys().copied()).leak();
-        ActorModels { by_size, sizes }
+
+        let mut properties = Vec::new();
+        for property in by_size.values().flat_map(|model| model.properties()) {
+            if !properties.contains(&property) {
+                properties.push(property);
+            }
+        }
+        ActorModels {
+            by_size,
+            sizes,
+            properties,
+        }
     }
 }
 
@@ -95,7 +109,7 @@ impl<A: Actor> ActorModels<A> {
         &*self.by_size[&(nodes as u8)]
     }
 
-    /// The model whose network and properties stand for those of all sizes. With the most nodes, it has the
+    /// The model whose network stands for those of all sizes. With the most nodes, it has the
     /// most crashes.
     fn largest(&self) -> Option<&dyn DynActorModel<A>> {
         self.by_size.values().next_back().map(Box::as_ref)
@@ -134,8 +148,16 @@ where
         Vec::from_iter(all.map(|it| (it.name, it.expectation.clone())))
     }
 
-    fn holds(&self, property: usize, state: ActorModelState<A>) -> bool {
-        (self.properties[property].condition)(self, &with_history(state, &self.init_history))
+    fn holds(&self, property: &(&str, Expectation), state: ActorModelState<A>) -> Option<bool> {
+        let state = with_history(state, &self.init_history);
+        if !(self.within_boundary)(&self.cfg, &state) {
+            return None;
+        }
+        let all = self.properties.iter();
+        let named = all.filter(|it| it.name == property.0 && it.expectation == property.1);
+        named
+            .map(|it| (it.condition)(self, &state))
+            .reduce(|one, other| one && other)
     }
 
     fn is_within_boundary(&self, state: &dyn Fn() -> Option<ActorModelState<A>>) -> bool {
@@ -203,12 +225,19 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
         ByHash(message): Self::Message,
         host: &mut Host<'_, Self>,
     ) {
-        let delivery = (actor_id(from), message);
-        self.0.deliver(actor_of::<S>(host.setup()), delivery, host);
+        let (actor, delivery) = (actor_of::<S>(host.setup()), (actor_id(from), message));
+        if self.0.deliver(actor, delivery.clone(), host) {
+            self.0.offer_ignored(actor, host);
+        } else if Self::assumptions().contains(&Assumption::ReliableLinks) {
+            // In stateright, such a network keeps a message until its receiver reacts to it.
+            self.0.keep_ignored(delivery);
+        }
     }
 
     fn on_timer(&mut self, timer: ActorTimer, host: &mut Host<'_, Self>) {
-        self.0.on_timer(actor_of::<S>(host.setup()), timer, host);
+        let actor = actor_of::<S>(host.setup());
+        self.0.on_timer(actor, timer, host);
+        self.0.offer_ignored(actor, host);
     }
 
     fn assumptions() -> Vec<Assumption> {
@@ -317,9 +346,7 @@ impl<S: ModelledActors> ModelledNode<S> {
     };
 
     fn owners_properties() -> impl Iterator<Item = (&'static str, Expectation, Checks<Self>)> {
-        let all = S::models()
-            .largest()
-            .map_or(Vec::new(), |it| it.properties());
+        let all = S::models().properties.clone();
         let most = Self::CHECKS.len();
         assert!(
             all.len() <= most,
@@ -331,23 +358,26 @@ impl<S: ModelledActors> ModelledNode<S> {
     }
 
     fn check<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> Judgement {
-        let is_of_end =
-            || S::models().of_size(cluster.size()).properties()[PLACE].1 == Expectation::Eventually;
-        match Self::holds(PLACE, cluster) {
-            Some(true) => Ok(()),
+        let is_of_end = S::models().properties[PLACE].1 == Expectation::Eventually;
+        let Some(state) = Self::owners_state(cluster) else {
+            return match is_of_end {
+                true => Err("an actor still waits for its disk".to_owned()),
+                false => Ok(()),
+            };
+        };
+        match Self::holds(PLACE, state) {
             Some(false) => Err("its condition is false".to_owned()),
-            None if is_of_end() => Err("an actor still waits for its disk".to_owned()),
-            None => Ok(()),
+            Some(true) | None => Ok(()),
         }
     }
 
     fn is_reached<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> bool {
-        Self::holds(PLACE, cluster) == Some(true)
+        Self::owners_state(cluster).and_then(|state| Self::holds(PLACE, state)) == Some(true)
     }
 
-    fn holds(place: usize, cluster: &Cluster<Self>) -> Option<bool> {
-        let model = S::models().of_size(cluster.size());
-        Some(model.holds(place, Self::owners_state(cluster)?))
+    fn holds(place: usize, state: ActorModelState<S::Actor>) -> Option<bool> {
+        let model = S::models().of_size(state.actor_states.len());
+        model.holds(&S::models().properties[place], state)
     }
 
     /// The cluster as stateright has it. There is no such state while an actor waits for its disk.
@@ -388,6 +418,18 @@ impl<S: ModelledActors> ModelledNode<S> {
             dst: actor_id(it.to),
             msg: it.message.0.clone(),
         });
+        let ignored = cluster
+            .nodes()
+            .filter_map(|id| Some((id, cluster.shown(id)?)));
+        let ignored = ignored.flat_map(|(id, node)| {
+            node.0.0.ignored.iter().map(move |(src, msg)| Envelope {
+                src: *src,
+                dst: actor_id(id),
+                msg: msg.clone(),
+            })
+        });
+
+        let envelopes = envelopes.chain(ignored);
         match S::models().of_size(cluster.size()).first_network() {
             Network::UnorderedDuplicating(..) => Network::new_unordered_duplicating(envelopes),
             Network::UnorderedNonDuplicating(_) => Network::new_unordered_nonduplicating(envelopes),

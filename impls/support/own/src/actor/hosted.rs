@@ -28,6 +28,8 @@ pub(super) struct HostedActor<A: Actor> {
     pub(super) state: A::State,
     /// The meaning of each timer that is set.
     pub(super) timers: BTreeMap<ActorTimer, Wakening<A>>,
+    /// The messages that wait until the actor reacts to them, sorted.
+    pub(super) ignored: Vec<(Id, A::Msg)>,
 }
 
 pub(super) enum Wakening<A: Actor> {
@@ -45,8 +47,11 @@ impl<A: Actor> HostedActor<A> {
         let mut out = Out::new();
         let state = actor.on_start(actor_id(host.id()), &storage, &mut out);
 
-        let timers = BTreeMap::new();
-        let mut hosted = HostedActor { state, timers };
+        let mut hosted = HostedActor {
+            state,
+            timers: BTreeMap::new(),
+            ignored: Vec::new(),
+        };
         hosted.perform(out, host);
         hosted
     }
@@ -61,6 +66,26 @@ impl<A: Actor> HostedActor<A> {
         self.step(host, |id, state, out| {
             actor.on_msg(id, state, from, message, out)
         })
+    }
+
+    /// Keeps a message to which the actor has not reacted.
+    pub(super) fn keep_ignored(&mut self, delivery: (Id, A::Msg)) {
+        self.ignored.push(delivery);
+        (self.ignored)
+            .sort_by(|one, other| (one.0, ByHash(&one.1)).cmp(&(other.0, ByHash(&other.1))));
+    }
+
+    /// Delivers the ignored messages again, for as long as the actor reacts to one.
+    pub(super) fn offer_ignored<P: ActorProtocol<A>>(&mut self, actor: &A, host: &mut Host<'_, P>) {
+        let mut place = 0;
+        while let Some(delivery) = self.ignored.get(place).cloned() {
+            if self.deliver(actor, delivery, host) {
+                self.ignored.remove(place);
+                place = 0;
+            } else {
+                place += 1;
+            }
+        }
     }
 
     pub(super) fn on_timer<P: ActorProtocol<A>>(
@@ -181,6 +206,7 @@ impl<A: Actor> Clone for HostedActor<A> {
         HostedActor {
             state: self.state.clone(),
             timers: self.timers.clone(),
+            ignored: self.ignored.clone(),
         }
     }
 }
@@ -188,7 +214,9 @@ impl<A: Actor> Clone for HostedActor<A> {
 /// The name of a timer stands for its meaning.
 impl<A: Actor> PartialEq for HostedActor<A> {
     fn eq(&self, other: &Self) -> bool {
-        self.state == other.state && self.timers.keys().eq(other.timers.keys())
+        self.state == other.state
+            && self.ignored == other.ignored
+            && self.timers.keys().eq(other.timers.keys())
     }
 }
 
@@ -196,6 +224,7 @@ impl<A: Actor> Hash for HostedActor<A> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.state.hash(hasher);
         self.timers.keys().for_each(|timer| timer.hash(hasher));
+        self.ignored.iter().for_each(|it| it.hash(hasher));
     }
 }
 

@@ -37,7 +37,7 @@
 //! | the messages of `init_network` | their senders send them at each start |
 //! | `always`, `sometimes` | an invariant, a goal |
 //! | `eventually` | a property [of the end](crate::Property::in_the_end), so it must stay true |
-//! | `within_boundary` | a search stops there; simulations and runs go on |
+//! | `within_boundary` | a search stops there; simulations and runs go on, but check no state beyond it |
 //! | `record_msg_in`, `record_msg_out` | an error, since no node has the history: use one of the other macros |
 //!
 //! # A register
@@ -86,8 +86,8 @@
 //! }
 //! ```
 //!
-//! `run` always expects nodes to serve again after a fault. An actor that waits forever for a lost
-//! message is invalid there, once the time limit for a recovery has passed.
+//! An actor that promises no progress may serve only once, so `run` starts one fresh instance of it after
+//! the other. With the promise, a run has a single cluster, which must serve again after each fault.
 
 mod any;
 mod hosted;

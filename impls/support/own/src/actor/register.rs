@@ -203,6 +203,11 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
         matches!(message, ActorMessage::Repeat(..))
     }
 
+    /// An actor that promises no progress may serve only once, as single-decree Paxos does.
+    fn is_short_lived() -> bool {
+        !S::must_progress(3, 3)
+    }
+
     fn shared_clients(setup: &Setup) -> Option<usize> {
         let count = setup.setting(CLIENTS.name);
         (count > 0 && !setup.is_process).then_some(count.into())
