@@ -30,14 +30,17 @@ const CHOSEN: &str = "TRIBUNAL_TEST_PROTOCOL";
 /// The protocols that are wrong, or never serve, on purpose. Each has the exit codes that are right for it.
 const NOT_VALID: [(&str, &[i32]); 7] = [
     ("doubts", &[2]),
+    ("forgetful", &[2]),
     // A short run need not find these mistakes.
     ("volatile", &[0, 1]),
     ("repeated", &[0, 1]),
     ("sessions", &[0, 1]),
     ("unordered", &[0, 1]),
     ("lossy", &[0, 1]),
-    ("forgetful", &[0, 1]),
 ];
+
+/// The seeded bugs that only the properties of a run can find: in some state, and in the end.
+const FOUND_BUGS: [&str; 2] = ["passes-all", "removes-unobserved"];
 
 /// These examples need the crates of others.
 const OWN_CRATES: [&str; 2] = ["omnipaxos", "tikv-raft"];
@@ -96,29 +99,45 @@ fn main() -> ExitCode {
     let filter = env::args().skip(1).find(|word| !word.starts_with('-'));
     let mut failed = Vec::new();
     for (place, protocol) in all().iter().enumerate() {
-        let is_chosen = filter.as_ref().is_none_or(|it| protocol.name.contains(it));
-        if is_chosen && !runs_as_expected(place, protocol.name) {
-            failed.push(protocol.name);
+        if filter
+            .as_ref()
+            .is_some_and(|it| !protocol.name.contains(it))
+        {
+            continue;
+        }
+        let unusual = NOT_VALID.iter().find(|(name, _)| *name == protocol.name);
+        let mut cases = vec![(vec![protocol.name], unusual.map_or(&[0][..], |it| it.1))];
+        let bugs = protocol
+            .server
+            .bugs
+            .iter()
+            .filter(|it| FOUND_BUGS.contains(&it.name));
+        cases.extend(bugs.map(|bug| (vec![protocol.name, "--bug", bug.name], &[1][..])));
+
+        for (words, right) in cases {
+            if !runs_as_expected(place, &words, right) {
+                failed.push(words.join(" "));
+            }
         }
     }
     assert_eq!(failed, [""; 0]);
     ExitCode::SUCCESS
 }
 
-fn runs_as_expected(place: usize, name: &str) -> bool {
+fn runs_as_expected(place: usize, words: &[&str], right: &[i32]) -> bool {
     let folder = tempfile::tempdir().unwrap();
     let mut run = Command::new(env::current_exe().unwrap());
-    run.args(["run", name, "--time", "8s", "--seed", "1"]);
+    run.arg("run")
+        .args(words)
+        .args(["--time", "8s", "--seed", "1"]);
     let output = run
         .env(CHOSEN, place.to_string())
         .current_dir(&folder)
         .output()
         .unwrap();
 
-    let unusual = NOT_VALID.iter().find(|(other, _)| *other == name);
-    let right = unusual.map_or(&[0][..], |(_, codes)| codes);
     let is_right = output.status.code().is_some_and(|it| right.contains(&it));
-    println!("{name}: {}", output.status);
+    println!("{}: {}", words.join(" "), output.status);
     if !is_right {
         let [out, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
         println!("{errors}{out}");

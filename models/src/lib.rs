@@ -135,7 +135,7 @@ pub use steps::model;
 
 pub use bounds::{Bounds, Granularity, Limit, Reductions};
 pub use check::{CheckError, CheckOptions, check};
-#[doc(hidden)] // for the actors of stateright
+#[doc(hidden)] // for `Protocol`
 pub use checking::panics::catch_panic;
 pub use cluster::Cluster;
 pub use registry::System;

@@ -234,7 +234,12 @@ impl ObservedJudge {
         rules
     }
 
-    /// Judges a property of the end. `None` if it is set aside.
+    /// Whether the model has a path on which none of the messages in flight ever arrives.
+    pub fn may_stay_silent(&self, cluster: &ObservedCluster) -> bool {
+        self.links == Links::Lossy || self.links.are_reliable() && cluster.in_flight.is_empty()
+    }
+
+    /// Judges a property of the end. `None` if it is set aside, or does not apply.
     pub fn judge_end(&mut self, place: usize, cluster: &ObservedCluster) -> Option<Judgement> {
         // A trace cannot tell a message that is lost from one that is still on its way.
         let may_be_lost = !self.links.are_reliable() || cluster.has_crashed;
@@ -266,7 +271,7 @@ impl ObservedJudge {
 
         let judged = judged.unwrap_or_else(|panic| Some(Err(format!("its check panics: {panic}"))));
         self.properties[place].is_tested |= judged.is_some();
-        Some(judged.unwrap_or(Ok(())))
+        judged
     }
 
     /// The answer to a question of a property, or its panic. `None` if the property is set aside.

@@ -99,6 +99,7 @@ fn the_page_on_papers_shows_what_the_crates_have() {
         pieces.next(),
         Some(include_str!("../../../docs/examples/ring/src/ring.rs"))
     );
+    assert!(include_str!("papers/mutex.rs").contains(pieces.next().unwrap()));
     assert!(include_str!("papers/or_set.rs").contains(pieces.next().unwrap()));
     assert_eq!(pieces.next(), None);
 }

@@ -1,6 +1,8 @@
 //! The operations of a protocol that runs as one fresh instance after the other. The key of an operation
 //! is the number of its instance, and the first operation with a new key starts that.
 
+use std::collections::BTreeSet;
+
 use tribunal_histories::Value;
 use tribunal_own::{EncodedCall, LIVE_INSTANCES};
 use tribunal_runtime::adapter::{Completion, Invocation};
@@ -26,9 +28,10 @@ pub(super) struct InstanceWorkload {
     /// The number of the latest instances that get operations.
     in_use: u64,
     operations_per_instance: u64,
-    /// The highest instance that gets operations, and the highest that has got one.
+    /// The highest instance that gets operations.
     highest: u64,
-    started: u64,
+    /// The recent instances that have answered a read. Others may have nothing to read yet.
+    readable: BTreeSet<u64>,
     drawn: u64,
     /// The completions since the highest instance began, each answer as [`FAILURES_PER_OPERATION`].
     wear: u64,
@@ -47,7 +50,7 @@ impl InstanceWorkload {
             in_use,
             operations_per_instance: params.operations_per_key.max(1),
             highest: in_use,
-            started: 0,
+            readable: BTreeSet::new(),
             drawn: 0,
             wear: 0,
         }
@@ -65,37 +68,95 @@ impl Workload for InstanceWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
         let instance = self.highest - self.drawn % self.in_use;
         self.drawn += 1;
-        self.started = self.started.max(instance);
         in_instance(self.of_object.next(worker), instance)
     }
 
-    fn observe(&mut self, _: usize, _: &Invocation, completion: &Completion) {
+    fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
+        if let (Completion::Ok(_), Value::Int(instance)) = (completion, &invocation.key)
+            && self.is_own_read(invocation)
+        {
+            self.readable.insert(instance.unsigned_abs());
+        }
+
         self.wear += match completion {
             Completion::Ok(_) => FAILURES_PER_OPERATION,
             _ => 1,
         };
-        // The final reads must not move on to an instance that nobody has started.
-        let is_used_up = self.wear >= self.operations_per_instance * FAILURES_PER_OPERATION;
-        if is_used_up && self.started == self.highest {
+        if self.wear >= self.operations_per_instance * FAILURES_PER_OPERATION {
             (self.highest, self.wear) = (self.highest + 1, 0);
         }
+
+        // The older half of the live instances may end while a round reads them back.
+        let oldest = self.highest.saturating_sub(LIVE_INSTANCES / 2);
+        self.readable.retain(|instance| *instance > oldest);
     }
 
     fn is_own_read(&self, invocation: &Invocation) -> bool {
         self.of_object.is_own_read(invocation)
     }
 
-    /// Reads the newer half of the live instances. During the load, the others may end meanwhile.
     fn final_reads(&self) -> Vec<Invocation> {
         let Some(read) = self.of_object.final_reads().pop() else {
             return Vec::new();
         };
-        let first = self.started.saturating_sub(LIVE_INSTANCES / 2) + 1;
-        Vec::from_iter((first..=self.started).map(|instance| in_instance(read.clone(), instance)))
+        Vec::from_iter(
+            self.readable
+                .iter()
+                .map(|instance| in_instance(read.clone(), *instance)),
+        )
     }
 
     /// No instance has the number 0.
     fn probe(&self) -> Invocation {
         super::op(&self.start_call.f, 0, self.start_call.value.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::echo::EchoWorkload;
+    use crate::tests::test_params;
+
+    /// Two instances at once, each for four answers.
+    fn workload() -> InstanceWorkload {
+        let params = LoadParams {
+            keys: 2,
+            operations_per_key: 4,
+            ..test_params(1)
+        };
+        let start = EncodedCall {
+            f: "start".to_owned(),
+            key: Value::Null,
+            value: Value::Null,
+        };
+        InstanceWorkload::new(Box::new(EchoWorkload::default()), start, &params)
+    }
+
+    fn keys_with(completion: &Completion, count: usize) -> Vec<Value> {
+        let mut workload = workload();
+        let perform = |_| {
+            let invocation = workload.next(0);
+            workload.observe(0, &invocation, completion);
+            invocation.key
+        };
+        (0..count).map(perform).collect()
+    }
+
+    #[test]
+    fn answers_use_up_an_instance() {
+        let keys = keys_with(&Completion::Ok(Value::Null), 10);
+        assert_eq!(keys, [2, 1, 2, 1, 3, 2, 3, 2, 4, 3].map(Value::Int));
+    }
+
+    #[test]
+    fn failures_use_it_up_ten_times_slower() {
+        let keys = keys_with(&Completion::Fail("no".to_owned()), 41);
+        assert_eq!(keys[38..], [2, 1, 3].map(Value::Int));
+    }
+
+    #[test]
+    fn a_probe_starts_no_instance() {
+        assert_eq!(workload().probe().key, Value::Int(0));
     }
 }

@@ -412,7 +412,14 @@ impl RecoveryCheck {
         let at_rest = self.reason_at_rest(state);
         let at_rest =
             at_rest.map(|reason| format!("; when the cluster has come to rest, {reason}"));
-        Violation::new(self.property, why + &at_rest.unwrap_or_default())
+        let has_restarts = self.rules.is_of_end && state.halted != 0;
+        let restarts = has_restarts.then_some("stopped nodes restart, but ");
+        let why = format!(
+            "{}{why}{}",
+            restarts.unwrap_or_default(),
+            at_rest.unwrap_or_default()
+        );
+        Violation::new(self.property, why)
     }
 
     /// What a property of the end finds wrong, once all messages from this state have arrived.

@@ -51,8 +51,8 @@ impl Conductor<'_> {
         };
 
         if self.plan.system.trace && self.course.is_healed() && self.course.recovered.is_some() {
-            let (info, limit) = (&self.plan.system.info, self.plan.recovery_limit());
-            self.course.has_met_ends = own_ends::await_ends(&live, info, limit).await?;
+            let (system, limit) = (&self.plan.system, self.plan.recovery_limit());
+            self.course.has_met_ends = own_ends::await_ends(&live, system, limit).await?;
         }
         Ok(())
     }

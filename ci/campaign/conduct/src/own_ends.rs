@@ -5,21 +5,23 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tokio::time::{Instant, sleep};
-use tribunal_catalog::SystemInfo;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_machine::NodeId;
 use tribunal_own::RunProperties;
+use tribunal_plan::system::SystemPlan;
+use tribunal_terminal::units::HumanTime;
 
-/// The pause before the first look. It doubles, because each look replays the whole traces.
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// The election timeouts before the first look, as in a simulation. By then, every timer that was set has
+/// expired. The pause then doubles, because each look replays the whole traces.
+const FIRST_PAUSE_TIMEOUTS: u32 = 3;
 
 /// Returns whether each property of the end has held within `limit`.
 pub async fn await_ends(
     cluster: &LiveCluster,
-    info: &SystemInfo,
+    system: &SystemPlan,
     limit: Duration,
 ) -> anyhow::Result<bool> {
-    let Some((own, server)) = info.own_protocol() else {
+    let Some((own, server)) = system.info.own_protocol() else {
         return Ok(false);
     };
     if !(own.own_properties)().iter().any(|it| it.is_of_end()) {
@@ -30,7 +32,9 @@ pub async fn await_ends(
         .filter_map(|plan| Some((NodeId(plan.node), plan.trace.clone()?)))
         .collect();
 
-    let (deadline, mut pause) = (Instant::now() + limit, FIRST_PAUSE);
+    let deadline = Instant::now() + limit;
+    let mut pause = FIRST_PAUSE_TIMEOUTS * system.tuning().spans().election;
+    let mut is_told = false;
     loop {
         sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         let is_last_look = Instant::now() >= deadline;
@@ -46,9 +50,18 @@ pub async fn await_ends(
         let Ok(found) = found.context("a checker panicked")? else {
             return Ok(false);
         };
-        let have_held = found.is_complete && found.violation.is_none();
+        let have_held =
+            found.is_complete && found.violation.is_none() && !found.has_unstarted_instance;
         if have_held || is_last_look {
             return Ok(have_held);
+        }
+
+        if let Some(unmet) = found
+            .violation
+            .filter(|_| !std::mem::replace(&mut is_told, true))
+        {
+            let line = format!("waiting up to {} for {}", HumanTime(limit), unmet.property);
+            cluster.run.progress.print_line(&line);
         }
     }
 }

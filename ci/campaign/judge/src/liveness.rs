@@ -84,7 +84,10 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     };
 
     if let Some(recovered) = course.recovered {
-        let mut about = format!("served {} {since}", HumanTime(recovered));
+        // The probe of a protocol with instances reaches none of them.
+        let has_instances = (system.info.own_protocol()).is_some_and(|(_, it)| it.has_instances);
+        let served = if has_instances { "responded" } else { "served" };
+        let mut about = format!("{served} {} {since}", HumanTime(recovered));
         if let Some(alone) = course.survivors.as_ref().filter(|it| it.missing.is_empty()) {
             let served = format!(" served {}", HumanTime(alone.time));
             about += &format!("; {}", alone.describe(&served));

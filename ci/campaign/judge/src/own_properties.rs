@@ -123,6 +123,10 @@ fn describe_steps(findings: &RunFindings) -> String {
     }
     if findings.instances > 0 {
         text += &format!(" of {}", plural(findings.instances, "instance"));
+        let has_end = |it: &ObservedProperty| it.is_of_end() && it.is_tested;
+        if findings.checked_ends < findings.instances && findings.properties.iter().any(has_end) {
+            text += &format!(", and at the end of {}", findings.checked_ends);
+        }
     }
     text
 }

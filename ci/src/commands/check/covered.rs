@@ -43,9 +43,11 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     }
 
     if let Some(frontier) = results.widened_frontier() {
+        let mut limits_hit = report.limits_hit.clone();
+        limits_hit.retain(|limit| results.system.lacks(*limit).is_none());
         rows.extend(under_heading(
             "frontier",
-            frontier.lines(&report.limits_hit, detail),
+            frontier.lines(&limits_hit, detail),
         ));
         if detail == Detail::Summary {
             rows.extend(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tribunal::protocol::{Assumption, Bug, Host, NodeId, Property, Protocol, Span};
+use tribunal::protocol::{Assumption, Bug, Goal, Host, NodeId, Property, Protocol, Span};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
@@ -82,6 +82,13 @@ impl Protocol for Mutex {
             }
         });
         vec![exclusion]
+    }
+
+    fn goals() -> Vec<Goal<Self>> {
+        let about = "n1 gets the resource";
+        vec![Goal::<Self>::new("Entered", about, |_, cluster| {
+            cluster.shown(NodeId(1)).is_some_and(|it| it.is_inside)
+        })]
     }
 }
 

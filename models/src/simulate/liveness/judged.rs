@@ -1,7 +1,7 @@
 //! The seeds in which each property of progress was judged, and the reasons for the others.
 
 use crate::definition::system::{
-    IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
+    Clients, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
 };
 use crate::erased::dyn_system::SystemSpec;
 use crate::simulate::counts::{Counts, GoalCount};
@@ -116,7 +116,9 @@ pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool 
 
 /// Keeps each tally with the system's exemption among the goals: a report can get no new field.
 pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
-    for tally in &TALLIES {
+    // The others are about requests.
+    let applies = |it: &&Tally| spec.clients != Clients::None || it.property == LEFT_BEHIND;
+    for tally in TALLIES.iter().filter(applies) {
         let about = (spec.exemption)(tally.property).unwrap_or(tally.exemption);
         let runs = tally.judged(counts);
         counts.goals.insert(tally.name, GoalCount { about, runs });

@@ -9,10 +9,10 @@ use std::ops::ControlFlow;
 use tribunal_machine::choices::Choices;
 use tribunal_machine::machine::{Clock, Context, Gate, Input, Machine, NodeId, Output, Outputs};
 use tribunal_runtime::trace::merge::TracedCall;
-use tribunal_search::ModelSystem;
 use tribunal_search::bounds::Bounds;
 use tribunal_search::observed::{ObservedCluster, ObservedJudge, ObservedMessage, ObservedNode};
 use tribunal_search::system::Violation;
+use tribunal_search::{ModelSystem, catch_panic};
 
 use super::{RunFindings, RunProperties, RunViolation, WHOLE_CLUSTER};
 use crate::instances::{Instance, InstanceWatcher};
@@ -26,6 +26,8 @@ pub(super) struct Follower<P: Protocol> {
     judge: ObservedJudge,
     which: RunProperties,
     instances: BTreeMap<Instance, FollowedInstance<P>>,
+    /// All earlier instances are over. A node that crashes may start them again, but has no peers there.
+    oldest: Instance,
     /// The nodes whose state is newer than the one that properties see.
     stale: BTreeSet<(Instance, NodeId)>,
     call: CurrentCall<P>,
@@ -58,6 +60,7 @@ struct FollowedInstance<P: Protocol> {
 struct FollowedHost<P: Protocol> {
     has_started: bool,
     disk: P::Disk,
+    timers: BTreeSet<P::Timer>,
     outstanding: VecDeque<Vec<<P::Disk as Disk>::Saved>>,
     /// Each waiting output with the number of persists that it waits for; `None` for a response.
     held: VecDeque<(usize, Option<ObservedMessage>)>,
@@ -68,6 +71,7 @@ impl<P: Protocol> FollowedHost<P> {
         FollowedHost {
             has_started,
             disk,
+            timers: BTreeSet::new(),
             outstanding: VecDeque::new(),
             held: VecDeque::new(),
         }
@@ -97,7 +101,8 @@ impl<P: Protocol> FollowedInstance<P> {
                     *behind = behind.saturating_sub(*count);
                 }
             }
-            Input::Timer(_) | Input::Request { .. } => {}
+            Input::Timer(timer) => _ = self.host(id).timers.remove(timer),
+            Input::Request { .. } => {}
         }
     }
 
@@ -114,7 +119,14 @@ impl<P: Protocol> FollowedInstance<P> {
                     Some(ObservedMessage::new::<Node<P>>(id, *to, message)),
                 ),
                 Output::Answer { gate, .. } => (gate, None),
-                Output::SetTimer { .. } | Output::CancelTimer(_) => continue,
+                Output::SetTimer { timer, .. } => {
+                    host.timers.insert(*timer);
+                    continue;
+                }
+                Output::CancelTimer(timer) => {
+                    host.timers.remove(timer);
+                    continue;
+                }
             };
             let behind = if *gate == Gate::Durable {
                 host.outstanding.len()
@@ -127,6 +139,17 @@ impl<P: Protocol> FollowedInstance<P> {
         while let Some((_, left)) = host.held.pop_front_if(|(behind, _)| *behind == 0) {
             left.into_iter().for_each(|it| self.cluster.send(it));
         }
+    }
+
+    /// Whether all nodes have started it, and none has ended it.
+    fn is_whole(&self) -> bool {
+        !self.is_cut_short && self.hosts.values().all(|it| it.has_started)
+    }
+
+    /// Whether no node would take another step, unless it gets a message or a request.
+    fn is_idle(&self) -> bool {
+        let mut hosts = self.hosts.values();
+        hosts.all(|it| it.timers.is_empty() && it.outstanding.is_empty())
     }
 
     /// Lets properties see the present state of a node.
@@ -150,6 +173,7 @@ impl<P: Protocol> Follower<P> {
             judge: ObservedJudge::new::<Model<P>>(&bounds, setup.bug),
             which,
             instances: BTreeMap::new(),
+            oldest: WHOLE_CLUSTER,
             stale: BTreeSet::new(),
             call: CurrentCall {
                 node: setup.id,
@@ -176,6 +200,7 @@ impl<P: Protocol> Follower<P> {
 
     /// `oldest` is the oldest instance that some node has not ended.
     pub(super) fn end_call(&mut self, oldest: Instance) -> ControlFlow<()> {
+        self.oldest = self.oldest.max(oldest);
         while let Some(first) = self.instances.first_entry().filter(|it| *it.key() < oldest) {
             let (ended, _) = first.remove_entry();
             self.stale.retain(|(instance, _)| *instance != ended);
@@ -212,8 +237,28 @@ impl<P: Protocol> Follower<P> {
             if self.is_up_to_date(instance) {
                 self.judge_invariants(instance);
             }
-            if has_end && let Some(unmet) = self.judge_end(instance) {
+
+            let followed = &self.instances[&instance];
+            if !has_end || followed.is_cut_short {
+                continue;
+            }
+            self.findings.has_unstarted_instance |= !followed.is_whole();
+            self.findings.checked_ends += u64::from(followed.is_whole());
+            if let Some(unmet) = self.judge_end(instance) {
                 self.report(instance, unmet, None);
+            }
+        }
+    }
+
+    /// An instance that has come to rest before its nodes end it has had its end, whatever faults go on.
+    fn judge_end_if_at_rest(&mut self, instance: Instance) {
+        let followed = &self.instances[&instance];
+        let is_at_rest = followed.is_idle() && self.judge.may_stay_silent(&followed.cluster);
+        if is_at_rest && followed.is_whole() && self.is_up_to_date(instance) {
+            self.findings.checked_ends += 1;
+            self.followed(instance).ends_met.clear();
+            if let Some(unmet) = self.judge_end(instance) {
+                self.report(instance, unmet, Some((self.call.node, self.call.line)));
             }
         }
     }
@@ -277,9 +322,14 @@ impl<P: Protocol> Follower<P> {
         if self.call.rules.is_empty() || before.as_ref() == Some(after) {
             return;
         }
-        let broken = self
-            .model
-            .judge_step(self.call.node, before.as_ref(), after);
+        let judge = || {
+            self.model
+                .judge_step(self.call.node, before.as_ref(), after)
+        };
+        let broken = catch_panic(judge).unwrap_or_else(|panic| {
+            let why = format!("the check of a step panics: {panic}");
+            vec![Violation::new(self.call.rules[0], why)]
+        });
         if let Some(violation) =
             (broken.into_iter()).find(|it| self.call.rules.contains(&it.property))
         {
@@ -301,8 +351,7 @@ impl<P: Protocol> Follower<P> {
     fn judge_end(&mut self, instance: Instance) -> Option<Violation> {
         let is_up_to_date = self.is_up_to_date(instance);
         let followed = self.instances.get_mut(&instance)?;
-        let is_whole = !followed.is_cut_short && followed.hosts.values().all(|it| it.has_started);
-        if !is_up_to_date || !is_whole {
+        if !is_up_to_date || !followed.is_whole() {
             return None;
         }
 
@@ -340,6 +389,9 @@ impl<P: Protocol> Follower<P> {
 
 impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
     fn before_start(&mut self, instance: Instance, disk: &P::Disk) {
+        if instance < self.oldest {
+            return;
+        }
         if !self.instances.contains_key(&instance) {
             self.instances.insert(instance, self.new_instance());
             self.findings.instances += u64::from(instance != WHOLE_CLUSTER);
@@ -358,12 +410,18 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
     }
 
     fn before_step(&mut self, instance: Instance, node: &Node<P>, input: &Input<Node<P>>) {
+        if instance < self.oldest {
+            return;
+        }
         self.prepare_rules(instance, Some(node));
         let id = self.call.node;
         self.followed(instance).take_input(id, input);
     }
 
     fn after_call(&mut self, instance: Instance, node: &Node<P>, outputs: &[Output<Node<P>>]) {
+        if instance < self.oldest {
+            return;
+        }
         let id = self.call.node;
         self.followed(instance).take_outputs(id, outputs);
         self.findings.steps += 1;
@@ -387,11 +445,16 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
     }
 
     fn on_end(&mut self, instance: Instance, node: &Node<P>) {
-        let id = self.call.node;
-        let followed = self.instances.get_mut(&instance).expect("it has started");
-        followed.is_cut_short = true;
+        let (id, Some(followed)) = (self.call.node, self.instances.get_mut(&instance)) else {
+            return;
+        };
         if self.stale.remove(&(instance, id)) {
             followed.show(&self.model, id, node);
         }
+
+        if self.which != RunProperties::OfEnd {
+            self.judge_end_if_at_rest(instance);
+        }
+        self.followed(instance).is_cut_short = true;
     }
 }

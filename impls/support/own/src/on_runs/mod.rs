@@ -44,6 +44,10 @@ pub struct RunFindings {
     pub checked_steps: u64,
     /// The number of instances; 0 if the run had none.
     pub instances: u64,
+    /// Those whose end was checked. The others were ended while they still had something to do.
+    pub checked_ends: u64,
+    /// Whether the end of a live instance could not be checked, because some node has not started it.
+    pub has_unstarted_instance: bool,
 }
 
 /// A violation on a run.
