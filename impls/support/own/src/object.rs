@@ -121,6 +121,10 @@ pub trait Object: 'static {
     #[doc(hidden)] // for `()` and `Unchecked`
     const CLIENTS: Clients = Clients::Checked;
 
+    /// Whether it is known to last for a whole run, and to have a way to probe it.
+    #[doc(hidden)] // for the ready-made objects
+    const IS_LASTING: bool = Self::HAS_KEYS || Self::HAS_TRANSACTIONS;
+
     /// Whether there is a separate object for each key, as with [`Keyed`](crate::objects::Keyed).
     const HAS_KEYS: bool = false;
 

@@ -28,7 +28,7 @@ pub(crate) fn can_block<O: Object>(calls: &[O::Call]) -> bool {
 /// Whether a run needs one fresh instance of the protocol after the other. A single object would have to
 /// be changed to see whether the cluster serves, or it would soon be used up.
 pub(crate) fn needs_instances<O: Object>() -> bool {
-    !O::HAS_KEYS && !O::HAS_TRANSACTIONS && (O::read().is_none() || is_used_up::<O>())
+    !O::IS_LASTING && (O::read().is_none() || is_used_up::<O>())
 }
 
 /// Whether the first few changes leave the object in a state that no later one changes, as a decision does.

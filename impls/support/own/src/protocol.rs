@@ -382,6 +382,10 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
+    /// Whether a run may need fresh instances. If not, the compiler is spared their code.
+    #[doc(hidden)] // for stateright's actors
+    const MAY_HAVE_INSTANCES: bool = !Self::Object::IS_LASTING;
+
     /// Whether a run needs fresh instances, whatever the object is.
     #[doc(hidden)] // for stateright's actors
     fn is_short_lived() -> bool {

@@ -35,8 +35,7 @@ pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
 
 /// The server that runs fresh instances of a protocol, if a run needs those. No node leads all of them.
 pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
-    // The constant spares the compiler a second server for most protocols that need none.
-    if const { P::Object::HAS_KEYS || P::Object::HAS_TRANSACTIONS } {
+    if const { !P::MAY_HAVE_INSTANCES } {
         return None;
     }
     (P::is_short_lived() || needs_instances::<P::Object>()).then(|| {

@@ -107,6 +107,7 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
     const NAME: &'static str = S::NAME;
     const ABOUT: &'static str = S::ABOUT;
     const SETTINGS: &'static [Setting] = &[CLIENTS];
+    const MAY_HAVE_INSTANCES: bool = true;
     type Message = ActorMessage<MessageOf<S>>;
     type Timer = ActorTimer;
     type Disk = ActorDisk<S::Actor>;

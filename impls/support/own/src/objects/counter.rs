@@ -22,6 +22,8 @@ impl Object for Counter {
     type Call = CounterCall;
     type Return = i64;
 
+    const IS_LASTING: bool = true;
+
     fn perform(count: &mut i64, call: &CounterCall) -> i64 {
         if *call == CounterCall::Increment {
             *count += 1;

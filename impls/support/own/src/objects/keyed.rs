@@ -105,6 +105,7 @@ where
     }
 
     const HAS_KEYS: bool = true;
+    const IS_LASTING: bool = true;
 
     fn say(call: &KeyedCall<O::Call>) -> EncodedCall {
         EncodedCall {

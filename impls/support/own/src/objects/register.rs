@@ -22,6 +22,8 @@ impl Object for Register {
     type Call = RegisterCall;
     type Return = Option<i64>;
 
+    const IS_LASTING: bool = true;
+
     fn perform(current: &mut Option<i64>, call: &RegisterCall) -> Option<i64> {
         match *call {
             RegisterCall::Read => *current,

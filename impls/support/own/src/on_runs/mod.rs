@@ -182,7 +182,7 @@ fn start<P: Protocol>(
     disk: &dyn Any,
     follower: &mut Follower<P>,
 ) -> RunMachine<P> {
-    if has_instances {
+    if const { P::MAY_HAVE_INSTANCES } && has_instances {
         let (context, disks) = (Context { config, clock }, disk.downcast_ref());
         let disks = disks.expect("the disk of its machine");
         let watcher: &mut dyn InstanceWatcher<P> = follower;
@@ -208,6 +208,9 @@ impl<P: Protocol> ReplayedNode<P> {
                 follower.before_step(WHOLE_CLUSTER, node, &input);
                 node.step(Context { config, clock }, input, &mut outputs);
                 follower.after_call(WHOLE_CLUSTER, node, outputs.as_slice());
+            }
+            RunMachine::Instances(_) if const { !P::MAY_HAVE_INSTANCES } => {
+                unreachable!("it has none")
             }
             RunMachine::Instances(instances) => {
                 let context = Context { config, clock };
