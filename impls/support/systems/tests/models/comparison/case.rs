@@ -196,6 +196,11 @@ impl Case {
             _ => true,
         });
 
+        // The real model asks this condition at the choice, and the plain one before the step.
+        if let Some(rule) = self.step_rule.as_mut().filter(|_| chooses) {
+            rule.when = None;
+        }
+
         let Some(recovery) = &mut self.recovery else {
             return self;
         };
