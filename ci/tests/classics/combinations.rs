@@ -194,6 +194,7 @@ macro_rules! check {
 }
 
 /// Each object on one disk.
+#[allow(dead_code, reason = "only the test `runs` uses it")]
 pub fn systems() -> [Registration; 8] {
     type CallOf<O> = <O as Object>::Call;
     [

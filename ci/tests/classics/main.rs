@@ -3,16 +3,16 @@
 //!
 //! Each test runs whole checks, of about a minute in a release build: `.ci/run classics`.
 
-pub mod chain_repair;
-pub mod client_sessions;
-pub mod combinations;
-pub mod kafka;
-pub mod lightweight_transactions;
-pub mod one_entry_raft;
-pub mod presumed_commit;
-pub mod quorum;
-pub mod synod;
-pub mod viewstamped;
+pub(crate) mod chain_repair;
+pub(crate) mod client_sessions;
+pub(crate) mod combinations;
+pub(crate) mod kafka;
+pub(crate) mod lightweight_transactions;
+pub(crate) mod one_entry_raft;
+pub(crate) mod presumed_commit;
+pub(crate) mod quorum;
+pub(crate) mod synod;
+pub(crate) mod viewstamped;
 
 use tribunal::protocol::Protocol;
 

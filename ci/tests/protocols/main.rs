@@ -2,24 +2,24 @@
 //! manual.
 
 #[path = "../../../docs/examples/abd/src/abd.rs"]
-pub mod abd;
-pub mod actors;
-pub mod aloof;
+pub(crate) mod abd;
+pub(crate) mod actors;
+pub(crate) mod aloof;
 #[path = "../../../docs/examples/chain/src/chain.rs"]
-pub mod chain;
-pub mod claims;
-pub mod forwards;
-pub mod gaps;
+pub(crate) mod chain;
+pub(crate) mod claims;
+pub(crate) mod forwards;
+pub(crate) mod gaps;
 #[path = "../../../docs/examples/lease/src/lease.rs"]
-pub mod lease;
-pub mod libraries;
+pub(crate) mod lease;
+pub(crate) mod libraries;
 #[path = "../../../impls/support/own/templates/protocol.rs"]
-pub mod mine;
-pub mod mistakes;
-pub mod models;
-pub mod papers;
+pub(crate) mod mine;
+pub(crate) mod mistakes;
+pub(crate) mod models;
+pub(crate) mod papers;
 #[path = "../../../docs/examples/primary-backup/src/primary_backup.rs"]
-pub mod primary_backup;
+pub(crate) mod primary_backup;
 
 use std::fs;
 use std::path::Path;
