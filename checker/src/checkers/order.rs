@@ -60,12 +60,15 @@ pub struct TiedOrderReport {
     pub report: CheckerReport,
     /// Whether the history is also linearizable in the guessed order, if that was found out.
     pub is_guess_right: Option<bool>,
+    /// If each key is valid, whether all keys have one order together, if that was found out. Only then is
+    /// the history linearizable.
+    pub do_keys_agree: Option<bool>,
     /// Of an invalid history, the process whose own order probably shows the violation.
     pub blamed_process: Option<u64>,
 }
 
 /// Checks a history that was read with [`Ties::Guessed`](tribunal_histories::formats::Ties::Guessed), by the
-/// order that it proves: that of its times, and that within each process. Each key is checked by itself.
+/// order that it proves: that of its times, and that within each process. The report is about each key by itself.
 ///
 /// `None` if the specification or the engine cannot take that order.
 pub fn of_tied(history: &Prepared<'_>, options: &Options) -> Option<TiedOrderReport> {
@@ -78,6 +81,7 @@ pub fn of_tied(history: &Prepared<'_>, options: &Options) -> Option<TiedOrderRep
     Some(TiedOrderReport {
         report: order_report(tied.report, options, history.client_names()),
         is_guess_right: tied.is_guess_right,
+        do_keys_agree: tied.do_keys_agree,
         blamed_process: tied.blamed_process,
     })
 }

@@ -11,6 +11,11 @@
 //! | the usual engines | the guess, which has more | that there is an order |
 //! | [`SessionSearch`] | the proved one | both |
 //! | the usual engines, if that search is stuck | the times, and the session at which it is stuck | that there is none |
+//!
+//! Unlike an order of intervals, this one is not local: each key may have an order, and all keys together
+//! none. [`joint`] decides that.
+
+pub(super) mod joint;
 
 use std::sync::Arc;
 
@@ -66,6 +71,8 @@ pub(crate) struct TiedResult {
     pub(crate) is_guess_right: Option<bool>,
     /// Of a refuted key, the process whose own order probably shows that, and how far an order comes.
     pub(crate) refutation: Option<(u64, FurthestOrders)>,
+    /// Of any other key, the order of its calls.
+    pub(crate) order: Vec<u32>,
 }
 
 impl<'a> TiedHistory<'a> {
@@ -121,6 +128,49 @@ impl Ticks {
             ..call
         }
     }
+
+    /// Takes the calls in the order of their guessed invocations, and the process of each.
+    fn proved_calls(&self, guessed: &[Call], processes: &[u64]) -> SessionCalls {
+        let mut last_calls = FxHashMap::default();
+        let mut previous = Vec::with_capacity(guessed.len());
+        for ((number, call), process) in (0..).zip(guessed).zip(processes) {
+            previous.push(last_calls.get(process).copied().unwrap_or(NONE));
+            if !call.is_unknown() {
+                last_calls.insert(*process, number);
+            }
+        }
+
+        let calls = guessed.iter().map(|call| self.widen(*call)).collect();
+        SessionCalls { calls, previous }
+    }
+
+    /// Where each call has probably ended, if its process has spread its calls evenly over their tick.
+    fn likely_positions(&self, proved: &SessionCalls) -> Vec<u32> {
+        let SessionCalls { calls, previous } = proved;
+        let in_same_tick = |call: usize| {
+            let before = calls.get(previous[call] as usize)?;
+            (before.completed == calls[call].completed).then_some(previous[call] as usize)
+        };
+
+        // The number of each call among those of its process and its tick, and the count of these.
+        let mut numbers = vec![(1, 1); calls.len()];
+        for call in 0..calls.len() {
+            if let Some(before) = in_same_tick(call) {
+                numbers[call] = (numbers[before].0 + 1, numbers[before].0 + 1);
+            }
+        }
+        for call in (0..calls.len()).rev() {
+            if let Some(before) = in_same_tick(call) {
+                numbers[before].1 = numbers[call].1;
+            }
+        }
+
+        let position = |(call, (number, count)): (&Call, (u64, u64))| {
+            let (first, last) = self.around(call.completed);
+            first + (u64::from(last - first) * number / (count + 1)) as u32
+        };
+        calls.iter().zip(numbers).map(position).collect()
+    }
 }
 
 impl TiedCheck {
@@ -136,21 +186,12 @@ impl TiedCheck {
         processes: Vec<u64>,
         ticks: &Arc<Ticks>,
     ) -> TiedCheck {
-        let mut last_calls = FxHashMap::default();
-        let mut previous = Vec::with_capacity(guessed.len());
-        for ((number, call), process) in (0..).zip(&guessed).zip(&processes) {
-            previous.push(last_calls.get(process).copied().unwrap_or(NONE));
-            if !call.is_unknown() {
-                last_calls.insert(*process, number);
-            }
-        }
-
-        let calls = guessed.iter().map(|call| ticks.widen(*call)).collect();
+        let proved = ticks.proved_calls(&guessed, &processes);
         TiedCheck {
             object: Arc::clone(object),
             guess: Some(KeyChecker::new(object, guessed.clone(), None)),
             guessed,
-            proved: Arc::new(SessionCalls { calls, previous }),
+            proved: Arc::new(proved),
             processes,
             ticks: Arc::clone(ticks),
             search: None,
@@ -202,7 +243,10 @@ impl TiedCheck {
     }
 
     pub(crate) fn take_result(&mut self) -> TiedResult {
-        std::mem::take(&mut self.result)
+        TiedResult {
+            order: self.order.clone().unwrap_or_default(),
+            ..std::mem::take(&mut self.result)
+        }
     }
 
     /// Returns whether it has found an order.
@@ -225,7 +269,7 @@ impl TiedCheck {
 
     fn run_search(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         let mut search = self.search.take().unwrap_or_else(|| {
-            SessionSearch::new(&self.object, &self.proved, self.likely_positions())
+            SessionSearch::new(&self.object, &self.proved, self.ticks.likely_positions(&self.proved))
         });
 
         let reached = search.reach();
@@ -243,43 +287,14 @@ impl TiedCheck {
             SearchStatus::Refuted => {
                 let end = search.deepest;
                 let furthest = FurthestOrders {
-                    refuted: end.blamed,
                     orders: vec![end.order],
-                    states: vec![end.state],
+                    ..FurthestOrders::empty(end.blamed)
                 };
                 let process = self.processes[end.blamed.unwrap_or(0) as usize];
                 self.result.refutation = Some((process, furthest));
             }
         }
         status
-    }
-
-    /// Where each call has probably ended, if its process has spread its calls evenly over their tick.
-    fn likely_positions(&self) -> Vec<u32> {
-        let SessionCalls { calls, previous } = &*self.proved;
-        let in_same_tick = |call: usize| {
-            let before = calls.get(previous[call] as usize)?;
-            (before.completed == calls[call].completed).then_some(previous[call] as usize)
-        };
-
-        // The number of each call among those of its process and its tick, and the count of these.
-        let mut numbers = vec![(1, 1); calls.len()];
-        for call in 0..calls.len() {
-            if let Some(before) = in_same_tick(call) {
-                numbers[call] = (numbers[before].0 + 1, numbers[before].0 + 1);
-            }
-        }
-        for call in (0..calls.len()).rev() {
-            if let Some(before) = in_same_tick(call) {
-                numbers[before].1 = numbers[call].1;
-            }
-        }
-
-        let position = |(call, (number, count)): (&Call, (u64, u64))| {
-            let (first, last) = self.ticks.around(call.completed);
-            first + (u64::from(last - first) * number / (count + 1)) as u32
-        };
-        calls.iter().zip(numbers).map(position).collect()
     }
 
     /// Returns whether it has refuted the calls.

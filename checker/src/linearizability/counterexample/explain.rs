@@ -103,9 +103,13 @@ fn witnesses_of_model(
 pub(crate) fn witness_of_tied(
     recording: &Prepared<'_>,
     key: &KeyHistory,
-    furthest: FurthestOrders,
+    mut furthest: FurthestOrders,
 ) -> Witness {
     let (calls, op_ids) = key.calls(NEVER - 1);
+    // The object has forgotten the states of the search by now.
+    let orders = furthest.orders.iter();
+    furthest.states = Vec::from_iter(orders.filter_map(|it| key.object.state_after(&calls, it)));
+
     let completions = calls.iter().filter(|it| !it.is_unknown());
     let until = completions.map(|it| it.completed).max().unwrap_or(0);
     let refutation = Refutation {

@@ -17,8 +17,11 @@
 //! orders, but a bad start can take very long to fail. So a search that does not get on goes back a little, and
 //! tries the calls in another sequence (Gomes, Selman and Kautz, "Boosting Combinatorial Search Through
 //! Randomization", 1998). It remembers what has failed, and waits longer each time, so it misses no order.
+//!
+//! The calls may be on several keys, which the sessions tie together; `joint` has the rules for that.
 
 mod demand;
+mod joint;
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -26,10 +29,12 @@ use std::sync::Arc;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use self::demand::Demand;
+pub(crate) use self::joint::JointCalls;
 use super::search::SearchStatus;
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
+use crate::specification::Effect;
 
 /// In place of a call.
 pub(crate) const NONE: u32 = u32::MAX;
@@ -47,27 +52,30 @@ pub(crate) struct SessionCalls {
 }
 
 pub(crate) struct SessionSearch {
-    object: Arc<Object>,
+    keys: Vec<Key>,
+    demand_bytes: usize,
     all: Arc<SessionCalls>,
+    /// It is empty if there is only one key.
+    joint: JointCalls,
     next: Vec<u32>,
     /// Of several ready calls, that with the lowest rank is tried first.
     ranks: Vec<u32>,
     by_completion: Vec<u32>,
     /// The calls with unknown outcome that can change something, each with the last equal one before it.
     unknown: Vec<(u32, u32)>,
-    /// `None` unless every call is one of a register.
-    demand: Option<Demand>,
 
     now: Position,
     is_placed: Vec<bool>,
     /// By their ranks, and without those of unknown outcome.
     ready: Vec<u32>,
-    /// The order so far. Each call has the position before it.
-    steps: Vec<(u32, Position)>,
+    /// The order so far.
+    steps: Vec<Step>,
+    /// Stands for the states of all keys.
+    fingerprint: u64,
     choices: Vec<Choice>,
 
     /// The configurations that lead to no order. The ready calls say which are placed.
-    failed: FxHashSet<(Box<[u32]>, StateId, UsedId)>,
+    failed: FxHashSet<Configuration>,
     failed_bytes: usize,
     /// Numbers the sequences of calls with unknown outcome, by the one without their last call.
     used_ids: FxHashMap<(UsedId, u32), UsedId>,
@@ -84,9 +92,26 @@ pub(crate) struct SessionSearch {
 
 type UsedId = u32;
 
+/// The ready calls, the fingerprint of the states, and the placed calls with unknown outcome.
+type Configuration = (Box<[u32]>, u64, UsedId);
+
+struct Key {
+    object: Arc<Object>,
+    state: StateId,
+    /// `None` unless every call is one of a register.
+    demand: Option<Demand>,
+}
+
+/// A placed call, with the position and the state of its key before it.
+#[derive(Clone, Copy)]
+struct Step {
+    call: u32,
+    before: Position,
+    state: StateId,
+}
+
 #[derive(Clone, Copy)]
 struct Position {
-    state: StateId,
     /// The calls before this one have begun.
     begun: u32,
     /// So many of `by_completion` are placed, and the next one is not.
@@ -111,7 +136,6 @@ struct Choice {
 #[derive(Default)]
 pub(crate) struct DeadEnd {
     pub(crate) order: Vec<u32>,
-    pub(crate) state: StateId,
     /// The call that stood in its way.
     pub(crate) blamed: Option<u32>,
     /// So much of `order` is still the beginning of the current one, and need not be copied again.
@@ -132,18 +156,32 @@ impl SessionCalls {
 
 impl SessionSearch {
     pub(crate) fn new(object: &Arc<Object>, all: &Arc<SessionCalls>, ranks: Vec<u32>) -> Self {
+        let objects = std::slice::from_ref(object);
+        SessionSearch::of_keys(objects, all, ranks, JointCalls::default())
+    }
+
+    /// A search for one order of the calls on all these objects.
+    pub(crate) fn of_keys(
+        objects: &[Arc<Object>],
+        all: &Arc<SessionCalls>,
+        ranks: Vec<u32>,
+        joint: JointCalls,
+    ) -> Self {
         let calls = &all.calls;
+        let mut calls_of_keys = vec![Vec::new(); objects.len()];
         let mut next = vec![NONE; calls.len()];
         let mut by_completion = Vec::with_capacity(calls.len());
         let (mut unknown, mut last_of_class) = (Vec::new(), FxHashMap::default());
         for (number, call) in (0..).zip(calls) {
+            let key = joint.key_of(number);
+            calls_of_keys[key].push(number);
             if !call.is_unknown() {
                 by_completion.push(number);
                 if let Some(next) = next.get_mut(all.previous[number as usize] as usize) {
                     *next = number;
                 }
-            } else if !object.effect(call.class).is_read_only() {
-                let twin = last_of_class.insert(call.class, number);
+            } else if !objects[key].effect(call.class).is_read_only() {
+                let twin = last_of_class.insert((key, call.class), number);
                 unknown.push((number, twin.unwrap_or(NONE)));
             }
         }
@@ -151,16 +189,23 @@ impl SessionSearch {
             calls[call as usize].completed.into()
         });
 
-        let mut search = SessionSearch {
+        let to_key = |(object, own): (&Arc<Object>, Vec<u32>)| Key {
             object: Arc::clone(object),
+            state: object.initial,
+            demand: Demand::of(object, own.iter().map(|it| (*it, calls[*it as usize]))),
+        };
+        let keys = Vec::from_iter(objects.iter().zip(calls_of_keys).map(to_key));
+        let demands = keys.iter().flat_map(|key| &key.demand);
+        let mut search = SessionSearch {
+            demand_bytes: demands.map(Demand::bytes).sum(),
+            keys,
             all: Arc::clone(all),
+            joint,
             next,
             ranks,
             by_completion,
             unknown,
-            demand: Demand::of(object, calls),
             now: Position {
-                state: object.initial,
                 begun: 0,
                 ended: 0,
                 used: 0,
@@ -168,6 +213,7 @@ impl SessionSearch {
             is_placed: vec![false; calls.len()],
             ready: Vec::new(),
             steps: Vec::new(),
+            fingerprint: 0,
             choices: Vec::new(),
             failed: FxHashSet::default(),
             failed_bytes: 0,
@@ -197,12 +243,12 @@ impl SessionSearch {
     }
 
     pub(crate) fn order(&self) -> Vec<u32> {
-        self.steps.iter().map(|(call, _)| *call).collect()
+        self.steps.iter().map(|step| step.call).collect()
     }
 
     /// Whether it knows which states later calls need.
     pub(crate) fn looks_ahead(&self) -> bool {
-        self.demand.is_some()
+        self.keys.iter().all(|key| key.demand.is_some())
     }
 
     /// The length of the longest order so far.
@@ -214,10 +260,11 @@ impl SessionSearch {
     pub(crate) fn bytes(&self) -> usize {
         let numbers = 3 * self.next.len() + self.deepest.order.capacity();
         numbers * size_of::<u32>()
-            + self.steps.capacity() * size_of::<(u32, Position)>()
+            + self.joint.bytes()
+            + self.steps.capacity() * size_of::<Step>()
             + self.choices.capacity() * size_of::<Choice>()
-            + self.demand.as_ref().map_or(0, Demand::bytes)
-            + self.failed.capacity() * size_of::<(Box<[u32]>, StateId, UsedId)>()
+            + self.demand_bytes
+            + self.failed.capacity() * size_of::<Configuration>()
             + self.failed_bytes
             + self.used_ids.capacity() * size_of::<((UsedId, u32), UsedId)>()
     }
@@ -279,22 +326,25 @@ impl SessionSearch {
         let Some((call, state)) = self.next_move() else {
             return self.give_up_choice();
         };
-        self.is_given_up |= !self.object.steps.choices(state).is_empty();
+        self.is_given_up |= !self.key(call).object.steps.choices(state).is_empty();
         self.place(call, state);
-        self.enter();
+        if self.keys.len() == 1 || !self.is_deadlocked_after(call) {
+            self.enter();
+        }
     }
 
     /// Places the reads that are possible, and makes a choice of the configuration after them.
     fn enter(&mut self) {
         while let Some(read) = self.find_possible_read() {
-            self.place(read, self.now.state);
+            self.place(read, self.key(read).state);
         }
         if self.now.ended as usize == self.by_completion.len() {
             self.status = SearchStatus::Explained;
             return;
         }
 
-        let is_state_spent = self.is_spent(self.now.state);
+        // The blocks of several keys overlap.
+        let is_state_spent = self.keys.len() == 1 && self.is_spent(0, self.keys[0].state);
         if is_state_spent {
             self.drop_alternatives_of_block();
         }
@@ -313,9 +363,7 @@ impl SessionSearch {
 
     fn find_possible_read(&self) -> Option<u32> {
         self.ready.iter().copied().find(|&call| {
-            let class = self.call(call).class;
-            self.object.effect(class).is_read_only()
-                && self.object.step(class, self.now.state).is_some()
+            self.effect(call).is_read_only() && self.step(call).is_some()
         })
     }
 
@@ -327,15 +375,15 @@ impl SessionSearch {
         let block = self.choices[first].depth as usize..self.steps.len();
         if block
             .rev()
-            .all(|step| self.is_spent(self.steps[step].1.state))
+            .all(|step| self.is_spent(0, self.steps[step].state))
         {
             self.choices.truncate(first);
         }
     }
 
     /// Whether no call that is left can tell this state from any other that it does not name.
-    fn is_spent(&mut self, state: StateId) -> bool {
-        let demand = self.demand.as_mut();
+    fn is_spent(&mut self, key: usize, state: StateId) -> bool {
+        let demand = self.keys[key].demand.as_mut();
         demand.is_some_and(|it| it.is_spent(state, &self.is_placed))
     }
 
@@ -343,12 +391,15 @@ impl SessionSearch {
     fn next_move(&mut self) -> Option<(u32, StateId)> {
         loop {
             let (tried, count) = (self.choices.last()?.tried as usize, self.ready.len());
-            let call = if tried < 2 * count {
+            let call = if tried < 2 * count && self.keys.len() > 1 {
+                self.guided_move(self.ready[tried % count], tried < count)
+            } else if tried < 2 * count {
                 let call = self.ready[tried % count];
                 (self.is_early(call) == (tried >= count)).then_some(call)
             } else {
                 let (call, twin) = *self.unknown.get(tried - 2 * count)?;
-                if call >= self.now.begun || self.find_stranded(NONE).is_some() {
+                let is_lost = self.keys.len() == 1 && self.find_stranded(0, NONE).is_some();
+                if call >= self.now.begun || is_lost {
                     return None;
                 }
                 self.is_worth_using(call, twin).then_some(call)
@@ -366,8 +417,9 @@ impl SessionSearch {
 
     /// Whether a call that may need the value of this one still waits behind another write.
     fn is_early(&mut self, call: u32) -> bool {
-        let effect_of = |call: u32| self.object.effect(self.all.calls[call as usize].class);
-        let (Some(state), Some(demand)) = (effect_of(call).leaves(), &mut self.demand) else {
+        let Key { object, demand, .. } = &mut self.keys[0];
+        let effect_of = |call: u32| object.effect(self.all.calls[call as usize].class);
+        let (Some(state), Some(demand)) = (effect_of(call).leaves(), demand) else {
             return false;
         };
 
@@ -385,16 +437,16 @@ impl SessionSearch {
 
     /// `None` if the call is impossible now, or a mistake.
     fn state_after(&mut self, call: u32) -> Option<StateId> {
-        let Call { class, .. } = self.call(call);
-        if self.object.effect(class).is_read_only() {
+        if self.effect(call).is_read_only() {
             return None;
         }
 
-        let state = self.object.step(class, self.now.state)?;
-        if state == self.now.state {
+        let state = self.step(call)?;
+        if state == self.key(call).state {
             return (!self.call(call).is_unknown()).then_some(state);
         }
-        self.find_stranded(call).is_none().then_some(state)
+        let stranded = self.find_stranded(self.joint.key_of(call), call);
+        stranded.is_none().then_some(state)
     }
 
     /// Whether a call with unknown outcome is free, the first such one of its class, and can be seen next.
@@ -402,8 +454,12 @@ impl SessionSearch {
         if !self.is_free(call) || twin != NONE && self.is_free(twin) {
             return false;
         }
-        let leaves = self.object.effect(self.call(call).class).leaves();
-        !leaves.is_some_and(|state| self.is_spent(state))
+
+        // No call waits for this one, so it can wait until another call on its key is ready.
+        let key = self.joint.key_of(call);
+        let is_wanted = self.ready.iter().any(|it| self.joint.key_of(*it) == key);
+        let leaves = self.effect(call).leaves();
+        is_wanted && !leaves.is_some_and(|state| self.is_spent(key, state))
     }
 
     /// Whether a call that has begun is not placed, and does not wait for its predecessor.
@@ -412,10 +468,12 @@ impl SessionSearch {
         !self.is_placed[call as usize] && (previous == NONE || self.is_placed[previous as usize])
     }
 
-    /// A call that could never be placed if `leaving` replaced the current state.
-    fn find_stranded(&mut self, leaving: u32) -> Option<u32> {
-        let demand = self.demand.as_mut()?;
-        demand.find_stranded(self.now.state, leaving, &self.is_placed)
+    /// A call that could never be placed if `leaving` replaced the current state of this key.
+    fn find_stranded(&mut self, key: usize, leaving: u32) -> Option<u32> {
+        let Key { state, demand, .. } = &mut self.keys[key];
+        demand
+            .as_mut()?
+            .find_stranded(*state, leaving, &self.is_placed)
     }
 
     fn give_up_choice(&mut self) {
@@ -428,31 +486,55 @@ impl SessionSearch {
             return;
         }
 
-        let blamed = self.find_stranded(NONE).or_else(|| {
+        let blamed = self.find_stranded(0, NONE).or_else(|| {
             let ready = self.ready.iter().copied();
             ready.min_by_key(|call| self.call(*call).completed)
         });
         let DeadEnd { order, shared, .. } = &mut self.deepest;
         order.truncate(*shared);
-        order.extend(self.steps[*shared..].iter().map(|(call, _)| call));
+        order.extend(self.steps[*shared..].iter().map(|step| step.call));
         *shared = order.len();
-        (self.deepest.state, self.deepest.blamed) = (self.now.state, blamed);
+        self.deepest.blamed = blamed;
     }
 
-    fn configuration(&self) -> (Box<[u32]>, StateId, UsedId) {
+    fn configuration(&self) -> Configuration {
         let mut ready: Box<[u32]> = self.ready.as_slice().into();
         ready.sort_unstable();
-        (ready, self.now.state, self.now.used)
+        (ready, self.fingerprint, self.now.used)
     }
 
     fn call(&self, call: u32) -> Call {
         self.all.calls[call as usize]
     }
 
+    fn key(&self, call: u32) -> &Key {
+        &self.keys[self.joint.key_of(call)]
+    }
+
+    fn effect(&self, call: u32) -> Effect<StateId> {
+        self.key(call).object.effect(self.call(call).class)
+    }
+
+    /// The state of its key after a call, if it is possible now.
+    fn step(&self, call: u32) -> Option<StateId> {
+        let key = self.key(call);
+        key.object.step(self.call(call).class, key.state)
+    }
+
+    fn set_state(&mut self, call: u32, state: StateId) {
+        let key = self.joint.key_of(call);
+        let before = std::mem::replace(&mut self.keys[key].state, state);
+        self.fingerprint ^= scramble(key, before) ^ scramble(key, state);
+    }
+
     fn place(&mut self, call: u32, state: StateId) {
-        self.steps.push((call, self.now));
+        self.steps.push(Step {
+            call,
+            before: self.now,
+            state: self.key(call).state,
+        });
         self.is_placed[call as usize] = true;
-        self.now.state = state;
+        self.set_state(call, state);
         if self.call(call).is_unknown() {
             let new = self.used_ids.len() as UsedId + 1;
             self.now.used = *self.used_ids.entry((self.now.used, call)).or_insert(new);
@@ -495,16 +577,19 @@ impl SessionSearch {
     }
 
     fn undo(&mut self) {
-        let Some((call, before)) = self.steps.pop() else {
+        let Some(step) = self.steps.pop() else {
             return;
         };
+        let Step { call, before, .. } = step;
         self.now = before;
+        self.set_state(call, step.state);
         self.is_placed[call as usize] = false;
         self.deepest.shared = self.deepest.shared.min(self.steps.len());
 
         let undone = self.call(call);
-        if let Some(demand) = &mut self.demand {
-            demand.restore(&self.object, undone);
+        let key = &mut self.keys[self.joint.key_of(call)];
+        if let Some(demand) = &mut key.demand {
+            demand.restore(&key.object, undone);
         }
         if !undone.is_unknown() {
             let next = self.next[call as usize];
@@ -512,4 +597,13 @@ impl SessionSearch {
             self.add_ready(call);
         }
     }
+}
+
+/// The finalizer of SplitMix64 (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators",
+/// 2014). It is a bijection, so two states of a single key never share a fingerprint.
+fn scramble(key: usize, state: StateId) -> u64 {
+    let mut bits = (key as u64) << 32 | u64::from(state);
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
 }

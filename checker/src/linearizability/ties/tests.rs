@@ -3,6 +3,7 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::joint::{JointCheck, OrderedKey};
 use super::*;
 use crate::specification::{Register, RegisterCall, RegisterReturn, Specification, TimedCall};
 
@@ -14,7 +15,8 @@ const REGISTER: Register<u64> = Register { initial: 0 };
 #[derive(Clone, Copy, Debug)]
 struct Logged {
     process: u64,
-    /// `None` for a call on another key.
+    key: usize,
+    /// `None` for a call on a key that is not checked.
     call: Option<RegisterCall<u64>>,
     /// `None` if the outcome is unknown.
     answer: Option<RegisterReturn<u64>>,
@@ -25,6 +27,7 @@ struct Logged {
 #[derive(Clone, Copy)]
 struct Shape {
     clients: u64,
+    keys: usize,
     calls_each: usize,
     longest: u64,
     /// `None` if every value is written once.
@@ -46,6 +49,10 @@ fn execute(shape: Shape, random: &mut ChaCha8Rng) -> Vec<Logged> {
             let is_unknown = random.random_ratio(1, shape.rare);
             calls.push(Logged {
                 process,
+                key: match shape.keys {
+                    1 => 0,
+                    keys => random.random_range(0..keys),
+                },
                 call: (!random.random_ratio(1, shape.rare)).then_some(RegisterCall::Read),
                 answer: (!is_unknown).then_some(RegisterReturn::Done),
                 start: start / TICK,
@@ -56,12 +63,13 @@ fn execute(shape: Shape, random: &mut ChaCha8Rng) -> Vec<Logged> {
     }
 
     effects.sort_unstable();
-    let (mut state, mut before) = (0, 0);
+    let mut states = vec![(0, 0); shape.keys];
     for (fresh, (_, place)) in (1..).zip(effects) {
         let logged = &mut calls[place];
         let Some(call) = &mut logged.call else {
             continue;
         };
+        let (state, before) = states[logged.key];
         let to = shape.values.map_or(fresh, |it| random.random_range(0..it));
         let from = if random.random() { state } else { before };
         let (answer, next);
@@ -79,14 +87,14 @@ fn execute(shape: Shape, random: &mut ChaCha8Rng) -> Vec<Logged> {
         };
         logged.answer = logged.answer.and(Some(answer));
         if next != state {
-            (before, state) = (state, next);
+            states[logged.key] = (next, state);
         }
     }
     calls
 }
 
 /// Guesses that the processes take their turns of a tick one after the other, which is mostly wrong.
-fn to_check(log: &[Logged]) -> TiedCheck {
+fn to_check(log: &[Logged], key: usize) -> TiedCheck {
     let is_turn =
         |one: &Logged, next: &Logged| one.process == next.process && one.end == next.start;
     let mut events = Vec::new();
@@ -104,7 +112,7 @@ fn to_check(log: &[Logged]) -> TiedCheck {
     }
     let (mut calls, mut processes) = (Vec::new(), Vec::new());
     for (invoked, &(.., place, is_end)) in (0..).zip(&events) {
-        if let Some(call) = log[place].call.filter(|_| !is_end) {
+        if let Some(call) = log[place].call.filter(|_| !is_end && log[place].key == key) {
             calls.push(TimedCall {
                 call,
                 invoked,
@@ -119,16 +127,35 @@ fn to_check(log: &[Logged]) -> TiedCheck {
     TiedCheck::new(&Arc::new(object), calls, processes, &Arc::new(ticks))
 }
 
-/// `None` if it is undecided after so many moves.
-fn is_valid(log: &[Logged], moves: u64) -> Option<bool> {
-    let mut check = to_check(log);
-    let is_refuted = check.run(moves, &mut |_| true).is_refuted()?;
-    assert_eq!(check.order().is_none(), is_refuted, "{log:#?}");
-    Some(!is_refuted)
+/// Whether each key has an order, and whether all have one together. `None` if that is undecided.
+fn judge(log: &[Logged], keys: usize, moves: u64) -> Option<(bool, bool)> {
+    let (mut checks, mut orders) = (Vec::new(), Vec::new());
+    for key in 0..keys {
+        let mut check = to_check(log, key);
+        let is_refuted = check.run(moves, &mut |_| true).is_refuted()?;
+        let order = check.order();
+        assert_eq!(order.is_none(), is_refuted, "{log:#?}");
+        orders.extend(order);
+        checks.push(check);
+    }
+    if orders.len() < keys || keys == 1 {
+        return Some((orders.len() == keys, orders.len() == keys));
+    }
+
+    let ordered = checks.iter().zip(&orders).map(|(check, order)| OrderedKey {
+        object: &check.object,
+        calls: check.guessed.clone(),
+        order,
+    });
+    let processes = checks.iter().map(|it| it.processes.clone()).collect();
+    let mut joint = JointCheck::new(ordered.collect(), processes, &checks[0].ticks);
+    let may_run = &mut |_| true;
+    let limiter = &mut Limiter::new(may_run, &*checks[0].object.steps, 0);
+    Some((true, joint.run(limiter)?))
 }
 
 /// Tries every order of the calls that are not `placed`, also of those on other keys.
-fn has_order(log: &[Logged], placed: u32, state: u64) -> bool {
+fn has_order(log: &[Logged], placed: u32, states: [u64; 3]) -> bool {
     let left = || (0..log.len()).filter(|place| placed >> place & 1 == 0);
     let precedes = |one: usize, other: usize| {
         let is_same_session = log[one].process == log[other].process && one < other;
@@ -137,17 +164,23 @@ fn has_order(log: &[Logged], placed: u32, state: u64) -> bool {
 
     left().all(|it| log[it].answer.is_none())
         || left().any(|next| {
+            let state = states[log[next].key];
             let after = match &log[next].call {
                 Some(call) => REGISTER.step(&state, call, log[next].answer.as_ref()),
                 None => Some(state),
             };
             !left().any(|other| precedes(other, next))
-                && after.is_some_and(|it| has_order(log, placed | 1 << next, it))
+                && after.is_some_and(|state| {
+                    let mut states = states;
+                    states[log[next].key] = state;
+                    has_order(log, placed | 1 << next, states)
+                })
         })
 }
 
 swept! {
     verdicts_agree_with_all_orders: 1 in 100;
+    verdicts_on_several_keys_agree_with_all_orders: 1 in 100;
 }
 
 fn verdicts_agree_with_all_orders(part: u64) {
@@ -156,6 +189,7 @@ fn verdicts_agree_with_all_orders(part: u64) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let shape = Shape {
             clients: random.random_range(2..=3),
+            keys: 1,
             calls_each: 3,
             longest: [TICK / 3, TICK, 2 * TICK][random.random_range(0..3)],
             values: [None, Some(3)][random.random_range(0..2)],
@@ -171,11 +205,84 @@ fn verdicts_agree_with_all_orders(part: u64) {
             }
         }
 
-        let expected = has_order(&log, 0, REGISTER.initial);
-        assert_eq!(is_valid(&log, u64::MAX), Some(expected), "{log:#?}");
+        let expected = has_order(&log, 0, [REGISTER.initial; 3]);
+        let (is_valid, _) = judge(&log, 1, u64::MAX).expect("decided");
+        assert_eq!(is_valid, expected, "{log:#?}");
         counts[usize::from(expected)] += 1;
     }
     assert!(counts.iter().all(|it| *it > 50_000 / part), "{counts:?}");
+}
+
+fn verdicts_on_several_keys_agree_with_all_orders(part: u64) {
+    // The logs that are valid, and those in which only each key by itself is.
+    let mut counts = [0; 2];
+    for seed in 0..300_000 / part {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let shape = Shape {
+            clients: random.random_range(2..=3),
+            keys: random.random_range(2..=3),
+            calls_each: 4,
+            longest: [TICK / 8, TICK / 3, TICK][random.random_range(0..3)],
+            values: [None, Some(3)][random.random_range(0..2)],
+            has_cas: random.random(),
+            rare: 12,
+        };
+
+        // Each key happens in an order of its own, which other keys may contradict.
+        let mut log = execute(shape, random);
+        for key in 0..shape.keys {
+            reorder_key(&mut log, key, random);
+        }
+
+        let expected = has_order(&log, 0, [REGISTER.initial; 3]);
+        let (has_orders, is_valid) = judge(&log, shape.keys, u64::MAX).expect("decided");
+        assert_eq!(is_valid, expected, "{log:#?}");
+        counts[usize::from(is_valid)] += u64::from(has_orders);
+    }
+    assert!(counts.iter().all(|it| *it > 3_000 / part), "{counts:?}");
+}
+
+/// Answers the reads of a key again, as if in each tick one process after the other had made its calls.
+fn reorder_key(log: &mut [Logged], key: usize, random: &mut ChaCha8Rng) {
+    let first: u64 = random.random_range(0..3);
+    let mut calls = Vec::from_iter(log.iter_mut().filter(|it| it.key == key));
+    calls.sort_by_key(|it| (it.end, (it.process + first) % 3));
+
+    let mut state = REGISTER.initial;
+    for logged in calls {
+        let (answer, next) = match logged.call {
+            Some(RegisterCall::Read) => (RegisterReturn::Value(state), state),
+            Some(RegisterCall::Cas { from, .. }) if from != state => {
+                (RegisterReturn::Mismatch, state)
+            }
+            Some(RegisterCall::Write(to) | RegisterCall::Cas { to, .. }) => {
+                (RegisterReturn::Done, to)
+            }
+            None => continue,
+        };
+        (logged.answer, state) = (logged.answer.and(Some(answer)), next);
+    }
+}
+
+#[test]
+fn the_keys_of_a_long_log_have_one_order() {
+    let kinds = [(2, false), (5, true), (40, false)];
+    for (seed, (keys, has_cas)) in (0..).zip(kinds) {
+        for longest in [TICK / 5, TICK, 6 * TICK] {
+            let shape = Shape {
+                clients: 16,
+                keys,
+                calls_each: 100,
+                longest,
+                values: None,
+                has_cas,
+                rare: 500,
+            };
+            let log = execute(shape, &mut ChaCha8Rng::seed_from_u64(seed));
+            let verdicts = judge(&log, keys, u64::MAX);
+            assert_eq!(verdicts, Some((true, true)), "{keys} {longest}");
+        }
+    }
 }
 
 #[test]
@@ -185,6 +292,7 @@ fn a_long_log_takes_a_few_moves_for_each_call() {
         for longest in [TICK / 5, TICK, 6 * TICK] {
             let shape = Shape {
                 clients: 16,
+                keys: 1,
                 calls_each: 200,
                 longest,
                 values,
@@ -193,7 +301,7 @@ fn a_long_log_takes_a_few_moves_for_each_call() {
             };
             let log = execute(shape, &mut ChaCha8Rng::seed_from_u64(seed));
             let moves = 25 * log.len() as u64;
-            let verdict = to_check(&log).run(moves, &mut |_| true).is_refuted();
+            let verdict = to_check(&log, 0).run(moves, &mut |_| true).is_refuted();
             assert_eq!(verdict, Some(false), "{values:?} {has_cas} {longest}");
         }
     }

@@ -38,6 +38,7 @@ pub struct Checked {
 #[derive(Clone, Copy)]
 pub struct TiedCheck {
     pub is_guess_right: Option<bool>,
+    pub do_keys_agree: Option<bool>,
     pub blamed_process: Option<u64>,
 }
 
@@ -119,6 +120,7 @@ pub fn check_guessed(
         own_check: None,
         ties: Some(TiedCheck {
             is_guess_right: tied.is_guess_right,
+            do_keys_agree: tied.do_keys_agree,
             blamed_process: tied.blamed_process,
         }),
         question: None,

@@ -27,14 +27,14 @@ use super::reading::Reading;
 /// Enough for six ticks in which two sessions take a turn.
 const GUESSES_MAX: usize = 64;
 
-/// So many readings of a log of this size take a few seconds.
-const SHORT_LOG: usize = 10_000;
-
 /// The time for a better counterexample, once the verdict is known.
 const COUNTEREXAMPLE_TIME: Duration = Duration::from_secs(10);
 
 const ASSUMES_ORDER: &str =
     "no order of the calls with equal times fits; the counterexample assumes one of them";
+
+const KEYS_UNDECIDED: &str = "each key fits, but the search for one order of all keys has given up: too many \
+                              calls have equal times, and each client must keep the order of its own";
 
 /// Whether a violation may rest on an order that the file does not prove.
 pub fn is_guessed(case: &InputFile) -> bool {
@@ -70,7 +70,9 @@ pub fn check_proved(
     match (guessed.verdict(), guessed.ties) {
         (Invalid, Some(ties)) => readings.explain_violation(guessed, ties.blamed_process),
         (Invalid, None) => readings.confirm_violation(guessed),
-        (Valid, Some(ties)) if ties.is_guess_right != Some(true) => readings.confirm_order(guessed),
+        (Valid, Some(ties)) if ties.is_guess_right != Some(true) => {
+            readings.confirm_order(guessed, ties.do_keys_agree)
+        }
         (Valid | Unknown, _) => Ok(guessed),
     }
 }
@@ -145,37 +147,27 @@ impl FurtherReadings<'_> {
     }
 
     /// Each key has an order, but not the guessed one. Two keys may then need two sessions to take their
-    /// turns of one tick in opposite orders, which only a short log can be searched for.
-    fn confirm_order(&mut self, mut valid: Checked) -> anyhow::Result<Checked> {
-        ask_about_lines(&mut valid);
-        if valid.report.keys < 2 {
-            return Ok(valid);
-        }
-
-        if valid.report.operations <= SHORT_LOG {
-            let proved = self.check_with(&valid, Ties::Proved)?;
-            match self.try_all_orders(&proved)? {
-                AllOrders::OneFits => return Ok(valid),
-                AllOrders::NoneFits => {
-                    let mut refuted = self.check_with(&valid, Ties::Candidate(0))?;
-                    refuted.report.warn(ASSUMES_ORDER);
-                    refuted.question = proved.case.history.open_order.about_sessions;
-                    return Ok(refuted);
-                }
-                AllOrders::Undecided => {
-                    let limit = self.budget.describe_end();
-                    let limit = limit.unwrap_or("one took more than --check-timeout".to_owned());
-                    valid.make_unknown(format!(
-                        "each key fits, but not all orders of the calls with equal times were tried: {limit}"
-                    ));
-                    return Ok(valid);
-                }
-                AllOrders::TooMany => {}
+    /// turns of one tick in opposite orders.
+    fn confirm_order(
+        &mut self,
+        mut valid: Checked,
+        do_keys_agree: Option<bool>,
+    ) -> anyhow::Result<Checked> {
+        match do_keys_agree {
+            Some(true) => ask_about_lines(&mut valid),
+            Some(false) => {
+                let proved = self.load_with(&valid, Ties::Proved)?;
+                let mut refuted = self.check_with(&valid, Ties::Candidate(0))?;
+                refuted.report.warn(ASSUMES_ORDER);
+                refuted.question = proved.history.open_order.about_sessions;
+                return Ok(refuted);
+            }
+            None => {
+                let mut reason = KEYS_UNDECIDED.to_owned();
+                reason += &self.advise_on_ties(&valid.case);
+                valid.make_unknown(reason);
             }
         }
-
-        let limit = "some calls have equal times; each key has an order that fits the times and its clients";
-        valid.report.warn(limit);
         Ok(valid)
     }
 
@@ -201,34 +193,41 @@ impl FurtherReadings<'_> {
         Ok(AllOrders::NoneFits)
     }
 
-    fn check_with(&self, earlier: &Checked, ties: Ties) -> anyhow::Result<Checked> {
+    fn load_with(&self, earlier: &Checked, ties: Ties) -> anyhow::Result<InputFile> {
         let prompt = FilePrompt::new(&earlier.case.subject, self.reading);
-        let case = load(prompt.with_ties(ties, None))?;
+        load(prompt.with_ties(ties, None))
+    }
+
+    fn check_with(&self, earlier: &Checked, ties: Ties) -> anyhow::Result<Checked> {
+        let case = self.load_with(earlier, ties)?;
         check(case, self.reading, &EarlyNotice::none())
     }
 
     fn describe_unchecked(&self, guessed: &Checked) -> String {
-        let InputFile {
-            subject, history, ..
-        } = &guessed.case;
-        let mut reason = format!(
+        format!(
             "it is valid if calls with equal times count as concurrent, but the order of these calls within each \
-             client could not be checked: one guess fails, and {}; record finer times",
+             client could not be checked: one guess fails, and {}{}",
             self.budget
                 .describe_end()
-                .unwrap_or("there are too many others".to_owned())
-        );
+                .unwrap_or("there are too many others".to_owned()),
+            self.advise_on_ties(&guessed.case)
+        )
+    }
+
+    /// The end of a reason: how to get a verdict although the ties are too many.
+    fn advise_on_ties(&self, case: &InputFile) -> String {
+        let mut advice = "; record finer times".to_owned();
 
         // Events that pair up by their client cannot do without it.
-        let field = history.client_field();
-        if let Some(field) = field.filter(|_| history.open_order.tied_clients > 0) {
+        let field = case.history.client_field();
+        if let Some(field) = field.filter(|_| case.history.open_order.tied_clients > 0) {
             let without = self.reading.with(&Choice::field(field, "none").into());
-            reason += &format!(
+            advice += &format!(
                 ", or leave it out:\n  {}",
-                without.to_command(&subject.files)
+                without.to_command(&case.subject.files)
             );
         }
-        reason
+        advice
     }
 }
 

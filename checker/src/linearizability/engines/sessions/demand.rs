@@ -26,10 +26,10 @@ struct Entry {
 }
 
 impl Demand {
-    /// `None` if the effect of some call is not known.
-    pub(super) fn of(object: &Object, calls: &[Call]) -> Option<Demand> {
+    /// Takes each call with its number. `None` if the effect of some call is not known.
+    pub(super) fn of(object: &Object, calls: impl Iterator<Item = (u32, Call)>) -> Option<Demand> {
         let (mut needers, mut suppliers, mut has_avoiders) = (Vec::new(), Vec::new(), false);
-        for (number, call) in (0..).zip(calls) {
+        for (number, call) in calls {
             let effect = object.effect(call.class);
             match effect {
                 _ if call.is_unknown() && effect.is_read_only() => continue,
@@ -85,6 +85,33 @@ impl Demand {
         let supplier = self.suppliers.left(state, is_placed).next();
         let is_in_time = supplier.is_some_and(|it| it.time <= needer.time);
         (needer.time != NEVER && !is_in_time).then_some(needer.call)
+    }
+
+    /// All calls that need this state, and end before any other can bring it back.
+    pub(super) fn dependents(
+        &mut self,
+        state: StateId,
+        is_placed: &[bool],
+    ) -> impl Iterator<Item = u32> {
+        let supplier = self.suppliers.left(state, is_placed).next();
+        let earliest = supplier.map_or(NEVER, |it| it.time);
+        let needers = self.needers.left(state, is_placed);
+        needers
+            .take_while(move |it| it.time < earliest)
+            .map(|it| it.call)
+    }
+
+    /// The call that can bring this state about until this time, if there is no other.
+    pub(super) fn only_supplier(
+        &mut self,
+        state: StateId,
+        time: u32,
+        is_placed: &[bool],
+    ) -> Option<u32> {
+        let suppliers = self.suppliers.left(state, is_placed);
+        let mut in_time = suppliers.take_while(|it| it.time <= time);
+        let first = in_time.next()?;
+        in_time.next().is_none().then_some(first.call)
     }
 
     /// Takes a call back that was placed.

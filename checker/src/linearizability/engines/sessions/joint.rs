@@ -1,0 +1,131 @@
+//! The rules of a search through the calls on several keys.
+//!
+//! Each key has an order already, which is its *guide*. But two guides may need two sessions to take their
+//! turns of one tick in opposite orders. So the search follows the guides where it can, and tries other
+//! calls where they wait for each other.
+//!
+//! A register keeps its value until all calls that depend on it are placed, as if it were locked. A write
+//! is taken back at once if those calls wait, through any keys, for a call that the lock holds up. Without
+//! this rule, the mistake would show only after all orders of the other keys had been tried.
+
+use rustc_hash::FxHashSet;
+
+use super::{NONE, SessionSearch};
+
+/// The search for a deadlock looks at this many calls, which are those of a few busy ticks.
+const CALLS_VISITED_MAX: usize = 512;
+
+/// What a search knows about each call if there are several keys.
+#[derive(Default)]
+pub(crate) struct JointCalls {
+    pub(crate) keys: Vec<u32>,
+    /// The call before it in its guide, or [`NONE`].
+    pub(crate) guides: Vec<u32>,
+}
+
+impl JointCalls {
+    pub(super) fn key_of(&self, call: u32) -> usize {
+        self.keys.get(call as usize).map_or(0, |key| *key as usize)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        size_of_val(&*self.keys) + size_of_val(&*self.guides)
+    }
+}
+
+impl SessionSearch {
+    /// The call to try for a ready one. In the first pass, that is the next one of its guide, which may be a
+    /// call with unknown outcome. In the second pass, it is the call itself, out of its turn.
+    pub(super) fn guided_move(&self, call: u32, is_first_pass: bool) -> Option<u32> {
+        if !is_first_pass {
+            return self.awaited_in_guide(call).map(|_| call);
+        }
+
+        let mut first = call;
+        while let Some(earlier) = self.awaited_in_guide(first) {
+            if !self.call(earlier).is_unknown() {
+                return None;
+            }
+            first = earlier;
+        }
+        (first < self.now.begun && self.is_free(first)).then_some(first)
+    }
+
+    fn awaited_in_guide(&self, call: u32) -> Option<u32> {
+        let earlier = self.joint.guides[call as usize];
+        (earlier != NONE && !self.is_placed[earlier as usize]).then_some(earlier)
+    }
+
+    /// Whether some call that depends on the value of this placed call can never be placed.
+    pub(super) fn is_deadlocked_after(&mut self, write: u32) -> bool {
+        let locked = self.joint.key_of(write);
+        let mut dependents = Vec::new();
+        self.add_dependents(locked, NONE, &mut dependents);
+        let Some(latest_start) = dependents.iter().map(|it| self.call(*it).invoked).max() else {
+            return false;
+        };
+
+        // A guide has kept the times of its key, so they matter only for a call out of its turn.
+        let mut awaited = Vec::new();
+        if self.awaited_in_guide(write).is_some() {
+            let left = self.by_completion[self.now.ended as usize..].iter();
+            let earlier = left.take_while(|it| self.call(**it).completed < latest_start);
+            let close = earlier.take(CALLS_VISITED_MAX);
+            awaited.extend(close.filter(|it| self.joint.key_of(**it) == locked));
+        }
+
+        // Calls that begin after the write has ended cannot have come before it.
+        let horizon = self.call(write).completed;
+        dependents.retain(|it| self.call(*it).invoked <= horizon);
+        awaited.extend(dependents.iter().map(|it| self.all.previous[*it as usize]));
+
+        let mut visited = FxHashSet::default();
+        while let Some(call) = awaited.pop().filter(|_| visited.len() < CALLS_VISITED_MAX) {
+            if call == NONE || self.is_placed[call as usize] || !visited.insert(call) {
+                continue;
+            }
+            if self.joint.key_of(call) == locked && self.needs_change(call) {
+                return true;
+            }
+            if self.call(call).invoked <= horizon {
+                self.add_awaited(call, &mut awaited);
+            }
+        }
+        false
+    }
+
+    /// Whether the key of a call cannot keep its state until the call is over.
+    fn needs_change(&self, call: u32) -> bool {
+        let (effect, state) = (self.effect(call), self.key(call).state);
+        let mut states = effect.needs().into_iter().chain(effect.leaves());
+        states.any(|it| it != state)
+    }
+
+    /// Adds the calls that must be placed before this one.
+    fn add_awaited(&mut self, call: u32, awaited: &mut Vec<u32>) {
+        awaited.push(self.all.previous[call as usize]);
+        if !self.needs_change(call) {
+            return;
+        }
+
+        let key = self.joint.key_of(call);
+        self.add_dependents(key, call, awaited);
+
+        let needed = self.effect(call).needs();
+        let completed = self.call(call).completed;
+        if let Some(state) = needed.filter(|it| *it != self.keys[key].state)
+            && let Some(demand) = &mut self.keys[key].demand
+        {
+            awaited.extend(demand.only_supplier(state, completed, &self.is_placed));
+        }
+    }
+
+    /// Adds the calls besides `except` that must be placed before this key changes.
+    fn add_dependents(&mut self, key: usize, except: u32, calls: &mut Vec<u32>) {
+        let key = &mut self.keys[key];
+        if let Some(demand) = &mut key.demand {
+            let dependents = demand.dependents(key.state, &self.is_placed);
+            calls.extend(dependents.filter(|it| *it != except).take(CALLS_VISITED_MAX));
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Decides whether the keys of a history with equal times have one order together, once each has its own.
+//!
+//! Two sessions may each write a key and then miss the write of the other, all within one tick. Each key
+//! then has an order, but one needs the first session to be ahead, and one the second.
+
+use std::sync::Arc;
+
+use super::{TiedHistory, Ticks};
+use crate::linearizability::budget::Budget;
+use crate::linearizability::calls::object::{Call, NEVER, Object};
+use crate::linearizability::engines::search::SearchStatus;
+use crate::linearizability::engines::sessions::{JointCalls, NONE, SessionCalls, SessionSearch};
+use crate::linearizability::limiter::Limiter;
+use crate::linearizability::scheduler::KeyJob;
+
+/// A search that finds no longer order in so many moves is given up. They take a few seconds.
+const MOVES_WITHOUT_GAIN_MAX: u64 = 1 << 21;
+
+const MOVES_IN_TURN: u64 = 1 << 12;
+
+/// A key whose calls have an order.
+pub(super) struct OrderedKey<'a> {
+    pub(super) object: &'a Arc<Object>,
+    /// In their guessed positions.
+    pub(super) calls: Vec<Call>,
+    pub(super) order: &'a [u32],
+}
+
+pub(super) struct JointCheck {
+    objects: Vec<Arc<Object>>,
+    keys: Vec<u32>,
+    proved: Arc<SessionCalls>,
+    search: SessionSearch,
+}
+
+/// Whether the keys of these explained jobs have one order. `None` if that was not decided.
+pub(crate) fn have_one_order(
+    jobs: &[KeyJob<'_>],
+    ties: &TiedHistory<'_>,
+    budget: &Budget<'_>,
+) -> Option<bool> {
+    let (mut keys, mut processes) = (Vec::new(), Vec::new());
+    for job in jobs {
+        let (calls, operations) = job.key.calls(NEVER - 1);
+        processes.push(Vec::from_iter(
+            operations.iter().map(|it| ties.recording.process_of(*it)),
+        ));
+        keys.push(OrderedKey {
+            object: &job.key.object,
+            calls,
+            order: &job.tied_result.order,
+        });
+    }
+
+    let mut check = JointCheck::new(keys, processes, &ties.ticks);
+    let first = &jobs.first()?.key.object;
+    budget.with_limiter(first, |limiter| check.run(limiter))
+}
+
+impl JointCheck {
+    /// `processes` has those of the calls of each key.
+    pub(super) fn new(keys: Vec<OrderedKey<'_>>, processes: Vec<Vec<u64>>, ticks: &Ticks) -> Self {
+        // The calls of all keys are numbered by their invocations.
+        let mut places = Vec::new();
+        for (key, own) in (0_u32..).zip(&keys) {
+            let calls = own.calls.iter().zip(0_u32..);
+            places.extend(calls.map(|(call, place)| (call.invoked, key, place)));
+        }
+        places.sort_unstable();
+
+        let mut numbers = vec![Vec::new(); keys.len()];
+        let (mut guessed, mut sessions) = (Vec::new(), Vec::new());
+        for (number, &(_, key, place)) in (0..).zip(&places) {
+            numbers[key as usize].push(number);
+            guessed.push(keys[key as usize].calls[place as usize]);
+            sessions.push(processes[key as usize][place as usize]);
+        }
+        let proved = Arc::new(ticks.proved_calls(&guessed, &sessions));
+        drop((guessed, sessions, processes));
+
+        let mut joint = JointCalls {
+            keys: places.into_iter().map(|(_, key, _)| key).collect(),
+            guides: vec![NONE; proved.calls.len()],
+        };
+        for (key, numbers) in keys.iter().zip(numbers) {
+            for both in key.order.windows(2) {
+                joint.guides[numbers[both[1] as usize] as usize] = numbers[both[0] as usize];
+            }
+        }
+
+        let objects = Vec::from_iter(keys.into_iter().map(|key| Arc::clone(key.object)));
+        let ranks = ticks.likely_positions(&proved);
+        JointCheck {
+            keys: joint.keys.clone(),
+            search: SessionSearch::of_keys(&objects, &proved, ranks, joint),
+            objects,
+            proved,
+        }
+    }
+
+    pub(super) fn run(&mut self, limiter: &mut Limiter<'_>) -> Option<bool> {
+        let mut moves_without_gain = 0;
+        while moves_without_gain < MOVES_WITHOUT_GAIN_MAX && !self.search.is_given_up {
+            let reached = self.search.reach();
+            match self.search.run(MOVES_IN_TURN, limiter) {
+                SearchStatus::Explained => return self.is_valid_order().then_some(true),
+                SearchStatus::Refuted => return (!self.search.is_given_up).then_some(false),
+                SearchStatus::Paused if self.search.reach() > reached => moves_without_gain = 0,
+                SearchStatus::Paused => moves_without_gain += MOVES_IN_TURN,
+            }
+        }
+        None
+    }
+
+    /// Checks the order that was found without the rules of the search.
+    fn is_valid_order(&self) -> bool {
+        let (order, calls) = (self.search.order(), &self.proved.calls);
+        let mut orders = vec![Vec::new(); self.objects.len()];
+        for &call in &order {
+            orders[self.keys[call as usize] as usize].push(call);
+        }
+
+        let mut keys = self.objects.iter().zip(&orders);
+        self.proved.keeps_sessions(&order)
+            && Call::keeps_times(calls, &order)
+            && keys.all(|(object, order)| object.state_after(calls, order).is_some())
+    }
+}
