@@ -64,6 +64,7 @@ mod lines;
 mod log;
 mod merge_records;
 mod missing;
+mod omitted_zeros;
 pub(crate) mod order;
 pub mod outcome;
 mod own_operations;

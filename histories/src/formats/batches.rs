@@ -8,6 +8,7 @@
 //!
 //! - later records that change the meaning of the first batch, such as a plain value among `[key value]` pairs;
 //! - retries under one id, repeated lines, expiring keys, or lists or encoded responses as values;
+//! - zeros or `false` that are left out;
 //! - times without dates, missing starts, or a client whose time jumps back;
 //! - one line for each call, and also faults;
 //! - a field that may be a condition, and that the `sample` has missed.
@@ -26,12 +27,12 @@ use self::sample::Sample;
 use super::fields::RecordPart::{Begin, End, Whole};
 use super::fields::{OpRecord, RecordSet, is_cas, keys};
 use super::order::Slack;
-use super::outcome::{self, AnswerRules, Vocabulary};
+use super::outcome::{self, AnswerRules, FractionHabits, Vocabulary};
 use super::pairs::{self, PairedRecords};
 use super::rows::{RecordReader, RowReader};
 use super::source::ParseResult;
 use super::stream::Stream;
-use super::times::RawTime;
+use super::times::{DurationScale, RawTime};
 use super::{ignored, import, workload};
 use crate::origin::Source;
 use crate::packed::Packer;
@@ -53,7 +54,7 @@ pub(super) struct Decisions {
     /// Starts or ends were filled in from neighbouring operations.
     pub(super) lacks_ends: bool,
     pub(super) time_scale: (RawTime, RawTime),
-    pub(super) duration_scale: f64,
+    pub(super) duration_scale: Option<DurationScale>,
     pub(super) slack: Slack,
     /// A step of the clock that may also be the pace of the calls, or 0.
     pub(super) suspected_step: RawTime,
@@ -65,8 +66,6 @@ pub(super) struct Decisions {
 pub(super) struct EarlierBatches {
     /// The begins that have no end yet. They are packed already.
     pub(super) open: Vec<OpRecord>,
-    /// The number of whole operations.
-    pub(super) calls: usize,
 }
 
 /// Packs a file, unless it fits into a single batch.
@@ -127,6 +126,7 @@ struct Batches {
     /// Whether a read has returned a value, and whether one was as it was written.
     has_answer: bool,
     has_written_answer: bool,
+    fractions: FractionHabits,
     /// The hashes of the ids of requests, each with its client.
     requests: FxHashSet<u64>,
 }
@@ -147,6 +147,7 @@ impl Batches {
             has_keys: None,
             has_answer: false,
             has_written_answer: false,
+            fractions: FractionHabits::default(),
             requests: FxHashSet::default(),
         }
     }
@@ -183,6 +184,7 @@ impl Batches {
                 .any(|it| outcome::returned_value(it).is_some());
             self.has_written_answer = outcome::has_written_answer(&pairs.records);
         }
+        self.fractions.observe(&pairs.records);
         self.note_ignored_fields(&pairs);
         self.pack_records(pairs, carried)?;
 
@@ -205,7 +207,8 @@ impl Batches {
 
         let needs_whole_file = parsed.lifetime.is_some()
             || parsed.has_rows
-            || parsed.omitted_false.field().is_some()
+            || parsed.omitted_false.is_suspected()
+            || parsed.zeros.are_suspected
             || parsed.clock.lacks_dates
             || parsed.decisions.lacks_ends
             || lacks_clients && !pairs.are_whole;
@@ -230,6 +233,7 @@ impl Batches {
     fn add_questions(&mut self) -> Option<()> {
         let pairs = std::mem::take(&mut self.sample).into_pairs(&self.parsed.decisions);
         let outline = &mut self.packer.outline;
+        self.parsed.mark_usage.check(&self.parsed.words.meanings).ok()?;
         import::ask_about_fields(&pairs, &self.parsed, outline);
 
         // A single operation that has ignored its condition makes a history invalid.
@@ -258,10 +262,7 @@ impl Batches {
             }
         }
 
-        let mut earlier = EarlierBatches {
-            open: Vec::new(),
-            calls: self.pending.call_count(),
-        };
+        let mut earlier = EarlierBatches::default();
         for (record, has_ended) in pairs.records.iter_mut().zip(has_ended) {
             if record.part == Begin && !has_ended {
                 earlier.open.push(std::mem::take(record));
@@ -337,7 +338,8 @@ impl Batches {
             return None;
         }
         self.add_batch()?;
-        if self.has_answer && !self.has_written_answer && !self.parsed.words.meanings.is_literal {
+        let may_be_encoded = self.has_answer && !self.has_written_answer || self.fractions.differ();
+        if may_be_encoded && !self.parsed.words.meanings.is_literal {
             return None;
         }
 

@@ -23,14 +23,15 @@ use self::record::{RowField, RowFields};
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
 use super::ambiguity;
 use super::batches::{Decisions, EarlierBatches};
+use super::omitted_zeros::OmittedZeros;
 use super::order::{Evidence, RealOrder};
 use super::outcome::{
-    AnswerStyle, Meaning, Meanings, OmittedFalse, StatusField, StatusKind, Vocabulary,
+    AnswerStyle, MarkUsage, Marked, Meaning, Meanings, OmittedFalse, OutcomeFit, StatusField, StatusKind, Vocabulary,
 };
 use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow};
 use super::source::{ParseError, ParseResult, Position};
-use super::times::{self, Clock, RawDuration, RawTime};
+use super::times::{self, Clock, RawDuration, RawTime, TimeFields};
 use crate::objects::{canonical_name, is_known, is_query};
 use crate::origin::{FileLines, Source, Spellings};
 use crate::synonyms::normalize;
@@ -188,7 +189,8 @@ pub(super) struct OpRecord {
     pub(super) key: Option<Value>,
     /// What was asked; what an end says.
     pub(super) value: Option<Value>,
-    /// What a whole operation was answered.
+    /// What a whole operation was answered. An end has it only until its outcome is resolved, and only if a
+    /// field says that it is the answer.
     pub(super) answer: Option<Value>,
     pub(super) begin: Option<RawTime>,
     pub(super) end: Option<RawTime>,
@@ -213,6 +215,7 @@ pub(super) struct RecordExtras {
     /// The record with its end, if several were merged.
     pub(super) last_part: Option<Source>,
     pub(super) ignored: IgnoredFields,
+    pub(super) marked: Option<Box<Marked>>,
 }
 
 /// Fields that had no effect on an operation, with their names.
@@ -242,7 +245,7 @@ impl OpRecord {
     pub(super) fn result(&self) -> Option<&Value> {
         match self.part {
             Begin => None,
-            End => self.value.as_ref(),
+            End => self.answer.as_ref().or(self.value.as_ref()),
             Whole => self.answer.as_ref(),
         }
     }
@@ -299,6 +302,9 @@ pub(super) struct RecordSet {
     spellings: Spellings,
     pub(super) style: AnswerStyle,
     pub(super) omitted_false: OmittedFalse,
+    pub(super) zeros: OmittedZeros,
+    pub(super) outcome_fit: OutcomeFit,
+    pub(super) mark_usage: MarkUsage,
     pub(super) decisions: Decisions,
     /// Set if `records` is only one batch of the file.
     pub(super) earlier: Option<EarlierBatches>,
@@ -349,6 +355,9 @@ impl TypeField {
 struct SortedRow<'a> {
     place: Position,
     client: Option<Process>,
+    /// Whether the user has named the field of its client.
+    has_declared_client: bool,
+    marked: Option<Box<Marked>>,
     typed: TypeField,
     index: Option<u64>,
     /// All fields except the client and the type.
@@ -410,12 +419,12 @@ fn unnamed_error(place: Position, mut fields: RowFields) -> ParseError {
 }
 
 /// The error for a row that has neither a type nor times.
-fn untimed_error(place: Position, fields: RowFields) -> ParseError {
+fn untimed_error(place: Position, fields: &RowFields) -> ParseError {
     let candidates: Vec<_> = fields
         .fields
-        .into_iter()
+        .iter()
         .filter(|field| field.role == Field::Time || !field.role.is_inert())
-        .map(|field| (field.name.into_owned(), field.value))
+        .map(|field| (field.name.to_string(), field.value.clone()))
         .collect();
     let question = ambiguity::ask_for_times(place, &candidates).err();
 
@@ -446,6 +455,7 @@ impl RecordSet {
 
         let mut row = SortedRow {
             place: raw.place,
+            marked: Marked::of_row(raw, names, &meanings),
             ..SortedRow::default()
         };
         self.sort_fields(raw, &mut row, names, &meanings)?;
@@ -524,17 +534,8 @@ impl RecordSet {
         let role = self.kinds[field.name];
         let (place, value) = (field.place, std::mem::take(&mut field.value));
         match role {
-            Field::Client if row.client.is_none() || name == "process" => {
-                let parsed = self.parse_client(place, value, name)?;
-                row.client = parsed.or(row.client);
-                self.client_field.get_or_insert_with(|| name.to_owned());
-            }
+            Field::Client => self.add_client_field(row, name, place, value)?,
             Field::Type => self.add_type_field(row, name, place, value)?,
-            // The unit may be in what it was said to be.
-            Field::Duration => {
-                let name = meanings.field(name).unwrap_or(name);
-                row.fields.add(role, name, value);
-            }
             Field::Index => {
                 row.index = value.as_u64();
                 // In other files, it may also be the position of an element.
@@ -556,6 +557,29 @@ impl RecordSet {
                 row.fields.add(role, name, value);
             }
             _ => row.fields.add(role, name, value),
+        }
+        Ok(())
+    }
+
+    /// The user's field outranks Jepsen's own name, and that outranks the others. Of equal ones, the first counts.
+    fn add_client_field(
+        &mut self,
+        row: &mut SortedRow<'_>,
+        name: &str,
+        place: Position,
+        value: Value,
+    ) -> ParseResult<()> {
+        let is_declared = self.words.meanings.field(name).is_some();
+        let outranks = !row.has_declared_client && (is_declared || name == "process");
+        if row.client.is_some() && !outranks {
+            return Ok(());
+        }
+
+        let parsed = self.parse_client(place, value, name)?;
+        row.client = parsed.or(row.client);
+        row.has_declared_client = is_declared;
+        if self.client_field.as_ref().is_none_or(|it| is_declared && it != name) {
+            self.client_field = Some(name.to_owned());
         }
         Ok(())
     }
@@ -625,11 +649,12 @@ impl RecordSet {
             // TiPocket ends its files with a `dump`.
             let is_clients = record.client_number().is_some() && record.f != "dump";
             let is_operation = is_known(&record.f) || is_clients && has_op_field;
-            return self.reject_row(
-                row.place,
-                untimed_error(row.place, std::mem::take(&mut row.fields)),
-                is_operation,
-            );
+            let error = || untimed_error(row.place, &row.fields);
+            if !is_operation {
+                return self.reject_row(row.place, error(), false);
+            }
+            self.zeros.defer(error)?;
+            row.fields.add_zero_times();
         }
 
         // A completion needs no name: its client's invocation has one.
@@ -651,6 +676,12 @@ impl RecordSet {
         self.name_by_file(&mut record);
         record.number = self.spellings.add_record(row.index);
         self.fill_times(&mut record, &mut row.fields)?;
+        if part.is_none() {
+            self.zeros.add_untimed(&record);
+        }
+        if let Some(marked) = row.marked.take() {
+            record.extras_mut().marked = Some(marked);
+        }
         let ignored = row.fields.take_ignored();
         if !ignored.is_empty() && !record.is_nemesis() {
             record.extras_mut().ignored = ignored;
@@ -776,8 +807,8 @@ impl RecordSet {
             value = value.or_else(|| fields.take(Field::Item));
         }
         let mut value = value.or_else(|| fields.take(Field::Input));
-        // An end that has a value has no other answer.
-        let mut answer = fields.take_if(Field::Result, |_| record.part != End || value.is_none());
+        let mut answer = fields.take(Field::Result);
+        let has_result = answer.as_ref().is_some_and(|it| *it != Value::Null);
         if fields.has(Field::Token) && canonical_name(&["acquire"], f).is_some() {
             answer = fields.take_some(Field::Token).or(answer);
         }
@@ -813,6 +844,8 @@ impl RecordSet {
         }
         (record.value, record.answer) = match record.part {
             Begin => (value, None),
+            // Beside a result, a value repeats the call.
+            End if has_result && (value.is_some() || !self.is_jepsens) => (value, answer),
             End => (value.or(answer), None),
             Whole => (value, answer),
         };
@@ -841,11 +874,9 @@ impl RecordSet {
             self.fill_event_time(record, fields.take_some(Field::Time))?;
             return Ok(());
         }
-        let named_time = fields.get(Field::Start).or(fields.get(Field::End));
-        let scale = named_time.filter(|_| fields.has(Field::Duration));
-        let scale = scale.and_then(|it| times::unit_of_field(&it.name));
         let date = fields.take_if(Field::Date, |it| times::parse_time(it).is_none());
         fields.drop_unset_end();
+        let written = fields.time_beside_duration();
         let mut time = |role, name| {
             let is_time = |it: &Value| !it.as_text().is_some_and(super::outcome::is_nothing);
             let Some(value) = fields.take_some(role).filter(is_time) else {
@@ -878,7 +909,10 @@ impl RecordSet {
                 "`{name}` to be a duration such as 5ms, found {value}"
             ))
         };
-        let duration = RawDuration::new(value, name, scale).ok_or_else(expected)?;
+        let written = written.ok_or_else(|| missing_field(place, "start", "a number"))?;
+        let latest = &mut self.clock.latest_fields;
+        let both = TimeFields::share(latest, &written, name, &self.words.meanings);
+        let duration = RawDuration::new(value, both).ok_or_else(expected)?;
         record.extras_mut().duration = Some(duration);
         self.spellings.durations.set(record.number, value);
         Ok(())
@@ -981,6 +1015,7 @@ impl RecordSet {
 
     /// Settles what all records say together.
     pub(super) fn finish(&mut self) -> ParseResult<()> {
+        self.zeros.confirm_times(&self.records)?;
         if let Some(place) = self.first_unclear {
             self.unclear.sort_unstable();
             return ambiguity::ask_operations(place, &self.unclear);
@@ -990,6 +1025,7 @@ impl RecordSet {
             for other in self.records.extract_if(.., is_other) {
                 self.remarks.add(Remark::NoOperation, other.place.line);
             }
+            self.zeros.fill_clients(&mut self.records);
             if let Some(nobodys) = self.records.iter().find(|it| it.client.is_none()) {
                 let shown = "a whole number, a name or nemesis";
                 return Err(missing_field(nobodys.place, "process", shown));

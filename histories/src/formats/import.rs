@@ -48,7 +48,8 @@ pub(super) fn add_next_row(
             if let Some((number, path)) = rows.notation.current_file() {
                 parsed.file_clients.enter(number, path);
             }
-            parsed.add_row(&mut row, &rows.names)?;
+            let added = parsed.add_row(&mut row, &rows.names);
+            added.map_err(|later| parsed.zeros.first_error(later))?;
             rows.notation.reuse(row);
             Ok(true)
         }
@@ -84,8 +85,10 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
     let meanings = &parsed.words.meanings;
+    parsed.mark_usage.check(meanings)?;
     let has_own_operations = meanings.own_operations.is_some();
     if !meanings.is_literal && !has_own_operations {
+        outcome::respell(&mut pairs.records);
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
     if parsed.lifetime.is_some() {
@@ -144,6 +147,10 @@ pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, histor
     if pairs.has_made_up {
         let fields = ambiguity::client_fields(&pairs.records).into_iter();
         history.may_be_clients = Some(fields.map(str::to_owned).collect());
+    }
+    if !parsed.is_jepsens {
+        let about_words = parsed.outcome_fit.questions().into_iter();
+        about_words.chain(parsed.style.questions()).for_each(|it| history.ask(it));
     }
     ignored::add_questions(pairs, parsed, history);
 }

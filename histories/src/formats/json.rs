@@ -256,7 +256,7 @@ impl<R: Read> JsonReader<R> {
         if let Some(whole) = whole.or(is_small.then_some(float as i64)) {
             return Ok(Value::Int(whole));
         }
-        if self.invalid.is_none() && number.contains(['e', 'E']) {
+        if self.invalid.is_none() && number.contains(['e', 'E']) && float.abs() >= 1e11 {
             let expected = format!("a whole number of 64 bits, found {number}");
             self.invalid = Some(Box::new((place, expected)));
         }

@@ -53,12 +53,6 @@ pub(super) fn complete_calls(
         history.add_note(
             "operations have no end: each may have lasted until its client began the next",
         );
-    } else {
-        let earlier = parsed.earlier.as_ref().map_or(0, |it| it.calls);
-        let count = earlier + records.iter().filter(|it| !it.is_nemesis()).count();
-        history.add_note(format!(
-            "{count} operations were sorted by their start and end times"
-        ));
     }
     Ok(())
 }

@@ -5,6 +5,9 @@
 //! elsewhere; so is an object where objects are written.
 
 mod answer;
+mod fit;
+mod fractions;
+mod marks;
 mod notation;
 mod numbers;
 mod omitted;
@@ -12,16 +15,21 @@ mod status_words;
 
 use std::collections::BTreeMap;
 
+use self::answer::{Restated, wrapped_value};
 pub(super) use self::answer::{AnswerRules, AnswerStyle, is_count};
+use self::fit::Ending;
+pub(super) use self::fit::OutcomeFit;
+pub(super) use self::fractions::{FractionHabits, respell};
+pub(super) use self::marks::{MarkUsage, Marked};
 pub(super) use self::notation::{decode_answers, has_written_answer, returned_value};
 pub(super) use self::numbers::may_be_results;
 pub(super) use self::omitted::OmittedFalse;
 pub(super) use self::status_words::{
-    Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
+    Meaning, StatusField, StatusKind, Vocabulary, is_nothing, retain_statuses,
 };
 use super::ambiguity::{ask_for_value, truncate};
 use super::fields::RecordPart::{Begin, Whole};
-use super::fields::{Field, RecordSet};
+use super::fields::{Field, OpRecord, RecordSet};
 use super::order::{RealOrder, Ties};
 use super::own_operations::{self, OwnOperations};
 use super::pairs::PairedRecords;
@@ -34,14 +42,11 @@ use crate::{Choice, History, Kind, Value};
 /// The name that stands for all unknown fields.
 pub(super) const ALL_FIELDS: &str = "*";
 
-/// An addition that answers the new value.
-const ADD_AND_GET: &str = "add-and-get";
-
 /// Meanings that the user gave for words and fields of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meanings {
     words: BTreeMap<String, Kind>,
-    /// The outcomes of operations whose field has a value, by `field:value` in small letters.
+    /// The outcomes of some calls only, by their [`marks`] in small letters.
     marks: BTreeMap<String, Kind>,
     fields: BTreeMap<String, String>,
     /// What operations are, by what the file calls them.
@@ -78,7 +83,8 @@ impl Meanings {
     }
 
     /// `word` stands for this outcome, whatever it usually means. `FIELD:VALUE` gives the outcome to
-    /// operations whose unknown field has that value, and `FIELD:*` to all that have the field.
+    /// operations whose field has that value, and `FIELD:*` to all that have the field. `OPERATION:WORD` gives
+    /// it to the calls of that operation that ended with that word, and `OPERATION:*` to all its calls.
     pub fn say(&mut self, word: &str, outcome: Kind) {
         if word.contains(':') {
             self.marks.insert(word.to_lowercase(), outcome);
@@ -148,21 +154,12 @@ impl Meanings {
         self.field(name) == Some("none")
     }
 
-    /// Gives operations the outcomes that the user named for the values of their fields.
-    fn apply_marks(&self, pairs: &mut PairedRecords) {
-        if self.marks.is_empty() {
-            return;
-        }
-        let mark = |(name, value): &(String, Value)| {
-            let find = |value: &str| self.marks.get(&format!("{name}:{value}").to_lowercase());
-            let found = find(&value.to_text()).or_else(|| find("*"));
-            found.copied().filter(|_| *value != Value::Null)
-        };
-        for (end, begin) in pairs.begins.iter().enumerate() {
-            let both = [end, begin.unwrap_or(end)].map(|at| &pairs.records[at].extras().ignored);
-            let marked = both.into_iter().flatten().find_map(mark);
-            pairs.records[end].kind = marked.or(pairs.records[end].kind);
-        }
+    /// The file's names for the operation `f`.
+    pub(super) fn words_for<'a>(&'a self, f: &'a str) -> Vec<&'a str> {
+        let renamed = self.operations.iter().filter(|(_, name)| *name == f);
+        let own = (!self.operations.contains_key(f)).then_some(f);
+        let words = Vec::from_iter(renamed.map(|(word, _)| word.as_str()));
+        if words.is_empty() { Vec::from_iter(own) } else { words }
     }
 }
 
@@ -172,7 +169,7 @@ pub(super) fn resolve_outcomes(
     parsed: &mut RecordSet,
     history: &mut History,
 ) -> ParseResult<()> {
-    parsed.words.meanings.apply_marks(pairs);
+    parsed.words.meanings.apply_marks(pairs, &mut parsed.mark_usage);
     if let Some(operations) = parsed.words.meanings.own_operations.clone() {
         if parsed.has_nan_for_nil {
             own_operations::replace_nans(pairs);
@@ -184,8 +181,8 @@ pub(super) fn resolve_outcomes(
     }
 
     let omitted = &mut parsed.omitted_false;
-    omitted.observe(&pairs.records);
-    if let Some(question) = omitted.resolve(&mut pairs.records, &parsed.words) {
+    omitted.observe(pairs);
+    if let Some(question) = omitted.resolve(pairs, &mut parsed.words) {
         history.ask(question);
     }
 
@@ -206,7 +203,7 @@ pub(super) fn resolve_outcomes(
             ("", Some(begun)) => pairs.records[begun].f.clone(),
             _ => std::mem::take(&mut pairs.records[place].f),
         };
-        let it = PendingAnswer {
+        let mut it = PendingAnswer {
             is_read: is_query(&f),
             is_whole,
             is_certain: parsed.is_jepsens && pairs.records[place].kind == Some(Kind::Ok),
@@ -215,9 +212,16 @@ pub(super) fn resolve_outcomes(
             f,
         };
         let record = &mut pairs.records[place];
-        let mut answer = record.result_mut().take();
+        let mut answer = it.take_answer(record);
+        let marked = record.extras().marked.as_ref();
+        parsed.words.of_call = marked.and_then(|it| it.meaning.clone());
+        parsed.words.refusal = None;
+
         let statuses = &record.extras().statuses;
         let meaning = match record.kind {
+            Some(Kind::Ok) if it.is_marked_as_miss(answer.as_ref(), &parsed.words) => {
+                Meaning::Absent
+            }
             Some(Kind::Ok)
                 if it.may_be_miss(answer.as_ref()) && parsed.words.is_absent(statuses) =>
             {
@@ -249,7 +253,14 @@ pub(super) fn resolve_outcomes(
         // A table may only have left it out.
         history.says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
         let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
-        let sum = style.delta(&it, &value).filter(|_| outcome == Kind::Ok);
+        let ending = Ending {
+            key: record.key.as_ref(),
+            outcome,
+            answer: &value,
+            refusal: parsed.words.refusal.take(),
+        };
+        parsed.outcome_fit.observe(&it, ending);
+        let restated = (outcome == Kind::Ok).then(|| style.restate(&it, &value, &parsed.words));
         record.kind = Some(outcome);
         if is_whole && outcome == Kind::Ok && record.end.is_none() {
             parsed.remarks.add(Remark::NoEnd, it.place.line);
@@ -257,17 +268,28 @@ pub(super) fn resolve_outcomes(
         if !style.ignored.is_empty() {
             record.extras_mut().ignored.append(&mut style.ignored);
         }
-        record.f = sum.as_ref().map_or(it.f, |_| ADD_AND_GET.to_owned());
-        *record.result_mut() = Some(value);
-        if let Some(begun) = begun {
-            if sum.is_some() {
-                pairs.records[begun].f = ADD_AND_GET.to_owned();
+        match restated.flatten() {
+            Some(Restated { f, argument, answer }) => {
+                (record.f, *record.result_mut()) = (f.to_owned(), Some(answer));
+                if let Some(begun) = begun {
+                    let begin = &mut pairs.records[begun];
+                    (begin.f, begin.value) = (f.to_owned(), Some(argument));
+                }
             }
-            pairs.records[begun].value = sum.or(it.argument);
+            None => {
+                (record.f, *record.result_mut()) = (it.f, Some(value));
+                if let Some(begun) = begun {
+                    // The value beside the answer of a read was none of its begin.
+                    let is_of_end = it.is_read && it.is_whole && !is_whole;
+                    pairs.records[begun].value = it.argument.filter(|_| !is_of_end);
+                }
+            }
         }
     }
+    parsed.words.of_call = None;
+
     // Now the fields of answers are known, too.
-    parsed.words.meanings.apply_marks(pairs);
+    parsed.words.meanings.apply_marks(pairs, &mut parsed.mark_usage);
     let mut has_data: Vec<_> = has_data.into_iter().collect();
     has_data.sort_by_key(|(_, (place, _))| place.line);
     for (f, (place, is_given)) in has_data {
@@ -277,7 +299,6 @@ pub(super) fn resolve_outcomes(
     }
     history.numbers = parsed.result.clone().filter(|_| style.has_append_numbers);
     history.repeats_amounts = style.rules.numbers.repeats_amounts;
-    history.notes.extend(style.note());
     history.notes.extend(parsed.words.summary());
     Ok(())
 }
@@ -287,7 +308,8 @@ struct PendingAnswer {
     f: String,
     /// Whether it answers with what it found.
     is_read: bool,
-    /// Whether one record has its begin and its end.
+    /// Whether its answer has a field of its own, as in a record with both its begin and its end. The value of
+    /// any other end may only repeat the call.
     is_whole: bool,
     /// Whether it ended with Jepsen's `:ok`, which no word in its answer takes back.
     is_certain: bool,
@@ -296,13 +318,46 @@ struct PendingAnswer {
 }
 
 impl PendingAnswer {
+    /// An end with a field for its answer counts as a whole operation from now on.
+    fn take_answer(&mut self, record: &mut OpRecord) -> Option<Value> {
+        if self.is_whole || record.answer.is_none() {
+            return record.result_mut().take();
+        }
+
+        self.is_whole = true;
+        let repeated = record.value.take();
+        if self.is_read || self.argument.is_none() {
+            self.argument = repeated;
+        }
+        record.answer.take()
+    }
+
+    /// Whether the user has said that a read with `false` has succeeded, and it has no value but a zero.
+    fn is_marked_as_miss(&self, answer: Option<&Value>, words: &Vocabulary) -> bool {
+        let says_no = matches!(&words.of_call, Some((word, _)) if status_words::is_no(word));
+        if !self.is_read || !says_no {
+            return false;
+        }
+
+        let value = match answer {
+            Some(object @ Value::Map(_)) => wrapped_value(object, &self.f),
+            None | Some(Value::Bool(false)) => self.argument.clone(),
+            Some(value) => Some(value.clone()),
+        };
+        is_zero(value.as_ref())
+    }
+
     /// Whether another field, such as `found`, may say that a read found nothing. A value that is
     /// `:ok` stands, unless it is what Go records in place of nil.
     fn may_be_miss(&self, answer: Option<&Value>) -> bool {
-        let is_empty = match answer {
-            None | Some(Value::Null | Value::Int(0)) => true,
-            Some(other) => other.as_text() == Some(""),
-        };
-        self.is_read && (is_empty || !self.is_certain)
+        self.is_read && (is_zero(answer) || !self.is_certain)
+    }
+}
+
+/// Whether it is nothing, or what Go records in its place.
+fn is_zero(value: Option<&Value>) -> bool {
+    match value {
+        None | Some(Value::Null | Value::Int(0)) => true,
+        Some(other) => other.as_text() == Some(""),
     }
 }

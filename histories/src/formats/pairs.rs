@@ -38,6 +38,8 @@ pub(super) fn pair_records(
     let are_whole = first.is_some();
     let has_made_up = lack_clients(&records) && !records.iter().any(is_begin);
 
+    let question = parsed.zeros.fill_durations(&mut records, &mut parsed.words);
+    question.into_iter().for_each(|it| history.ask(it));
     let notes = times::settle(&mut records, are_whole, parsed)?;
     if are_whole {
         missing::complete_calls(&mut records, parsed, history)?;

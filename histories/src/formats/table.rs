@@ -282,10 +282,20 @@ fn csv_error(error: csv::Error, above: usize) -> ParseError {
     Position::of_line(above + line).expected(format!("a row of a table ({error})"))
 }
 
+/// Whether a key looks like a number, but is not spelled like one. `007` and `7` are two keys.
+fn is_padded_key(cell: &str, role: Option<&Field>) -> bool {
+    let is_key = matches!(role, Some(Field::Key | Field::KeyPart | Field::Name | Field::Within));
+    is_key && matches!(cell.as_bytes(), [b'0' | b'+', b'0'..=b'9', ..])
+}
+
 fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Option<Invalid>) {
     // Spreadsheets and data frames write 1 as `1.0` if the column has empty cells.
     if let Ok(number) = cell.strip_suffix(".0").unwrap_or(cell).parse() {
         return (Value::Int(number), None);
+    }
+    // Programs and spreadsheets write an exponent with a point or a sign, unlike hexadecimal digits.
+    if !keeps_numbers && cell.bytes().all(|it| it.is_ascii_digit() || b"eE".contains(&it)) {
+        return (Value::Text(cell.to_owned()), None);
     }
     match cell {
         "True" | "TRUE" | "WAHR" => return (Value::Bool(true), None),
@@ -338,7 +348,10 @@ impl RecordReader for TableReader<'_> {
                 continue;
             }
             let place = Position { line, column };
-            let (value, invalid) = parse_cell(cell, place, self.keeps_numbers);
+            let (value, invalid) = match is_padded_key(cell, self.roles.get(column - 1)) {
+                true => (Value::from(cell), None),
+                false => parse_cell(cell, place, self.keeps_numbers),
+            };
             if value == Value::Null && !matches!(cell, "nil" | "null" | "None" | "NULL") {
                 self.nothing.get_or_insert_with(|| cell.to_owned());
             }

@@ -4,8 +4,12 @@
 
 mod duration_unit;
 mod durations;
+mod fit;
 mod resolution;
 
+use std::sync::Arc;
+
+pub(super) use self::duration_unit::{DurationScale, TimeFields, WrittenTime};
 pub(super) use self::durations::RawDuration;
 use self::resolution::Resolution;
 pub(super) use self::resolution::decimal_tick;
@@ -39,7 +43,7 @@ pub(super) fn without_unit(plain: &str) -> impl Iterator<Item = (&str, f64)> {
 pub(super) fn unit_of_field(name: &str) -> Option<f64> {
     let plain = normalize(&name.replace(['µ', 'μ'], "u"));
     let meaning = |name| synonyms::meaning("field", name);
-    let is_time = |name| matches!(meaning(name), Some("duration" | "start" | "end"));
+    let is_time = |name| matches!(meaning(name), Some("duration" | "start" | "end" | "time"));
     let mut names = without_unit(&plain);
     names.find_map(|(name, scale)| is_time(name).then_some(scale))
 }
@@ -190,6 +194,10 @@ pub(super) struct Clock {
     first_zone: Option<String>,
     pub(super) lacks_dates: bool,
     pub(super) resolution: Resolution,
+    /// Those of the latest call with a duration.
+    pub(super) latest_fields: Option<Arc<TimeFields>>,
+    /// How the units were found out.
+    note_on_units: Option<String>,
 }
 
 impl Clock {
@@ -296,7 +304,8 @@ pub(super) fn settle(
         Err(_) if !are_whole => None,
         note => note?,
     };
-    let durations = durations::apply(records, &parsed.clock)?;
+    let durations = durations::apply(records, parsed)?;
+    parsed.clock.note_on_units.clone_from(&durations.note);
     let (zero, divisor) = parsed.clock.normalize(records);
 
     parsed.decisions.time_scale = (zero, divisor);

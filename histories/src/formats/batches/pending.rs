@@ -25,10 +25,6 @@ pub(super) struct PendingEvents {
 }
 
 impl PendingEvents {
-    pub(super) fn call_count(&self) -> usize {
-        self.calls.len()
-    }
-
     /// The memory that it takes to put them in order, which copies the events of whole operations.
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&*self.events) + self.calls.len() * size_of::<(CallSpan, [PackedEvent; 2])>()

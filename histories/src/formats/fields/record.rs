@@ -11,7 +11,8 @@ use rustc_hash::FxBuildHasher;
 
 use super::{Field, IgnoredFields, OpRecord, RecordPart, has_role};
 use crate::Value;
-use crate::formats::outcome::{self, Meanings, StatusField, StatusKind};
+use crate::formats::outcome::{self, Meanings, StatusField};
+use crate::formats::times::WrittenTime;
 use crate::formats::{lifetime, times};
 use crate::objects::ArgumentChange::{IfAbsent, Same, Times};
 use crate::objects::{self, is_known};
@@ -48,7 +49,7 @@ fn bit_of(role: Field) -> u128 {
 }
 
 impl<'a> RowFields<'a> {
-    /// Keeps a field. Jepsen's own name outranks others for the same; else the first counts.
+    /// Keeps a field. Of several for the same, the user's counts, or else Jepsen's own, or else the first.
     #[inline(always)]
     pub(super) fn add(&mut self, role: Field, name: impl Into<Cow<'a, str>>, value: Value) {
         let name = name.into();
@@ -78,7 +79,12 @@ impl<'a> RowFields<'a> {
             }
         }
         let is_jepsens = matches!(&*name, "type" | "f" | "key" | "value" | "time");
-        let gives_way = |it: &RowField| it.role == role && (is_jepsens || it.value == Value::Null);
+        let is_declared = |name: &str| self.meanings.is_some_and(|it| it.field(name).is_some());
+        let gives_way = |it: &RowField| {
+            let is_outranked = || !is_declared(&it.name) && (is_jepsens || is_declared(&name));
+            let is_one_of_many = matches!(role, Field::Unknown | Field::KeyPart);
+            it.role == role && (it.value == Value::Null || !is_one_of_many && is_outranked())
+        };
         let at = self.fields.iter().position(gives_way);
         let at = at.unwrap_or(self.fields.len());
         self.fields.insert(at, RowField { role, name, value });
@@ -130,6 +136,23 @@ impl<'a> RowFields<'a> {
                 }
             }
         }
+    }
+
+    /// Adds the times that a recorder may have left out because they are 0.
+    pub(super) fn add_zero_times(&mut self) {
+        self.add(Field::Start, "start", Value::Int(0));
+        if !self.has(Field::Duration) {
+            self.add(Field::End, "end", Value::Int(0));
+        }
+    }
+
+    /// The start of a call with a duration, or else its end.
+    pub(super) fn time_beside_duration(&self) -> Option<WrittenTime<'a>> {
+        self.get(Field::Duration)?;
+        let written = |role| self.get(role).filter(|it| it.value != Value::Null);
+        let field = written(Field::Start).or(written(Field::End))?;
+        let is_start = field.role == Field::Start;
+        Some(WrittenTime::new(field.name.clone(), &field.value, is_start))
     }
 
     /// Drops an end that a recorder has never set.
@@ -417,19 +440,10 @@ impl<'a> RowFields<'a> {
         }
     }
 
-    /// Leaves of all that says how it ended what is about `f`. Whether there was something
-    /// counts for reads, and is the answer of a delete, or of whether a set has an element.
+    /// Leaves of all that says how it ended what is about `f`.
     pub(super) fn retain_statuses(&mut self, f: &str) {
-        self.statuses
-            .retain(|status| outcome::is_about(&status.name, f));
-        let is_found = |status: &StatusField| status.kind == StatusKind::Found;
-        if !self.statuses.iter().any(is_found) || objects::is_query(f) {
-            return;
-        }
-        let is_answer = matches!(objects::canonical_name(objects::SET, f), Some("contains"))
-            || objects::canonical_name(objects::KV, f) == Some("delete");
-        let found = self.statuses.extract_if(.., |it| is_found(it)).last();
-        if let Some(found) = found.filter(|_| is_answer && !self.has(Field::Result)) {
+        let found = outcome::retain_statuses(&mut self.statuses, f);
+        if let Some(found) = found.filter(|_| !self.has(Field::Result)) {
             self.add(Field::Result, found.name, found.value);
         }
     }

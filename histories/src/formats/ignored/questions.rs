@@ -32,6 +32,7 @@ struct FileFacts<'a> {
     has_misses: bool,
     /// Whether the file is in Jepsen's terms, where `:ok` says that a call took effect.
     is_jepsens: bool,
+    meanings: &'a Meanings,
 }
 
 /// A field that may change the verdict.
@@ -61,7 +62,7 @@ impl<'a> FieldProfile<'a> {
         let is_key = self.may_be_key(pattern, is_valid, file);
         let mut answers = Vec::from_iter(is_key.then(|| field("key")));
         answers.extend(self.may_be_amount(pattern).then(|| field("amount")));
-        if may_be_result {
+        if may_be_result || self.is_dropped_answer(file) {
             answers.push(field("result"));
         }
         if may_matter {
@@ -215,6 +216,14 @@ impl<'a> FieldProfile<'a> {
         f.is_some_and(|f| may_be_results(f, self.column.values.iter().copied()))
     }
 
+    /// Whether reads have written values in a field that is named like their answer, but has lost against another.
+    fn is_dropped_answer(&self, file: &FileFacts) -> bool {
+        let role = Field::named(self.column.name);
+        let mut of_reads = self.cells().filter(|(op, _)| op.is_query);
+        matches!(role, Some(Field::Result | Field::Value | Field::Content))
+            && of_reads.any(|(op, it)| file.written.contains(it) && op.end.result() != Some(it))
+    }
+
     /// A field of writes that holds written values may be the value that they expect, or replaced.
     fn condition_answer(&self, is_valid: bool, file: &FileFacts) -> Option<Answer> {
         let (column, f) = (self.column, &self.cells().next()?.0.begin.f);
@@ -224,7 +233,8 @@ impl<'a> FieldProfile<'a> {
 
         let holds_values = column.all(|it| file.written.contains(it));
         if column.name.ends_with(".answer") {
-            return holds_values.then(|| Choice::operation(f, "swap").into());
+            let words = file.meanings.words_for(f).into_iter();
+            return holds_values.then(|| words.map(|it| Choice::operation(it, "swap")).collect());
         }
         // Of two writes that expect the same version, one must fail, even if nobody reads them.
         let may_be_broken = is_valid && self.is_reused();
@@ -270,6 +280,7 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
         has_keys: ops.iter().any(|it| it.begin.key.is_some()),
         has_misses: ops.iter().any(CompletedOp::is_miss),
         is_jepsens: parsed.is_jepsens,
+        meanings,
     };
     let profiles = fields.iter().map(|it| FieldProfile::new(it, &ops, &counts));
     let profiles: Vec<FieldProfile> = profiles.collect();

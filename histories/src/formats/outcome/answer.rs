@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, HashSet};
 
 use super::numbers::{NumberAnswers, NumberMeanings};
 use super::status_words::{
-    Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing,
+    Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing, is_of_some_operations, retain_statuses,
 };
-use super::{Meanings, PendingAnswer};
+use super::{Meanings, PendingAnswer, is_zero};
 use crate::formats::ambiguity;
 use crate::formats::fields::RecordPart::End;
 use crate::formats::fields::{Field, IgnoredFields, OpRecord, is_cas};
@@ -15,7 +15,13 @@ use crate::formats::pairs::PairedRecords;
 use crate::formats::source::ParseResult;
 use crate::objects::{canonical_name, is_known, is_query};
 use crate::synonyms::normalize;
-use crate::{Kind, Value};
+use crate::{Choice, Kind, Question, Value};
+
+/// An addition that answers the new value.
+const ADD_AND_GET: &str = "add-and-get";
+
+/// In flags, the answers of swaps.
+const SWAP_ANSWER: &str = "swap.answer";
 
 /// What all operations of a file show together of how their answers are meant.
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -52,12 +58,30 @@ pub struct AnswerStyle {
     /// A write was answered with a number that is not one of HTTP's.
     has_other_codes: bool,
 
-    /// The field with the value of answers that are objects.
-    value_field: Option<String>,
+    /// A swap was answered with nil, and the user has not said whether that is the value before it.
+    has_unclear_swap: bool,
     /// Appends were answered with numbers that were not checked.
     pub(super) has_append_numbers: bool,
     /// The parts of the last answer that were not checked.
     pub(super) ignored: IgnoredFields,
+}
+
+/// A successful call as another operation, whose specification checks its answer.
+pub(super) struct Restated {
+    pub(super) f: &'static str,
+    pub(super) argument: Value,
+    pub(super) answer: Value,
+}
+
+impl Restated {
+    fn cas(old: Value, new: Value) -> Restated {
+        let both = Value::List(vec![old, new]);
+        Restated {
+            f: "cas",
+            argument: both.clone(),
+            answer: both,
+        }
+    }
 }
 
 /// Whether a text may be a word or a sentence about how it ended; most values are none.
@@ -108,7 +132,7 @@ pub fn is_count(f: &str) -> bool {
     canonical_name(&["increment", "decrement"], f).is_some()
 }
 
-fn is_lock(f: &str) -> bool {
+pub(super) fn is_lock(f: &str) -> bool {
     matches!(f, "acquire" | "lock" | "trylock" | "try_lock" | "renew")
 }
 
@@ -217,22 +241,46 @@ impl AnswerStyle {
         }
     }
 
-    /// By how much a number was changed that was answered with its new value.
-    pub(super) fn delta(&self, it: &PendingAnswer, answer: &Value) -> Option<Value> {
+    /// The operation that checks the answer of a successful call, if its own does not.
+    pub(super) fn restate(
+        &mut self,
+        it: &PendingAnswer,
+        answer: &Value,
+        words: &Vocabulary,
+    ) -> Option<Restated> {
+        if self.rules.numbers.is_removed_value(it) {
+            return Some(Restated::cas(answer.clone(), Value::Null));
+        }
+
+        // To a specification, a swap that answers nil has an unknown result.
+        if it.f == "swap" && *answer == Value::Null {
+            let meaning = words.meanings.field(SWAP_ANSWER);
+            self.has_unclear_swap |= meaning.is_none();
+            let new = it.argument.clone().filter(|_| meaning == Some("result"))?;
+            return Some(Restated::cas(Value::Null, new));
+        }
+
         let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
             return None;
         };
-        let is_told = self.rules.numbers.is_new_value(&it.f);
         let is_less = || canonical_name(&["decrement"], &it.f).is_some();
-        is_told.then(|| Value::Int(by.saturating_mul(if is_less() { -1 } else { 1 })))
+        self.rules.numbers.is_new_value(&it.f).then(|| Restated {
+            f: ADD_AND_GET,
+            argument: Value::Int(by.saturating_mul(if is_less() { -1 } else { 1 })),
+            answer: answer.clone(),
+        })
     }
 
-    /// How answers were taken, in words.
-    pub(super) fn note(&self) -> Option<String> {
-        let name = self.value_field.as_ref()?;
-        Some(format!(
-            "responses are objects; their `{name}` is the value"
-        ))
+    /// The questions about answers that say the same every time, or nothing.
+    pub(in crate::formats) fn questions(&self) -> Vec<Question> {
+        let mut questions = Vec::from_iter(self.number_answers.question());
+        if self.has_unclear_swap {
+            let topic = "whether a swap that returned nil has an unknown result (none), or found no \
+                         value (result)";
+            let answers = ["none", "result"].map(|it| Choice::field(SWAP_ANSWER, it));
+            questions.push(Question::new(topic, answers).limited_to(true, false));
+        }
+        questions
     }
 
     /// What an operation was answered; `outcome` is what became of it, which the answer may say.
@@ -301,6 +349,9 @@ impl AnswerStyle {
         };
         match answer.map(|answer| self.rules.numbers.parse(&f, answer)) {
             Some(answer) if it.is_read => Ok(answer),
+            answer if self.rules.numbers.is_removed_value(it) => {
+                Ok(answer.filter(|it| it.as_text() != Some("")).unwrap_or_default())
+            }
             Some(answer) if let Some(found) = self.rules.numbers.removal_answer(it, &answer) => {
                 Ok(found)
             }
@@ -330,7 +381,7 @@ impl AnswerStyle {
         if let Value::Map(fields) = answer
             && !self.rules.writes_objects
         {
-            let wrapped = WrappedAnswer::parse(fields);
+            let wrapped = WrappedAnswer::parse(fields, &it.f);
             let statuses = wrapped.as_ref().map_or(&[][..], |it| &it.statuses);
             match words.combine(statuses, it.place)? {
                 Meaning::Outcome(Kind::Ok) | Meaning::Nothing => {}
@@ -354,13 +405,15 @@ impl AnswerStyle {
             let Some(mut wrapped) = wrapped else {
                 return Ok(Kind::Ok);
             };
-            // `{"swapped":true}` is the whole answer of a cas.
-            let is_yes =
-                |it: &StatusField| it.kind == StatusKind::Ok && it.value == Value::Bool(true);
-            if is_cas(f) && wrapped.name.is_none() && wrapped.statuses.iter().any(is_yes) {
+            // `{"swapped":true}` is the whole answer of a cas, whatever unused fields stand beside it.
+            let has_value = wrapped.name.is_some() && wrapped.value.as_text() != Some("");
+            let is_yes = |it: &StatusField| {
+                let is_whole_answer = !has_value || is_of_some_operations(&it.name);
+                it.kind == StatusKind::Ok && it.value == Value::Bool(true) && is_whole_answer
+            };
+            if is_cas(f) && wrapped.statuses.iter().any(is_yes) {
                 wrapped.value = Value::Bool(true);
             }
-            self.value_field = self.value_field.take().or(wrapped.name);
             *answer = wrapped.value;
             // A read that also returns a version or a date is still a read.
             let counts = |(_, value): &(_, Value)| {
@@ -410,6 +463,9 @@ impl AnswerStyle {
                 is_ok.then_some(Kind::Ok)
             }
             (Value::Bool(is_ok), Value::Int(_) | Value::Text(_)) => {
+                if !is_ok {
+                    words.note_refusal("false");
+                }
                 Some(if *is_ok { Kind::Ok } else { Kind::Fail })
             }
             (Value::Int(_), _) if self.rules.reads_answer_values => None,
@@ -502,8 +558,8 @@ impl AnswerStyle {
 }
 
 /// The value in an answer such as `{"ok":true,"value":1}`.
-pub(super) fn wrapped_value(answer: &Value) -> Option<Value> {
-    let wrapped = WrappedAnswer::parse(answer.as_map()?)?;
+pub(super) fn wrapped_value(answer: &Value, f: &str) -> Option<Value> {
+    let wrapped = WrappedAnswer::parse(answer.as_map()?, f)?;
     wrapped.name.and(Some(wrapped.value))
 }
 
@@ -518,8 +574,9 @@ struct WrappedAnswer {
 }
 
 impl WrappedAnswer {
-    /// What an object answers, if it is one that says so by the names of its fields.
-    fn parse(fields: &BTreeMap<String, Value>) -> Option<WrappedAnswer> {
+    /// What an object answers, if it is one that says so by the names of its fields. One struct may
+    /// serve all operations, so only those about `f` count.
+    fn parse(fields: &BTreeMap<String, Value>, f: &str) -> Option<WrappedAnswer> {
         let mut wrapped = WrappedAnswer::default();
         for (name, value) in fields {
             let plain = normalize(name);
@@ -550,6 +607,13 @@ impl WrappedAnswer {
                 _ => wrapped.others.push((name.clone(), value.clone())),
             }
         }
-        (wrapped.name.is_some() || !wrapped.statuses.is_empty()).then_some(wrapped)
+
+        let is_wrapped = wrapped.name.is_some() || !wrapped.statuses.is_empty();
+        if let Some(found) = retain_statuses(&mut wrapped.statuses, f)
+            && (is_zero(Some(&wrapped.value)) || found.value == Value::Bool(false))
+        {
+            (wrapped.name, wrapped.value) = (Some(found.name), found.value);
+        }
+        is_wrapped.then_some(wrapped)
     }
 }

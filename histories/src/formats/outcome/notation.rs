@@ -115,7 +115,7 @@ impl<'a> WrittenValues<'a> {
     }
 }
 
-fn is_update(record: &&OpRecord) -> bool {
+pub(super) fn is_update(record: &&OpRecord) -> bool {
     record.part != End && !record.is_nemesis() && !is_query(&record.f)
 }
 

@@ -11,12 +11,12 @@ use std::collections::BTreeSet;
 
 use super::answer::wrapped_value;
 use super::status_words::is_http;
-use super::{Meanings, PendingAnswer, is_count};
+use super::{Meanings, PendingAnswer, is_count, is_zero};
 use crate::formats::fields::OpRecord;
 use crate::formats::fields::RecordPart::End;
 use crate::formats::pairs::PairedRecords;
 use crate::objects::{canonical_name, is_query};
-use crate::{Kind, Value};
+use crate::{Choice, Kind, Question, Value};
 
 /// What the answers of additions and removals mean in a file.
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -29,6 +29,10 @@ pub(super) struct NumberMeanings {
     pub(super) repeats_amounts: bool,
     /// Removals answer whether there was something to remove.
     has_removal_counts: bool,
+    /// They answer the value that they removed.
+    has_removed_values: bool,
+    /// The user has said that their answers mean nothing.
+    ignores_removals: bool,
 }
 
 /// The answers that one kind of operation got.
@@ -37,12 +41,16 @@ struct Answers {
     values: BTreeSet<Value>,
     /// The user has asked to check them.
     are_results: bool,
+    are_ignored: bool,
+    count: usize,
 }
 
 impl Answers {
     fn add(&mut self, f: &str, answer: Value, meanings: &Meanings) {
         let field = format!("{f}.answer");
+        self.are_ignored |= meanings.ignores(&field);
         if !meanings.ignores(&field) {
+            self.count += 1;
             self.values.insert(answer);
             self.are_results |= meanings.field(&field) == Some("result");
         }
@@ -64,7 +72,7 @@ impl Answers {
 
     /// Whether they are 1 and 0, or true and false. `true` alone only acknowledges.
     fn are_yes_or_no(&self) -> bool {
-        self.all(|answer| matches!(answer, Value::Bool(_) | Value::Int(0 | 1)))
+        self.all(is_yes_or_no)
             && !self.all(|answer| *answer == Value::Bool(true))
     }
 }
@@ -76,6 +84,8 @@ pub(super) struct NumberAnswers {
     sums: Answers,
     removals: Answers,
     writes_answer_zero: bool,
+    /// The name of the operation that removes a key.
+    delete: Option<String>,
 }
 
 impl NumberAnswers {
@@ -86,12 +96,18 @@ impl NumberAnswers {
             sums,
             removals,
             writes_answer_zero,
+            delete,
         } = self;
         for (call, answer) in own_answers(pairs) {
-            let answer = bare_answer(answer);
+            let answer = bare_answer(answer, &call.f);
             match (&*call.f, &answer) {
                 ("write" | "put" | "set", _) => *writes_answer_zero |= answer == Value::Int(0),
-                (f, _) if is_removal(f) => removals.add(f, answer, meanings),
+                (f, _) if is_removal(f) => {
+                    if is_zero(call.value.as_ref()) {
+                        delete.get_or_insert_with(|| f.to_owned());
+                    }
+                    removals.add(f, answer, meanings);
+                }
                 (f, Value::Int(_)) if is_count(f) => counts.add(f, answer, meanings),
                 (f, Value::Int(_)) if is_add(f) && matches!(call.value, Some(Value::Int(_))) => {
                     sums.add(f, answer, meanings)
@@ -104,12 +120,36 @@ impl NumberAnswers {
         let may_count_elements = sums.are_yes_or_no() && !sums.are_results;
         // Then 0 is a status, as it is for a process.
         let count_keys = removals.are_yes_or_no() && !*writes_answer_zero;
+        let is_written = |call: &OpRecord| {
+            let value = call.value.as_ref().filter(|_| call.part != End && !is_query(&call.f));
+            value.is_some_and(|it| !is_zero(Some(it)) && removals.values.contains(it))
+        };
+        let may_be_values = removals.are_results && !removals.all(is_yes_or_no);
         NumberMeanings {
             has_counts: counts.are_new_values(),
             has_sums: sums.are_new_values() && !may_count_elements,
             repeats_amounts: !sums.are_new_values(),
             has_removal_counts: removals.are_results || count_keys,
+            has_removed_values: may_be_values && pairs.records.iter().any(is_written),
+            ignores_removals: removals.are_ignored,
         }
+    }
+
+    /// If no delete has ever found its key, its answer may be a field that only other operations set.
+    pub(super) fn question(&self) -> Option<Question> {
+        let (delete, removals) = (self.delete.as_ref()?, &self.removals);
+        let is_unset = removals.all(|it| *it == Value::Bool(false))
+            || removals.count > 1 && removals.all(|it| *it == Value::Int(0));
+        if removals.are_results || removals.values.is_empty() || !is_unset {
+            return None;
+        }
+
+        let topic = format!(
+            "whether the response of a {delete} says that the key had no value (result), although then \
+             none had one, or says nothing (none)"
+        );
+        let answers = ["result", "none"].map(|it| Choice::field(&format!("{delete}.answer"), it));
+        Some(Question::new(topic, answers).limited_to(false, false))
     }
 }
 
@@ -133,9 +173,17 @@ impl NumberMeanings {
         !op.is_whole && !self.is_new_value(&op.f) && repeats(argument, answer)
     }
 
+    /// Whether this is a delete that answers the value which its key had.
+    pub(super) fn is_removed_value(&self, op: &PendingAnswer) -> bool {
+        self.has_removed_values && is_removal(&op.f) && is_zero(op.argument.as_ref())
+    }
+
     /// The answer of a removal as its specification has it: how many keys it removed, or whether it
     /// found its element.
     pub(super) fn removal_answer(&self, op: &PendingAnswer, answer: &Value) -> Option<Value> {
+        if self.ignores_removals && is_removal(&op.f) {
+            return Some(op.argument.clone().unwrap_or_default());
+        }
         if !self.has_removal_counts || !is_removal(&op.f) || *answer == Value::Null {
             return None;
         }
@@ -165,8 +213,8 @@ fn own_answers(pairs: &PairedRecords) -> impl Iterator<Item = (&OpRecord, &Value
 }
 
 /// An answer without the object or the quotes around it.
-fn bare_answer(answer: &Value) -> Value {
-    unquote(wrapped_value(answer).unwrap_or_else(|| answer.clone()))
+fn bare_answer(answer: &Value, f: &str) -> Value {
+    unquote(wrapped_value(answer, f).unwrap_or_else(|| answer.clone()))
 }
 
 fn unquote(answer: Value) -> Value {
@@ -182,6 +230,10 @@ pub fn may_be_results<'a>(f: &str, mut answers: impl Iterator<Item = &'a Value>)
     }
     let is_status = |answer: &Value| *answer == Value::Int(200) || !is_http_code(answer);
     (is_count(f) || is_add(f)) && !answers.all(is_status)
+}
+
+fn is_yes_or_no(answer: &Value) -> bool {
+    matches!(answer, Value::Bool(_) | Value::Int(0 | 1))
 }
 
 fn is_add(f: &str) -> bool {

@@ -1,12 +1,15 @@
 //! Files that leave out `false`, as Go does with `omitempty`.
 //!
 //! Some calls of an operation say `"ok":true`, none says `false`, and the others say nothing. Those have
-//! probably failed, but the file does not tell.
+//! probably failed, but the file does not tell. It does if the field is the operation's own, as `swapped` is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::status_words::{StatusKind, Vocabulary, is_nothing};
+use super::status_words::{
+    Meaning, StatusField, StatusKind, Vocabulary, is_nothing, is_of_some_operations,
+};
 use crate::formats::fields::{Field, OpRecord, RecordPart};
+use crate::formats::pairs::PairedRecords;
 use crate::{Choice, Kind, Question, Value};
 
 #[derive(Default)]
@@ -14,85 +17,139 @@ pub(in crate::formats) struct OmittedFalse {
     /// For each operation that was confirmed, the field that did it.
     confirmed: BTreeMap<String, String>,
     silent: BTreeSet<String>,
-    has_false: bool,
+    /// The same for the fields of some operations only, and the operations that have lacked all of these.
+    confirmed_by_own: BTreeMap<String, String>,
+    lacking_own: BTreeSet<String>,
+    /// The fields that were false somewhere.
+    printed: BTreeSet<String>,
+}
+
+/// The end of a call, with the fields that say how it ended, in the record or in its answer.
+struct End<'a> {
+    f: &'a str,
+    record: &'a OpRecord,
 }
 
 impl OmittedFalse {
-    pub(super) fn observe(&mut self, records: &[OpRecord]) {
-        for record in records.iter().filter(|it| has_open_outcome(it)) {
-            match confirmation(record) {
-                Some((_, false)) => self.has_false = true,
-                Some((field, true)) if !self.confirmed.contains_key(&record.f) => {
-                    self.confirmed.insert(record.f.clone(), field.to_owned());
+    pub(super) fn observe(&mut self, pairs: &PairedRecords) {
+        for end in (0..pairs.records.len()).filter_map(|at| End::at(pairs, at)) {
+            let mut has_own = false;
+            for (field, truth) in end.confirmations() {
+                let is_own = is_of_some_operations(field);
+                has_own |= is_own;
+                let confirmed = match is_own {
+                    true => &mut self.confirmed_by_own,
+                    false => &mut self.confirmed,
+                };
+                if !truth && !self.printed.contains(field) {
+                    self.printed.insert(field.to_owned());
+                } else if truth && !confirmed.contains_key(end.f) {
+                    confirmed.insert(end.f.to_owned(), field.to_owned());
                 }
-                None if is_silent(record) && !self.silent.contains(&record.f) => {
-                    self.silent.insert(record.f.clone());
-                }
-                _ => {}
+            }
+
+            if !has_own && !self.lacking_own.contains(end.f) {
+                self.lacking_own.insert(end.f.to_owned());
+            }
+            if !self.silent.contains(end.f) && end.is_silent() {
+                self.silent.insert(end.f.to_owned());
             }
         }
     }
 
-    /// The field that some calls lack.
-    pub(in crate::formats) fn field(&self) -> Option<&str> {
-        let field = self.silent.iter().find_map(|f| self.confirmed.get(f))?;
-        (!self.has_false).then_some(field)
+    /// Whether some calls lack a field that others have as true.
+    pub(in crate::formats) fn is_suspected(&self) -> bool {
+        let mut lacking = self.lacking_own.iter();
+        self.field().is_some() || lacking.any(|f| self.own_field(f).is_some())
+    }
+
+    fn field(&self) -> Option<&str> {
+        let mut fields = self.silent.iter().filter_map(|f| self.confirmed.get(f));
+        fields.find(|it| !self.printed.contains(*it)).map(String::as_str)
+    }
+
+    fn own_field(&self, f: &str) -> Option<&String> {
+        self.confirmed_by_own.get(f).filter(|it| !self.printed.contains(*it))
     }
 
     /// Gives the calls that lack it the outcome that the user has named, or else asks for that.
-    pub(super) fn resolve(&self, records: &mut [OpRecord], words: &Vocabulary) -> Option<Question> {
+    pub(super) fn resolve(&self, pairs: &mut PairedRecords, words: &mut Vocabulary) -> Option<Question> {
+        if !self.is_suspected() {
+            return None;
+        }
+
+        for at in 0..pairs.records.len() {
+            let outcome = End::at(pairs, at).and_then(|end| self.outcome_of(&end, words));
+            pairs.records[at].kind = outcome.or(pairs.records[at].kind);
+        }
+
         let field = self.field()?;
-        let word = format!("without-{field}");
-        let Some(outcome) = words.user_outcome(&word) else {
-            let topic = format!(
-                "what became of the calls that lack `{field}`, which others have as true and none as false"
-            );
-            let answers = [Kind::Ok, Kind::Fail, Kind::Info];
-            return Some(Question::new(
-                topic,
-                answers.map(|it| Choice::Outcome(word.clone(), it)),
-            ));
-        };
+        let word = word_for(field);
+        let topic = format!(
+            "what became of the calls that lack `{field}`, which others have as true and none as false"
+        );
+        let answers = [Kind::Ok, Kind::Fail, Kind::Info].map(|it| Choice::Outcome(word.clone(), it));
+        words.user_outcome(&word).is_none().then(|| Question::new(topic, answers))
+    }
 
-        for record in records.iter_mut().filter(|it| has_open_outcome(it)) {
-            if self.confirmed.contains_key(&record.f) && is_silent(record) {
-                record.kind = Some(outcome);
-            }
+    fn outcome_of(&self, end: &End<'_>, words: &mut Vocabulary) -> Option<Kind> {
+        if let Some(own) = self.own_field(end.f)
+            && end.confirmations().all(|(field, _)| field != own)
+            && end.seems_successful(words)
+        {
+            return words.user_outcome(&word_for(own)).or(Some(Kind::Fail));
         }
-        None
+
+        let is_meant = self.confirmed.contains_key(end.f) && end.is_silent();
+        words.user_outcome(&word_for(self.field().filter(|_| is_meant)?))
     }
 }
 
-fn has_open_outcome(record: &OpRecord) -> bool {
-    record.kind.is_none() && record.part != RecordPart::Begin && !record.is_nemesis()
+/// In flags, the outcome of the calls that lack this field.
+fn word_for(field: &str) -> String {
+    format!("without-{field}")
 }
 
-/// The field that says whether it took effect, in the record or in its answer.
-fn confirmation(record: &OpRecord) -> Option<(&str, bool)> {
-    for status in &record.extras().statuses {
-        if let (StatusKind::Ok, Value::Bool(truth)) = (status.kind, &status.value) {
-            return Some((&status.name, *truth));
+impl<'a> End<'a> {
+    /// `None` unless the record at this position ends a client's call that may have succeeded.
+    fn at(pairs: &'a PairedRecords, at: usize) -> Option<End<'a>> {
+        let record = &pairs.records[at];
+        let may_be_ok = matches!(record.kind, None | Some(Kind::Ok));
+        if !may_be_ok || record.part == RecordPart::Begin || record.is_nemesis() {
+            return None;
         }
+        let f = &pairs.records[pairs.begins[at].unwrap_or(at)].f;
+        Some(End { f, record })
     }
 
-    let is_status = |name| Field::named(name) == Some(Field::Status(StatusKind::Ok));
-    let mut fields = record.result()?.as_map()?.iter();
-    fields.find_map(|(name, value)| match value {
-        Value::Bool(truth) if is_status(name) => Some((&**name, *truth)),
-        _ => None,
-    })
-}
+    fn statuses(&self) -> impl Iterator<Item = (StatusKind, &'a str, &'a Value)> {
+        let own = self.record.extras().statuses.iter();
+        let own = own.map(|it| (it.kind, it.name.as_str(), &it.value));
+        let answer = self.record.result().and_then(Value::as_map).into_iter().flatten();
+        own.chain(answer.filter_map(|(name, value)| match Field::named(name)? {
+            Field::Status(kind) => Some((kind, name.as_str(), value)),
+            _ => None,
+        }))
+    }
 
-/// Whether no field says how it ended. An error that was never set says nothing.
-fn is_silent(record: &OpRecord) -> bool {
-    let is_set = |value: &Value| *value != Value::Null && !value.as_text().is_some_and(is_nothing);
-    let is_status = |name: &str| matches!(Field::named(name), Some(Field::Status(_)));
+    /// The fields that say whether it took effect.
+    fn confirmations(&self) -> impl Iterator<Item = (&'a str, bool)> {
+        self.statuses().filter_map(|status| match status {
+            (StatusKind::Ok, name, Value::Bool(truth)) => Some((name, *truth)),
+            _ => None,
+        })
+    }
 
-    let mut answer = record
-        .result()
-        .and_then(Value::as_map)
-        .into_iter()
-        .flatten();
-    !record.extras().statuses.iter().any(|it| is_set(&it.value))
-        && !answer.any(|(name, value)| is_status(name) && is_set(value))
+    /// Whether no field says how it ended. An error that was never set says nothing.
+    fn is_silent(&self) -> bool {
+        let is_set = |value: &Value| *value != Value::Null && !value.as_text().is_some_and(is_nothing);
+        self.record.kind.is_none() && !self.statuses().any(|(.., value)| is_set(value))
+    }
+
+    fn seems_successful(&self, words: &mut Vocabulary) -> bool {
+        let statuses = self.statuses().filter(|(kind, ..)| *kind != StatusKind::Found);
+        let statuses = statuses.map(|(kind, name, value)| StatusField::new(kind, name, value.clone()));
+        let meaning = words.combine(&Vec::from_iter(statuses), self.record.place);
+        matches!(meaning, Ok(Meaning::Nothing | Meaning::Outcome(Kind::Ok)))
+    }
 }

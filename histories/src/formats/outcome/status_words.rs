@@ -14,7 +14,7 @@ use crate::formats::ambiguity::{ask_outcome, truncate};
 use crate::formats::fields::is_cas;
 use crate::formats::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
-use crate::{Kind, Value};
+use crate::{Kind, Value, objects};
 
 /// What a field says of an operation, by the lists of `words.txt`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -84,9 +84,29 @@ pub enum Meaning {
     Unknown,
 }
 
+/// Leaves the fields that are about `f`. Whether there was something counts for reads. It is also the answer
+/// of a delete, or of whether a set has an element, and is then returned.
+pub fn retain_statuses(statuses: &mut Vec<StatusField>, f: &str) -> Option<StatusField> {
+    statuses.retain(|status| is_about(&status.name, f));
+    let is_found = |status: &StatusField| status.kind == StatusKind::Found;
+    if !statuses.iter().any(is_found) || objects::is_query(f) {
+        return None;
+    }
+
+    let is_answer = matches!(objects::canonical_name(objects::SET, f), Some("contains"))
+        || objects::canonical_name(objects::KV, f) == Some("delete");
+    let found = statuses.extract_if(.., |it| is_found(it)).last();
+    found.filter(|_| is_answer)
+}
+
+/// Whether only some operations set a field of this name.
+pub(super) fn is_of_some_operations(field: &str) -> bool {
+    !is_about(field, "")
+}
+
 /// Whether a field that says how an operation ended is about one that is called `f`: Go's structs
 /// have all fields in every record.
-pub fn is_about(field: &str, f: &str) -> bool {
+fn is_about(field: &str, f: &str) -> bool {
     match &*normalize(field) {
         "swapped" => is_cas(f),
         "acquired" | "granted" => {
@@ -204,6 +224,10 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
 pub struct Vocabulary {
     pub meanings: Rc<Meanings>,
     taken: BTreeSet<(Kind, String)>,
+    /// A word with the outcome that it has in the current call only.
+    pub(super) of_call: Option<(String, Kind)>,
+    /// The word by whose usual meaning the current call has failed.
+    pub(super) refusal: Option<String>,
 }
 
 /// So many words are told with what they were taken for.
@@ -239,6 +263,12 @@ impl Vocabulary {
     }
 
     pub fn user_outcome(&self, word: &str) -> Option<Kind> {
+        if let Some((marked, kind)) = &self.of_call
+            && *marked == word.to_lowercase()
+        {
+            return Some(*kind);
+        }
+
         let words = &self.meanings.words;
         let word = (!words.is_empty()).then(|| normalize(truncate(word)))?;
         words.get(&word).copied()
@@ -336,6 +366,8 @@ impl Vocabulary {
     fn classify_error(&mut self, value: &Value, text: &str) -> Meaning {
         let inner: Vec<&Value> = match value {
             Value::List(all) => all.iter().collect(),
+            // JavaScript and Go print an error like that.
+            Value::Map(all) if all.is_empty() => return Meaning::Unknown,
             Value::Map(all) => all.values().collect(),
             _ if synonyms::matches("noerror", "word", text) => return Meaning::Nothing,
             _ => return self.classify(text),
@@ -362,7 +394,11 @@ impl Vocabulary {
         let (mut is_absent, mut other) = (false, None);
         for StatusField { kind, name, value } in statuses {
             let is_error = *kind == StatusKind::Error;
-            match self.classify_field(*kind, value) {
+            let meaning = self.classify_field(*kind, value);
+            if matches!(meaning, Meaning::Outcome(Kind::Fail) | Meaning::Wrong(Kind::Fail)) {
+                self.note_refusal(&value.to_text());
+            }
+            match meaning {
                 Meaning::Nothing => {}
                 known @ Meaning::Outcome(_) if is_error => error = known,
                 _ if is_error && error != Meaning::Nothing => {}
@@ -389,6 +425,16 @@ impl Vocabulary {
                 }
             },
         })
+    }
+
+    /// Keeps the word by which the current call has failed, unless its meaning is certain. A word that says
+    /// more than no outranks one that does not.
+    pub(super) fn note_refusal(&mut self, word: &str) {
+        let is_certain = word == "fail" || self.user_outcome(word).is_some();
+        let is_usable = !is_certain && truncate(word) == word;
+        if self.refusal.as_deref().is_none_or(is_no) {
+            self.refusal = is_usable.then(|| word.to_owned());
+        }
     }
 
     /// Whether something beside an outcome says that there was nothing.

@@ -1,141 +1,301 @@
-//! The unit of the durations of a file, by their name or by the times beside them.
+//! The units of a file whose calls have one time and a duration.
+//!
+//! Only their ratio matters. Names and dates may fix it. A large number proves nothing: nanoseconds since boot
+//! look like a time since 1970 for an hour of each day. So each ratio is [held against the log](super::fit),
+//! and the user is asked if several fit.
+
+use std::borrow::Cow;
+use std::sync::Arc;
 
 use super::durations::with_durations;
-use super::{Clock, SCALES, UNIT, unit_of_field};
-use crate::formats::ambiguity;
+use super::fit::Fit;
+use super::{Clock, SCALES, UNIT, epoch_ticks_per_second, unit_of_field};
+use crate::formats::ambiguity::{ask_meaning, fields_answer};
 use crate::formats::fields::OpRecord;
-use crate::formats::source::ParseResult;
+use crate::formats::outcome::Meanings;
+use crate::formats::source::ParseError::Ambiguous;
+use crate::formats::source::{ParseResult, Position};
+use crate::{Answer, Value};
 
-/// The longest call fills at least this share of the time until its client's next one. Units are a
-/// thousand apart, so at most one fits between the two limits.
-const SHARE_MIN: f64 = 0.03;
+/// Seconds, milliseconds, microseconds or nanoseconds: how often a second is divided by a thousand.
+pub(in crate::formats) type Unit = i32;
 
-/// Rounded times can make a call look longer than the time until the next one.
-const SHARE_MAX: f64 = 2.0;
+const SECONDS: Unit = 0;
+const NANOSECONDS: Unit = 3;
 
-/// Each unit is this many times the next smaller one.
-const UNIT_RATIO: f64 = 1000.0;
+/// A duration is multiplied by this power of a thousand to be in the unit of the times.
+pub(super) type Ratio = i32;
 
-/// Fewer gaps between calls may look like anything.
-const GAPS_MIN: usize = 8;
+/// The two fields that say when a call was, with the units that are certain.
+#[derive(Debug)]
+pub(in crate::formats) struct TimeFields {
+    time: String,
+    is_start: bool,
+    time_unit: Option<Unit>,
+    duration: String,
+    duration_unit: Option<Unit>,
+}
 
-/// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
-/// if not by a name.
-pub(super) fn unit_beside(
+/// The unit of the durations of a file.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(in crate::formats) enum DurationScale {
+    /// The durations have units, and this is that of the times.
+    OfTimes(Unit),
+    /// They have none.
+    Ratio(Ratio),
+}
+
+impl TimeFields {
+    /// The fields of a call with this time. Most calls share them with the one before, which is in `latest`.
+    pub(in crate::formats) fn share(
+        latest: &mut Option<Arc<TimeFields>>,
+        time: &WrittenTime<'_>,
+        duration: &str,
+        meanings: &Meanings,
+    ) -> Arc<TimeFields> {
+        let is_same = |it: &&Arc<TimeFields>| it.time == time.name && it.duration == duration;
+        if let Some(same) = latest.as_ref().filter(is_same) {
+            return Arc::clone(same);
+        }
+
+        let named_unit = |name| {
+            let declared = meanings.field(name).and_then(unit_of_field);
+            declared.or_else(|| unit_of_field(name)).map(unit_with)
+        };
+        let fields = TimeFields {
+            time: time.name.to_string(),
+            is_start: time.is_start,
+            time_unit: time.unit.or_else(|| named_unit(&time.name)),
+            duration: duration.to_owned(),
+            duration_unit: named_unit(duration),
+        };
+        Arc::clone(latest.insert(Arc::new(fields)))
+    }
+
+    pub(in crate::formats) fn name_of_duration(&self) -> &str {
+        &self.duration
+    }
+
+    pub(super) fn duration_unit(&self, has_own_unit: bool) -> Option<Unit> {
+        has_own_unit.then_some(SECONDS).or(self.duration_unit)
+    }
+}
+
+/// The field with the one time of a call.
+pub(in crate::formats) struct WrittenTime<'a> {
+    name: Cow<'a, str>,
+    is_start: bool,
+    /// The unit in which such a value is read, whatever its field is called.
+    unit: Option<Unit>,
+}
+
+impl<'a> WrittenTime<'a> {
+    pub(in crate::formats) fn new(
+        name: Cow<'a, str>,
+        value: &Value,
+        is_start: bool,
+    ) -> Self {
+        let unit = match value.field("$date").unwrap_or(value) {
+            Value::Text(text) if text.contains(':') => Some(SECONDS),
+            Value::Map(parts) if parts.keys().all(|it| !it.starts_with('$')) => Some(NANOSECONDS),
+            _ => None,
+        };
+        WrittenTime {
+            name,
+            is_start,
+            unit,
+        }
+    }
+}
+
+impl DurationScale {
+    /// By what a duration with this unit is multiplied to be in the unit of the times.
+    pub(super) fn ratio_for(self, unit: Option<Unit>) -> Option<Ratio> {
+        match (self, unit) {
+            (DurationScale::OfTimes(times), Some(unit)) => Some(times - unit),
+            (DurationScale::Ratio(ratio), None) => Some(ratio),
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn factor_of(ratio: Ratio) -> f64 {
+    1000_f64.powi(ratio)
+}
+
+fn unit_with(seconds: f64) -> Unit {
+    (-seconds.log10() / 3.0).round() as Unit
+}
+
+fn name_of(unit: Unit) -> &'static str {
+    let found = SCALES.iter().find(|(_, it)| unit_with(*it) == unit);
+    found.expect("each unit has a name").0
+}
+
+/// The error for a duration without a unit among others that have one, or the other way round.
+pub(super) fn ask_for_missing_unit<T>(records: &[OpRecord]) -> ParseResult<T> {
+    let mut all = with_durations(records);
+    let Some((record, duration)) = all.find(|(_, it)| it.unit().is_none()) else {
+        return Err(records[0].place.expected("a unit for every duration, or for none"));
+    };
+    let name = &duration.fields.duration;
+    let question = format!("other durations have a unit; what is that of `{name}`?");
+    let units = ["duration_s", "duration_ms", "duration_us", "duration_ns"];
+    ask_meaning(record.place, &question, name, &units)
+}
+
+/// Decides the unit of the durations, and says how it is known if not by names.
+pub(super) fn decide(
     records: &[OpRecord],
     clock: &Clock,
-) -> ParseResult<(f64, Option<String>)> {
-    let Some((record, duration)) = with_durations(records).next() else {
-        return Ok((1.0, None));
+    are_sessions: bool,
+) -> ParseResult<(DurationScale, Option<String>)> {
+    let first = with_durations(records).next();
+    let (record, duration) = first.expect("only a file with durations needs their unit");
+    let time = record.begin.or(record.end).unwrap_or(0) as f64 / UNIT as f64;
+    let units = Units {
+        fields: &duration.fields,
+        of_durations: duration.unit(),
+        since_1970: epoch_ticks_per_second(time).map(|it| unit_with(1.0 / it)),
+        has_fractions: clock.resolution.has_fractions(),
     };
-    let time = record.begin.or(record.end).unwrap_or(0);
-    let of_times = duration.scale.or(match time.abs() / UNIT {
-        0..100_000_000 if !clock.has_fractions => None,
-        0..100_000_000_000 => Some(1.0),
-        100_000_000_000..100_000_000_000_000 => Some(1e-3),
-        100_000_000_000_000..100_000_000_000_000_000 => Some(1e-6),
-        _ => Some(1e-9),
-    });
-    match (unit_of_field(&duration.name), of_times) {
-        (Some(unit), Some(times)) => Ok((unit / times, None)),
-        // Small numbers beside each other have one unit.
-        (_, None) => Ok((1.0, None)),
-        (None, Some(times)) => {
-            let name = &duration.name;
-            let shares = shares_of_gaps(records);
-            if let Some((unit, fits)) = shares.and_then(|shares| infer_unit(shares, times)) {
-                let note = format!(
-                    "`{name}` has the unit `{unit}`: no other unit fits the times beside it"
-                );
-                return Ok((fits, Some(note)));
-            }
-            let question = format!("what is the unit of `{name}`: seconds, milliseconds, …?");
-            let units = possible_fields(shares, times);
-            ambiguity::ask_meaning(record.place, &question, name, &units)
+    if let (Some(times), Some(_)) = (units.fields.time_unit, units.of_durations) {
+        return Ok((DurationScale::OfTimes(times), None));
+    }
+
+    let fit = Fit::of(records, units.of_durations, clock, are_sessions);
+    let fitting = units.fitting_ratios(&fit);
+    let ratio = match fitting[..] {
+        [only] => only,
+        _ => match units.usual_ratio(&fitting, &fit) {
+            Some(usual) => usual,
+            None => return units.ask(record.place, &fitting),
+        },
+    };
+
+    let scale = match units.of_durations {
+        Some(unit) => DurationScale::OfTimes(unit + ratio),
+        None => DurationScale::Ratio(ratio),
+    };
+    let is_expected = units.expected_ratio() == Some(ratio);
+    Ok((scale, (!is_expected).then(|| units.describe(ratio))))
+}
+
+/// What a file says about its units.
+struct Units<'a> {
+    fields: &'a TimeFields,
+    of_durations: Option<Unit>,
+    /// The unit in which its first time is a recent one since 1970.
+    since_1970: Option<Unit>,
+    has_fractions: bool,
+}
+
+impl Units<'_> {
+    /// The unit of the times if they are certain, or count from 1970.
+    fn likely_of_times(&self) -> Option<Unit> {
+        self.fields.time_unit.or(self.since_1970)
+    }
+
+    /// The units of times and of durations that have this ratio, if any are possible.
+    fn with_ratio(&self, ratio: Ratio) -> Option<(Unit, Unit)> {
+        // No clock has fractions of nanoseconds.
+        let finest = NANOSECONDS - i32::from(self.has_fractions);
+        let is_possible = |&(times, durations): &(Unit, Unit)| {
+            self.fields.time_unit.map_or(times <= finest, |it| it == times)
+                && self.of_durations.is_none_or(|it| it == durations)
+                && (SECONDS..=NANOSECONDS).contains(&durations)
+        };
+        let of_times = self.likely_of_times().into_iter();
+        let pairs = of_times.chain(SECONDS..=NANOSECONDS).map(|it| (it, it - ratio));
+        pairs.into_iter().find(is_possible)
+    }
+
+    /// The ratio that a reader would assume. Numbers that do not count from 1970 have one unit.
+    fn expected_ratio(&self) -> Option<Ratio> {
+        match (self.likely_of_times(), self.of_durations) {
+            (Some(times), Some(durations)) => Some(times - durations),
+            (Some(_), None) if self.since_1970.is_some() => None,
+            _ => Some(0),
         }
     }
-}
 
-/// The only unit in which operations fill a good part of the time between their client's calls, and
-/// not more than that; as a multiple of that of the times, which have so many seconds.
-fn infer_unit(Shares { median, most }: Shares, times: f64) -> Option<(&'static str, f64)> {
-    let mut units = SCALES.iter().map(|(name, unit)| (*name, unit / times));
-    let (name, unit) = units.find(|(_, unit)| (SHARE_MIN..SHARE_MAX).contains(&(most * unit)))?;
-
-    // One call that its client gave up on can outlast its gap by far. Too small a unit would then
-    // shorten all other calls, and accuse a correct system.
-    let fits_next_unit = median * unit * UNIT_RATIO < SHARE_MAX;
-    if fits_next_unit && name != "s" {
-        return None;
+    /// Whether the expected ratio rests on a time since 1970 and on the name of the duration.
+    fn is_by_epoch(&self) -> bool {
+        self.since_1970.is_some() && self.of_durations.is_some()
     }
-    Some((name, unit))
-}
 
-/// The units to ask about. One in which most calls outlast their client's next call is wrong, and would
-/// make so many calls overlap that their check takes all the time.
-fn possible_fields(shares: Option<Shares>, times: f64) -> Vec<&'static str> {
-    let mut fields = vec!["duration_s", "duration_ms", "duration_us", "duration_ns"];
-    let is_too_large = |field: &str| {
-        let unit = unit_of_field(field).expect("the name has a unit") / times;
-        shares.is_some_and(|shares| shares.median * unit >= SHARE_MAX)
-    };
-    while fields.len() > 2 && is_too_large(fields[0]) {
-        fields.remove(0);
-    }
-    fields
-}
+    /// The ratios that the log does not contradict, from the largest.
+    fn fitting_ratios(&self, fit: &Fit) -> Vec<Ratio> {
+        let all = (-NANOSECONDS..=NANOSECONDS).rev();
+        let possible = Vec::from_iter(all.filter(|it| self.with_ratio(*it).is_some()));
 
-/// Between the times of two successive calls of a client lies one duration. Its share is its number,
-/// divided by the gap between those times.
-#[derive(Clone, Copy)]
-struct Shares {
-    median: f64,
-    most: f64,
-}
+        // Calls that overlap beside such a good reason for a ratio are those of threads.
+        let is_protected = |ratio| self.is_by_epoch() && self.expected_ratio() == Some(ratio);
+        let mut fitting = possible.clone();
+        fitting.retain(|it| is_protected(*it) || !fit.is_too_long(*it));
 
-/// `None` if there are too few calls to tell.
-fn shares_of_gaps(records: &[OpRecord]) -> Option<Shares> {
-    let mut calls = Vec::new();
-    for (record, duration) in with_durations(records) {
-        if let (Some(client), Some(time)) = (record.client, record.begin.or(record.end)) {
-            calls.push(TimedCall {
-                client,
-                time: time as f64 / UNIT as f64,
-                is_at_start: record.begin.is_some(),
-                duration: duration.number,
-            });
+        // A ratio that the pauses of the clients confirm rules out all smaller ones.
+        if let Some(&confirmed) = fitting.iter().find(|it| fit.is_confirmed(**it)) {
+            return vec![confirmed];
         }
-    }
-    calls.sort_by(|one, other| {
-        one.client
-            .cmp(&other.client)
-            .then(one.time.total_cmp(&other.time))
-    });
 
-    let mut shares = Vec::new();
-    for pair in calls
-        .windows(2)
-        .filter(|pair| pair[0].client == pair[1].client)
-    {
-        let (earlier, later) = (&pair[0], &pair[1]);
-        let between = if earlier.is_at_start { earlier } else { later };
-        shares.push(between.duration / (later.time - earlier.time).max(1e-9));
-    }
-    if shares.len() < GAPS_MIN {
-        return None;
+        let longer = fitting.clone();
+        let is_too_short = |ratio| longer.contains(&(ratio + 1)) && fit.reads_the_future(ratio);
+        if let Some(&short) = longer.iter().find(|it| is_too_short(**it)) {
+            fitting.retain(|it| *it > short || is_protected(*it));
+        }
+        if fitting.is_empty() { possible } else { fitting }
     }
 
-    shares.sort_by(f64::total_cmp);
-    Some(Shares {
-        median: shares[shares.len() / 2],
-        most: shares[shares.len() - 1],
-    })
-}
+    /// The expected ratio, unless another one explains the log as well.
+    fn usual_ratio(&self, fitting: &[Ratio], fit: &Fit) -> Option<Ratio> {
+        let usual = self.expected_ratio().filter(|it| fitting.contains(it))?;
+        let mut larger = fitting.iter().copied().filter(|it| *it > usual);
+        let has_rival = match self.is_by_epoch() {
+            true => larger.any(|it| {
+                let is_far = it > usual + 1 && fit.fills_gaps(it);
+                is_far || fit.is_favoured(it) || fit.reads_the_future(it - 1)
+            }),
+            // Smaller units are rivals too, if the calls of a client overlap in this one.
+            false => larger.next().is_some() || fit.has_overlaps(usual),
+        };
+        (!has_rival).then_some(usual)
+    }
 
-struct TimedCall<Client> {
-    client: Client,
-    time: f64,
-    /// Otherwise the time is that of its end.
-    is_at_start: bool,
-    duration: f64,
+    /// The fields whose unit is not certain, each with the name that would say it.
+    fn names_with_units(&self, ratio: Ratio) -> Vec<(&str, String)> {
+        let (times, durations) = self.with_ratio(ratio).expect("the ratio is possible");
+        let fields = self.fields;
+
+        let mut names = Vec::new();
+        if fields.time_unit.is_none() {
+            let role = if fields.is_start { "start" } else { "end" };
+            names.push((&*fields.time, format!("{role}_{}", name_of(times))));
+        }
+        if self.of_durations.is_none() {
+            names.push((&*fields.duration, format!("duration_{}", name_of(durations))));
+        }
+        names
+    }
+
+    fn describe(&self, ratio: Ratio) -> String {
+        let names = self.names_with_units(ratio).into_iter();
+        let names = Vec::from_iter(names.map(|(name, read)| format!("`{name}` is read as `{read}`")));
+        format!("{}: no other unit fits the calls", names.join(", and "))
+    }
+
+    fn ask<T>(&self, place: Position, fitting: &[Ratio]) -> ParseResult<T> {
+        let to_answer = |ratio: &Ratio| -> Answer {
+            let names = self.names_with_units(*ratio);
+            fields_answer(names.iter().map(|(name, meaning)| (*name, &**meaning)))
+        };
+        let question = match &self.names_with_units(fitting[0])[..] {
+            [(name, _)] => format!("what is the unit of `{name}`: seconds, milliseconds, …?"),
+            _ => format!(
+                "what are the units of `{}` and `{}`: seconds, milliseconds, …?",
+                self.fields.time, self.fields.duration
+            ),
+        };
+        Err(Ambiguous(place, question, fitting.iter().map(to_answer).collect()))
+    }
 }

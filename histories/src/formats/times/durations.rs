@@ -3,11 +3,13 @@
 //! Both numbers are rounded, so their sum can lose a tick: a call from 104.9 to 107.8 is logged as 104 and
 //! 2. The other end is therefore the furthest time that the clock can have shown.
 
-use super::duration_unit::unit_beside;
+use std::sync::Arc;
+
+use super::duration_unit::{self, DurationScale, TimeFields, Unit, factor_of};
 use super::resolution::TimedCall;
-use super::{Clock, RawTime, UNIT, decimals, parse_time};
+use super::{RawTime, UNIT, decimals, parse_time};
 use crate::Value;
-use crate::formats::fields::OpRecord;
+use crate::formats::fields::{OpRecord, RecordSet};
 use crate::formats::source::ParseResult;
 
 /// How long something took, as it is written.
@@ -18,16 +20,14 @@ pub(in crate::formats) struct RawDuration {
     tick: f64,
     /// The nanoseconds of the unit that is written after it, or 0.
     own_unit: u32,
-    /// The field that says it.
-    pub(super) name: String,
-    /// Of how many seconds the times beside it are multiples, if a name says it.
-    pub(super) scale: Option<f64>,
+    /// Whether its value has a unit, so that `number` is in seconds.
+    is_in_seconds: bool,
+    pub(in crate::formats) fields: Arc<TimeFields>,
 }
 
 impl RawDuration {
-    pub(in crate::formats) fn new(value: &Value, name: &str, scale: Option<f64>) -> Option<Self> {
+    pub(in crate::formats) fn new(value: &Value, fields: Arc<TimeFields>) -> Option<Self> {
         let with_unit = value.as_text().and_then(parse_seconds);
-        let name = with_unit.map_or(name, |_| "duration_s").to_owned();
         let tick = match value {
             Value::Map(_) => 1e-9,
             _ => with_unit.map_or(1.0, |(_, unit)| unit) / 10_f64.powi(decimals(value).into()),
@@ -47,9 +47,17 @@ impl RawDuration {
             number,
             tick,
             own_unit: with_unit.map_or(0, |(_, unit)| (unit * 1e9).round() as u32),
-            name,
-            scale,
+            is_in_seconds: with_unit.is_some() || matches!(value, Value::Map(_)),
+            fields,
         })
+    }
+
+    pub(in crate::formats) fn is_whole_number(&self) -> bool {
+        !self.is_in_seconds && self.tick == 1.0
+    }
+
+    pub(super) fn unit(&self) -> Option<Unit> {
+        self.fields.duration_unit(self.is_in_seconds)
     }
 }
 
@@ -79,8 +87,7 @@ fn parse_seconds(text: &str) -> Option<(f64, f64)> {
 /// How the durations of a file were read.
 #[derive(Default)]
 pub(super) struct Durations {
-    /// The result of [`unit_beside`].
-    pub(super) scale: f64,
+    pub(super) scale: Option<DurationScale>,
     pub(super) note: Option<String>,
     /// How far a computed time may be from the one that the clock has shown.
     pub(super) slack: RawTime,
@@ -89,13 +96,24 @@ pub(super) struct Durations {
 }
 
 /// Gives each call with a duration its other end.
-pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Durations> {
-    if with_durations(records).next().is_none() {
+pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult<Durations> {
+    let Some((_, first)) = with_durations(records).next() else {
         return Ok(Durations::default());
+    };
+
+    // A later batch has the units of the first.
+    let are_sessions = parsed.undeclared_client_field().is_none();
+    let (scale, note) = match parsed.decisions.duration_scale {
+        Some(scale) => (scale, parsed.clock.note_on_units.clone()),
+        None => duration_unit::decide(records, &parsed.clock, are_sessions)?,
+    };
+    if with_durations(records).any(|(_, it)| scale.ratio_for(it.unit()).is_none()) {
+        return duration_unit::ask_for_missing_unit(records);
     }
-    let (scale, note) = unit_beside(records, clock)?;
+
+    let have_one_unit = scale.ratio_for(first.unit()) == Some(0);
     let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));
-    let ticks = clock.resolution.infer_ticks(&calls, scale == 1.0);
+    let ticks = parsed.clock.resolution.infer_ticks(&calls, have_one_unit);
 
     let mut are_from_ends = false;
     for record in records {
@@ -108,7 +126,7 @@ pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Dura
     }
 
     Ok(Durations {
-        scale,
+        scale: Some(scale),
         note,
         slack: ticks.slack(),
         suspected_step: ticks.suspected_step,
@@ -116,9 +134,10 @@ pub(super) fn apply(records: &mut [OpRecord], clock: &Clock) -> ParseResult<Dura
     })
 }
 
-fn timed_call(record: &OpRecord, scale: f64) -> Option<TimedCall> {
-    let to_time = |number: f64| (number * scale * UNIT as f64).round().clamp(0.0, 1e30) as RawTime;
+fn timed_call(record: &OpRecord, scale: DurationScale) -> Option<TimedCall> {
     let duration = record.extras().duration.as_ref()?;
+    let factor = factor_of(scale.ratio_for(duration.unit())?) * UNIT as f64;
+    let to_time = |number: f64| (number * factor).round().clamp(0.0, 1e30) as RawTime;
     Some(TimedCall {
         client: record.client,
         time: record.begin.or(record.end)?,

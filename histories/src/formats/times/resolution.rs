@@ -85,9 +85,18 @@ impl Resolution {
         self.finest = self.finest.max(digits.most);
     }
 
+    pub(super) fn has_fractions(&self) -> bool {
+        self.finest > 0
+    }
+
+    /// What the last digit of the finest time counts.
+    pub(super) fn finest_tick(&self) -> RawTime {
+        tick_of(self.finest)
+    }
+
     /// `have_one_unit` says that durations are written in the unit of the times.
     pub(super) fn infer_ticks(&self, calls: &[TimedCall], have_one_unit: bool) -> Ticks {
-        let digit = tick_of(self.finest);
+        let digit = self.finest_tick();
         let mut times = Vec::from_iter(calls.iter().map(|it| it.time));
         times.sort_unstable();
         times.dedup();

@@ -1,0 +1,155 @@
+//! Files that leave out the number 0, as Go does with `omitempty`: the first client, the time of the first
+//! calls, and the duration of a quick one.
+//!
+//! A missing number is taken for 0 only if no record has a 0 there, and the others come close to it.
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashSet;
+
+use super::fields::RecordPart::{End, Whole};
+use super::fields::{FIRST_NAMED, OpRecord};
+use super::outcome::{Meaning, Vocabulary};
+use super::source::{ParseError, ParseResult};
+use super::times::{RawDuration, UNIT};
+use crate::objects::is_query;
+use crate::{Choice, Kind, Process, Question, Value};
+
+/// A call within the first tick of a clock is soon followed by others.
+const FIRST_TIME_MAX: i128 = 1_000;
+
+/// Nobody has so many clients, each of which ends its calls within that tick.
+const UNTIMED_MAX: usize = 10_000;
+
+/// If the shortest duration is longer, none was rounded to 0.
+const SHORTEST_DURATION_MAX: f64 = 2.0;
+
+#[derive(Default)]
+pub(super) struct OmittedZeros {
+    /// The numbers of the records without times, which count as 0 for now.
+    untimed: Vec<u32>,
+    /// What is wrong with the first of them, if they are no zeros.
+    error: Option<ParseError>,
+    /// Whether a zero was filled in or asked about, which only a whole file justifies.
+    pub(super) are_suspected: bool,
+}
+
+impl OmittedZeros {
+    /// Keeps the error of an operation without times, until the other records have been read.
+    pub(super) fn defer(&mut self, error: impl FnOnce() -> ParseError) -> ParseResult<()> {
+        self.are_suspected = true;
+        let error = self.error.take().unwrap_or_else(error);
+        if self.untimed.len() >= UNTIMED_MAX {
+            return Err(error);
+        }
+        self.error = Some(error);
+        Ok(())
+    }
+
+    pub(super) fn add_untimed(&mut self, record: &OpRecord) {
+        self.untimed.push(record.number);
+    }
+
+    /// The deferred error comes before any that a later record has.
+    pub(super) fn first_error(&mut self, later: ParseError) -> ParseError {
+        self.error.take().unwrap_or(later)
+    }
+
+    /// Accepts the records without times, if they are the first of their clients in a log that counts from 0.
+    pub(super) fn confirm_times(&mut self, records: &[OpRecord]) -> ParseResult<()> {
+        let Some(error) = self.error.take() else {
+            return Ok(());
+        };
+
+        let (mut timed_clients, mut earliest) = (FxHashSet::default(), None::<i128>);
+        for record in records.iter().filter(|it| !it.is_nemesis()) {
+            if self.untimed.binary_search(&record.number).is_ok() {
+                match timed_clients.contains(&record.client) {
+                    true => return Err(error),
+                    false => continue,
+                }
+            }
+            timed_clients.insert(record.client);
+            let times = record.begin.into_iter().chain(record.end);
+            earliest = times.chain(earliest).min();
+            if record.part != Whole {
+                return Err(error);
+            }
+        }
+        match earliest {
+            Some(time) if (1..=FIRST_TIME_MAX * UNIT).contains(&time) => Ok(()),
+            _ => Err(error),
+        }
+    }
+
+    /// Gives the records without a client the number 0, if all others have other numbers.
+    pub(super) fn fill_clients(&mut self, records: &mut [OpRecord]) {
+        let is_other = |it: &OpRecord| it.client_number().is_none_or(|it| (1..FIRST_NAMED).contains(&it));
+        let has_own_call = |it: &OpRecord| it.client.is_none() && it.part != End;
+        if !records.iter().any(has_own_call) || !records.iter().all(is_other) {
+            return;
+        }
+
+        self.are_suspected = true;
+        for record in records {
+            record.client.get_or_insert(Process::Client(0));
+        }
+    }
+
+    /// Gives the duration 0 to calls that lack one and show no other outcome than success. If they may also
+    /// be calls that never ended, this is a question.
+    pub(super) fn fill_durations(
+        &mut self,
+        records: &mut [OpRecord],
+        words: &mut Vocabulary,
+    ) -> Option<Question> {
+        let durations = || records.iter().filter_map(|it| it.extras().duration.as_ref());
+        let shortest = durations().min_by(|one, other| one.number.total_cmp(&other.number))?;
+        let may_be_omitted = shortest.number > 0.0 && shortest.number <= SHORTEST_DURATION_MAX;
+        if !may_be_omitted || !durations().all(RawDuration::is_whole_number) {
+            return None;
+        }
+
+        let fields = Arc::clone(&shortest.fields);
+        let mut lacking = Vec::from_iter(records.iter_mut().filter(|it| lacks_duration(it, words)));
+        self.are_suspected |= !lacking.is_empty();
+        lacking.first()?;
+
+        // A read that has returned a value has ended.
+        let has_ended = |it: &&mut OpRecord| {
+            let is_answered = it.answer.as_ref().is_some_and(|it| *it != Value::Null);
+            it.kind == Some(Kind::Ok) || is_query(&it.f) && is_answered
+        };
+        let word = format!("without-{}", fields.name_of_duration());
+        let proved = lacking.iter().any(has_ended).then_some(Kind::Ok);
+        let Some(outcome) = words.user_outcome(&word).or(proved) else {
+            let topic = format!(
+                "whether the calls that lack `{}` never ended (info), or took no time (ok), since no \
+                 other call has a duration of 0",
+                fields.name_of_duration()
+            );
+            let answers = [Kind::Info, Kind::Ok].map(|it| Choice::Outcome(word.clone(), it));
+            return Some(Question::new(topic, answers).limited_to(true, false));
+        };
+
+        let zero = RawDuration::new(&Value::Int(0), fields);
+        for record in &mut lacking {
+            match outcome {
+                Kind::Ok => record.extras_mut().duration.clone_from(&zero),
+                _ => record.kind = Some(outcome),
+            }
+        }
+        None
+    }
+}
+
+fn lacks_duration(record: &OpRecord, words: &mut Vocabulary) -> bool {
+    let extras = record.extras();
+    let has_one_time = record.begin.is_some() != record.end.is_some();
+    if record.part != Whole || record.is_nemesis() || extras.duration.is_some() || !has_one_time {
+        return false;
+    }
+
+    let has_doubt = |it| matches!(it, Ok(Meaning::Outcome(Kind::Info)));
+    record.kind != Some(Kind::Info) && !has_doubt(words.combine(&extras.statuses, record.place))
+}

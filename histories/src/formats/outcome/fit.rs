@@ -1,0 +1,150 @@
+//! Holds the outcomes of a file, as they were read, against what is true of every recording: some writes
+//! succeed, some reads find nothing, and the values of failed writes are not read throughout.
+//!
+//! A word whose usual meaning does not fit leads to a question about that word in that operation.
+
+use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+
+use rustc_hash::{FxBuildHasher, FxHashSet};
+
+use super::PendingAnswer;
+use super::answer::is_lock;
+use super::status_words::is_no;
+use crate::formats::fields::{is_cas, micro_name};
+use crate::{Choice, Kind, Question, Value};
+
+/// The values of so many calls are compared, which is enough to show a habit.
+const CALLS_COMPARED_MAX: usize = 1 << 16;
+
+/// Fewer values of failed writes that were read are a finding, and no habit.
+const SEEN_MIN: usize = 3;
+
+#[derive(Default)]
+pub(in crate::formats) struct OutcomeFit {
+    operations: BTreeMap<String, Operation>,
+    has_miss: bool,
+
+    /// The hashes of values with their keys.
+    read: FxHashSet<u64>,
+    written: FxHashSet<u64>,
+    maybe_written: FxHashSet<u64>,
+    compared: usize,
+}
+
+#[derive(Default)]
+struct Operation {
+    is_read: bool,
+    has_success: bool,
+    /// The calls that failed by each word.
+    refusals: BTreeMap<String, Refusals>,
+}
+
+#[derive(Default)]
+struct Refusals {
+    count: usize,
+    values: FxHashSet<u64>,
+}
+
+/// How a call has ended.
+pub(super) struct Ending<'a> {
+    pub(super) key: Option<&'a Value>,
+    pub(super) outcome: Kind,
+    pub(super) answer: &'a Value,
+    /// The word by whose usual meaning it has failed.
+    pub(super) refusal: Option<String>,
+}
+
+impl OutcomeFit {
+    pub(super) fn observe(&mut self, call: &PendingAnswer, ending: Ending<'_>) {
+        let value = match (call.is_read, &call.argument) {
+            (true, _) => Some(ending.answer),
+            (false, Some(Value::List(both))) if is_cas(&call.f) => both.last(),
+            (false, argument) => argument.as_ref(),
+        };
+        self.compared += 1;
+        let value = value.filter(|it| self.compared <= CALLS_COMPARED_MAX && **it != Value::Null);
+        let value = value.map(|it| FxBuildHasher.hash_one((ending.key, it)));
+
+        if !self.operations.contains_key(&call.f) {
+            self.operations.insert(call.f.clone(), Operation::default());
+        }
+        let operation = self.operations.get_mut(&call.f).expect("it was inserted");
+        operation.is_read = call.is_read;
+        operation.has_success |= ending.outcome == Kind::Ok;
+
+        match (ending.outcome, ending.refusal) {
+            (Kind::Ok, _) if call.is_read => {
+                self.has_miss |= *ending.answer == Value::Null;
+                self.read.extend(value);
+            }
+            (Kind::Ok, _) => self.written.extend(value),
+            (Kind::Fail, Some(word)) => {
+                let refusals = operation.refusals.entry(word).or_default();
+                refusals.count += 1;
+                refusals.values.extend(value.filter(|_| !call.is_read));
+            }
+            (Kind::Info, _) if !call.is_read => self.maybe_written.extend(value),
+            _ => {}
+        }
+    }
+
+    pub(in crate::formats) fn questions(&self) -> Vec<Question> {
+        let mut questions = Vec::new();
+        for (f, operation) in &self.operations {
+            for (word, refusals) in &operation.refusals {
+                let answers = |kinds: &[Kind]| {
+                    let kinds = kinds.iter();
+                    Vec::from_iter(kinds.map(|it| Choice::Outcome(format!("{f}:{word}"), *it)))
+                };
+
+                if operation.is_read && is_no(word) && self.lacks_misses() {
+                    let topic = format!(
+                        "whether a {f} with `{word}` has failed (fail), or has found no value (ok), as no \
+                         other read has"
+                    );
+                    let question = Question::new(topic, answers(&[Kind::Fail, Kind::Ok]));
+                    questions.push(question.limited_to(true, false));
+                } else if is_no(word) && self.never_succeeds(f, operation, refusals) {
+                    let topic = format!(
+                        "whether `{word}` means that a {f} has failed (fail), although then none has \
+                         succeeded, or means something else (ok)"
+                    );
+                    questions.push(Question::new(topic, answers(&[Kind::Fail, Kind::Ok])));
+                } else if self.are_read_throughout(refusals) {
+                    let topic = format!(
+                        "whether a {f} with `{word}` never took effect (fail), although the values of many \
+                         were read, or did (ok), or may have (info)"
+                    );
+                    let question = Question::new(topic, answers(&[Kind::Fail, Kind::Ok, Kind::Info]));
+                    questions.push(question.limited_to(false, false));
+                }
+            }
+        }
+        questions
+    }
+
+    /// Whether `false` may be how reads say that there was no value, as in Go's `value, ok := m[key]`.
+    fn lacks_misses(&self) -> bool {
+        let writes = self.operations.iter().filter(|(f, _)| micro_name(f) == Some("w"));
+        let mut refusals = writes.flat_map(|(_, it)| it.refusals.keys());
+        !self.has_miss && !refusals.any(|word| is_no(word))
+    }
+
+    /// A cas or a lock may well be refused every time, and so may a single call.
+    fn never_succeeds(&self, f: &str, operation: &Operation, refusals: &Refusals) -> bool {
+        let may_be_refused = operation.is_read || is_cas(f) || is_lock(&f.to_lowercase());
+        let mut updates = self.operations.values().filter(|it| !it.is_read);
+        let is_alone = !updates.any(|it| it.has_success);
+        !may_be_refused && !operation.has_success && (refusals.count > 1 || is_alone)
+    }
+
+    /// Whether their values were read at least half as often as those of successful writes.
+    fn are_read_throughout(&self, refusals: &Refusals) -> bool {
+        let is_own = |it: &&u64| !self.written.contains(it) && !self.maybe_written.contains(it);
+        let own = Vec::from_iter(refusals.values.iter().filter(is_own));
+        let seen = own.iter().filter(|it| self.read.contains(it)).count();
+        let seen_of_others = self.written.intersection(&self.read).count();
+        seen >= SEEN_MIN && 2 * seen * self.written.len() >= seen_of_others * own.len()
+    }
+}

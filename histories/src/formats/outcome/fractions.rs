@@ -1,0 +1,78 @@
+//! Fractions that a store prints with other zeros at their end than its client wrote, such as 1.50 for 1.5.
+//!
+//! They stay texts, because `1.1` and `1.10` may well be the first and the tenth value of client 1.
+
+use std::collections::{HashMap, HashSet};
+
+use super::notation::{is_update, returned_value};
+use crate::Value;
+use crate::formats::fields::OpRecord;
+
+/// How the fractions of writes and of reads are printed.
+#[derive(Default)]
+pub(in crate::formats) struct FractionHabits {
+    of_writes: Habit,
+    of_reads: Habit,
+}
+
+#[derive(Default, PartialEq)]
+struct Habit {
+    has_last_zero: bool,
+    most_decimals: usize,
+}
+
+impl FractionHabits {
+    pub(in crate::formats) fn observe(&mut self, records: &[OpRecord]) {
+        written_fractions(records).for_each(|it| self.of_writes.observe(it));
+        let answers = records.iter().filter_map(returned_value);
+        answers.filter_map(as_fraction).for_each(|it| self.of_reads.observe(it));
+    }
+
+    /// Whether [`respell`] may change an answer.
+    pub(in crate::formats) fn differ(&self) -> bool {
+        self.of_reads != Habit::default() && self.of_reads != self.of_writes
+    }
+}
+
+impl Habit {
+    fn observe(&mut self, fraction: &str) {
+        let decimals = fraction.rsplit('.').next().map_or(0, str::len);
+        self.has_last_zero |= fraction.ends_with('0');
+        self.most_decimals = self.most_decimals.max(decimals);
+    }
+}
+
+/// Spells each answer as the one equal fraction that was written, unless it was written as it is.
+pub(in crate::formats) fn respell(records: &mut [OpRecord]) {
+    let mut habits = FractionHabits::default();
+    habits.observe(records);
+    if !habits.differ() {
+        return;
+    }
+
+    let mut spellings: HashMap<String, HashSet<String>> = HashMap::new();
+    for fraction in written_fractions(records) {
+        let equal = spellings.entry(fraction.trim_end_matches('0').to_owned());
+        equal.or_default().insert(fraction.to_owned());
+    }
+    for record in records {
+        let answer = returned_value(record).and_then(as_fraction);
+        let equal = answer.and_then(|it| spellings.get(it.trim_end_matches('0')));
+        if let Some(equal) = equal.filter(|it| it.len() == 1) {
+            *record.result_mut() = equal.iter().next().map(|it| Value::from(&**it));
+        }
+    }
+}
+
+fn written_fractions(records: &[OpRecord]) -> impl Iterator<Item = &str> {
+    let values = records.iter().filter(is_update).flat_map(|it| &it.value);
+    let values = values.flat_map(|it| it.as_list().unwrap_or(std::slice::from_ref(it)));
+    values.filter_map(as_fraction)
+}
+
+fn as_fraction(value: &Value) -> Option<&str> {
+    let text = value.as_text()?;
+    let (whole, decimals) = text.trim_start_matches('-').split_once('.')?;
+    let are_digits = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
+    (are_digits(whole) && are_digits(decimals)).then_some(text)
+}

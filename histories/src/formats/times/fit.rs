@@ -1,0 +1,228 @@
+//! Holds a ratio between the units of durations and times against what is true of every recording.
+//!
+//! A client makes one call after the other, so the time from one of its calls to the next is a duration and
+//! a pause. And no value is read before its write has begun.
+
+use std::collections::HashMap;
+
+use super::duration_unit::{Ratio, Unit, factor_of};
+use super::durations::with_durations;
+use super::{Clock, UNIT};
+use crate::formats::fields::{OpRecord, micro_name};
+use crate::{Process, Value};
+
+/// Rounding can make a call look up to this much longer than the time until the next one.
+const SHARE_OF_SESSION_MAX: f64 = 2.0;
+
+/// A client whose calls overlap is taken for at most so many threads. Units are a thousand apart.
+const THREADS_MAX: f64 = 30.0;
+
+/// Calls that take less than this share of the time are far too short for a test of concurrency.
+const SHARE_MIN: f64 = 0.001;
+
+/// Fewer gaps between calls may look like anything.
+const GAPS_MIN: usize = 8;
+
+/// A lead of so many standard deviations among the votes is no chance.
+const DEVIATIONS: f64 = 3.5;
+
+/// One early read may be of a value that the key held from the start.
+const EARLY_READS_MIN: usize = 2;
+
+/// The calls of a log, in the unit of its times and in that of its first duration.
+pub(super) struct Fit {
+    /// For each client, the gaps between its calls in their order.
+    gaps: Vec<Vec<Gap>>,
+    median_duration: f64,
+    /// From the first time to the last.
+    span: f64,
+    /// What the last digit of a time counts.
+    tick: f64,
+    /// How many calls of one client may be open at once.
+    threads: f64,
+    /// For each read of a value that was written once, the gap from it to that write.
+    until_writes: Vec<Gap>,
+}
+
+/// The time between two calls, and the duration that lies within it.
+#[derive(Clone, Copy)]
+struct Gap {
+    length: f64,
+    duration: f64,
+}
+
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    record: &'a OpRecord,
+    time: f64,
+    duration: f64,
+}
+
+/// How many changes between neighbouring gaps a ratio explains better than the next smaller one, and how many worse.
+struct Votes {
+    better: usize,
+    worse: usize,
+}
+
+impl Gap {
+    fn between(earlier: &Call<'_>, later: &Call<'_>) -> Gap {
+        let has_starts = earlier.record.begin.is_some();
+        Gap {
+            length: later.time - earlier.time,
+            duration: if has_starts { earlier } else { later }.duration,
+        }
+    }
+}
+
+impl Fit {
+    pub(super) fn of(
+        records: &[OpRecord],
+        unit: Option<Unit>,
+        clock: &Clock,
+        are_sessions: bool,
+    ) -> Fit {
+        // A float has no room for the nanoseconds of today.
+        let time_of = |record: &OpRecord| record.begin.or(record.end).unwrap_or(0);
+        let zero = records.first().map_or(0, time_of);
+        let mut calls = Vec::from_iter(with_durations(records).map(|(record, it)| {
+            let ratio = unit.zip(it.unit()).map_or(0, |(first, own)| first - own);
+            Call {
+                record,
+                time: (time_of(record) - zero) as f64 / UNIT as f64,
+                duration: it.number * factor_of(ratio),
+            }
+        }));
+        calls.sort_by(|one, other| one.time.total_cmp(&other.time));
+
+        Fit {
+            gaps: gaps_of_clients(&calls),
+            median_duration: median(calls.iter().map(|it| it.duration)).unwrap_or(0.0),
+            span: calls.last().map_or(0.0, |last| last.time - calls[0].time),
+            tick: clock.resolution.finest_tick() as f64 / UNIT as f64,
+            threads: if are_sessions { SHARE_OF_SESSION_MAX } else { THREADS_MAX },
+            until_writes: gaps_until_writes(&calls),
+        }
+    }
+
+    /// Whether most calls would last far beyond their client's next call, or beyond the whole log.
+    pub(super) fn is_too_long(&self, ratio: Ratio) -> bool {
+        let outlasts_log = self.median_duration * factor_of(ratio) > THREADS_MAX * (self.span + self.tick);
+        outlasts_log || self.share(ratio).is_some_and(|it| it > self.threads)
+    }
+
+    /// Whether most calls would overlap their client's next call.
+    pub(super) fn has_overlaps(&self, ratio: Ratio) -> bool {
+        self.share(ratio).is_some_and(|it| it > SHARE_OF_SESSION_MAX)
+    }
+
+    /// Whether the calls would take a noticeable part of their clients' time.
+    pub(super) fn fills_gaps(&self, ratio: Ratio) -> bool {
+        let of_log = self.median_duration * factor_of(ratio) / (self.span + self.tick);
+        self.share(ratio).unwrap_or(of_log) >= SHARE_MIN
+    }
+
+    /// The part of its gap that the median call takes. A gap may be a tick longer than it looks.
+    fn share(&self, ratio: Ratio) -> Option<f64> {
+        let lasting = self.gaps.iter().flatten().filter(|it| it.duration > 0.0);
+        let shares = lasting.map(|it| it.duration / (it.length + self.tick));
+        Some(median(shares)? * factor_of(ratio))
+    }
+
+    /// Whether a longer call delays its client's next call by as much as this ratio says, beyond all doubt.
+    pub(super) fn is_confirmed(&self, ratio: Ratio) -> bool {
+        let Votes { better, worse } = self.votes(ratio);
+        let is_unanimous = worse == 0 && better >= GAPS_MIN;
+        let lead = better as f64 - worse as f64;
+        let is_clear = is_unanimous || lead > DEVIATIONS * ((better + worse) as f64).sqrt();
+
+        // Any smaller ratio gets the direction of the changes right, too.
+        is_clear && self.fills_gaps(ratio) && self.is_refuted(ratio + 1)
+    }
+
+    /// Whether that is more likely than not.
+    pub(super) fn is_favoured(&self, ratio: Ratio) -> bool {
+        let Votes { better, worse } = self.votes(ratio);
+        better + worse >= GAPS_MIN && better > worse
+    }
+
+    fn is_refuted(&self, ratio: Ratio) -> bool {
+        let Votes { better, worse } = self.votes(ratio);
+        self.has_overlaps(ratio) || worse > 3 * better
+    }
+
+    fn votes(&self, ratio: Ratio) -> Votes {
+        let mut votes = Votes { better: 0, worse: 0 };
+        for both in self.gaps.iter().flat_map(|it| it.windows(2)) {
+            let change = both[1].length - both[0].length;
+            let longer = both[1].duration - both[0].duration;
+            if (longer * factor_of(ratio)).abs() < self.tick {
+                continue;
+            }
+
+            let error = |ratio| (change - longer * factor_of(ratio)).abs();
+            match error(ratio) < error(ratio - 1) {
+                true => votes.better += 1,
+                false => votes.worse += 1,
+            }
+        }
+        votes
+    }
+
+    /// Whether reads would end before the writes of their values begin, though not with the next larger ratio.
+    pub(super) fn reads_the_future(&self, ratio: Ratio) -> bool {
+        let count_early = |ratio| {
+            let is_early = |it: &&Gap| it.duration * factor_of(ratio) + 2.0 * self.tick < it.length;
+            self.until_writes.iter().filter(is_early).count()
+        };
+        count_early(ratio) >= EARLY_READS_MIN + 2 * count_early(ratio + 1)
+    }
+}
+
+/// The calls are sorted by their times.
+fn gaps_of_clients(calls: &[Call<'_>]) -> Vec<Vec<Gap>> {
+    let mut clients: HashMap<Process, (Call<'_>, Vec<Gap>)> = HashMap::new();
+    for call in calls {
+        let Some(client) = call.record.client else {
+            continue;
+        };
+        match clients.get_mut(&client) {
+            Some((latest, gaps)) => gaps.push(Gap::between(&std::mem::replace(latest, *call), call)),
+            None => drop(clients.insert(client, (*call, Vec::new()))),
+        }
+    }
+    clients.into_values().map(|(_, gaps)| gaps).collect()
+}
+
+fn gaps_until_writes(calls: &[Call<'_>]) -> Vec<Gap> {
+    let is_read = |call: &&Call<'_>| micro_name(&call.record.f) == Some("r");
+    let (reads, updates): (Vec<&Call<'_>>, Vec<_>) = calls.iter().partition(is_read);
+
+    // A value that several calls have has no one write.
+    let mut writes: HashMap<(&Option<Value>, &Value), Option<&Call<'_>>> = HashMap::new();
+    for update in updates {
+        let Some(value) = &update.record.value else {
+            continue;
+        };
+        let is_write = micro_name(&update.record.f) == Some("w");
+        let parts = value.as_list().unwrap_or(std::slice::from_ref(value));
+        for part in parts {
+            let write = writes.entry((&update.record.key, part));
+            write.and_modify(|it| *it = None).or_insert(is_write.then_some(update));
+        }
+    }
+
+    // Each value counts once, with its first read.
+    let mut gaps = Vec::new();
+    for read in reads {
+        let value = read.record.answer.as_ref().or(read.record.value.as_ref());
+        let write = value.and_then(|it| writes.get_mut(&(&read.record.key, it))?.take());
+        gaps.extend(write.map(|write| Gap::between(read, write)));
+    }
+    gaps
+}
+
+fn median(numbers: impl Iterator<Item = f64>) -> Option<f64> {
+    let mut numbers = Vec::from_iter(numbers);
+    let middle = numbers.len().checked_sub(1)? / 2;
+    Some(*numbers.select_nth_unstable_by(middle, f64::total_cmp).1)
+}
