@@ -56,6 +56,7 @@ mod import;
 pub mod jepsen_edn;
 pub mod jepsen_log;
 mod joined;
+mod joined_events;
 pub mod json;
 pub mod jsonl;
 mod lifetime;
@@ -439,6 +440,7 @@ impl Decoding {
     /// Adds what is known about the file itself to its history.
     fn finish(&self, history: &mut History, path: &Path, format: Format) {
         history.path = Some(path.to_owned());
+        history.has_own_layout &= matches!(format, Format::Json | Format::Csv | Format::Edn);
         history.notes.extend(self.envelope_note.take());
         history.warnings.extend(self.remarks.take().warnings());
         if path.is_dir() {

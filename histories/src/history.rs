@@ -50,6 +50,7 @@ pub struct History {
     pub open_order: OpenOrder,
     /// For [`History::session_of`].
     pub(crate) sessions: BTreeMap<u64, u64>,
+    pub(crate) has_own_layout: bool,
     /// Whether the completions of `add` only repeat its amount, and never have the new value.
     pub(crate) repeats_amounts: bool,
     /// The reads that the file marks as final, by the line and the time of their invocation.

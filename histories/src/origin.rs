@@ -210,6 +210,17 @@ impl History {
         self.spellings.is_some()
     }
 
+    /// Whether the meanings of the file's fields were inferred, because no tool documents them.
+    pub fn has_own_layout(&self) -> bool {
+        self.has_own_layout
+    }
+
+    /// Whether it is another tool's file with one record for each call, whose lines show no order of events.
+    pub fn has_whole_calls(&self) -> bool {
+        let spellings = self.spellings.as_ref();
+        spellings.is_some_and(|it| it.scale_of_events.is_none())
+    }
+
     /// The field that names the clients in another tool's file.
     pub fn client_field(&self) -> Option<&str> {
         self.spellings.as_ref()?.client_field.as_deref()

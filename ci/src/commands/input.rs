@@ -65,7 +65,7 @@ fn parse_field(text: &str) -> Result<WordMeaning, String> {
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct MeaningArgs {
     /// What a word for an outcome means: ok, fail (it never happened) or info (unknown); repeat
-    /// the flag for several words; FIELD:VALUE in place of a word selects operations by an unknown field
+    /// the flag for several words; FIELD:VALUE or OPERATION:WORD in place of a word selects some calls
     #[arg(long, value_parser = parse_outcome, allow_hyphen_values = true, value_name = "WORD=MEANING")]
     pub outcome: Vec<WordMeaning>,
     /// What an unclear name of an operation means, such as 0=read; repeat the flag for several

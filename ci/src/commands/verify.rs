@@ -63,17 +63,20 @@ mod show;
 mod ties;
 mod trace;
 mod transactions;
+mod understood;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use tribunal_checker::interrupt;
+use tribunal_histories::{Choice, Format};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::{oom, output};
 
 pub use self::args::VerifyArgs;
 use self::groups::FileGroup;
 use self::joint::FileErrors;
+use self::load::Subject;
 use self::pages::PageTarget;
 use self::pipeline::FirstReading;
 use self::reading::Reading;
@@ -94,7 +97,8 @@ pub fn run(
         programs.start_model()?;
     }
 
-    let files = args.files.iter().flat_map(|it| histories_in(it)).collect();
+    let files = Vec::from_iter(args.files.iter().flat_map(|it| histories_in(it)));
+    refuse_unused_words(&files, &reading)?;
     let groups = groups::group(files, args.are_files_together(), &reading);
     let histories = Vec::from_iter(groups.iter().flat_map(|it| &it.histories));
     if reading.certificate.is_some() && histories.len() > 1 {
@@ -143,15 +147,21 @@ fn judge_all(
     let names = Vec::from_iter(groups.iter().map(|it| it.histories[0][0].clone()));
     progress::for_each_file(&names, |number, _| {
         let (group, mut reports) = (&groups[number], Vec::new());
+        let mut unread = FileErrors::default();
         for files in &group.histories {
-            reports.extend(set_aside.catch_panic(&files[0], || judge(files, pages.next())));
+            reports.extend(unread.catch_panic(&files[0], || judge(files, pages.next())));
         }
         if group.needs_joint_check(&reports) {
             match judge(&group.files(), None) {
+                // A part of a rotated log may end a call that another part has begun.
+                Ok(together) if unread.first_unreadable().is_some() => {
+                    (reports, unread) = (vec![together], FileErrors::default());
+                }
                 Ok(together) => group.compare(&mut reports, together, reading),
                 Err(_) => reports.iter_mut().for_each(|it| it.warn(UNJOINED)),
             }
         }
+        set_aside.append(unread);
 
         if reports.iter().any(|it| it.verdict == Conclusion::Invalid) {
             oom::keep_violation();
@@ -165,6 +175,33 @@ fn judge_all(
         }
     }
     (all.into_iter().flatten().collect(), set_aside)
+}
+
+/// Some formats say what everything means. Among other files, these need not obey what is said about those.
+fn refuse_unused_words(files: &[PathBuf], reading: &Reading) -> anyhow::Result<()> {
+    let changes_something = |choice: &&Choice| match choice {
+        Choice::Field(_, meaning) => meaning != "none",
+        other => *other != &Choice::DropsRepeats(false),
+    };
+    let Some(choice) = reading.words.choices.iter().find(changes_something) else {
+        return Ok(());
+    };
+
+    // Opening a pipe would take its beginning away.
+    let is_fixed = |file: &PathBuf| {
+        let open = || Subject::open(std::slice::from_ref(file), reading).ok();
+        let subject = (file.is_file() || file.is_dir()).then(open).flatten();
+        subject
+            .is_some_and(|it| matches!(it.format(), Format::Jsonl | Format::Dbcop | Format::Plume))
+    };
+    if files.iter().all(is_fixed) {
+        refuse!(
+            "{}: {choice} is about logs with their own fields and words, but the format of this file \
+             fixes those; leave the flag out",
+            files[0].display()
+        );
+    }
+    Ok(())
 }
 
 /// The runs of a store, or else the path itself.

@@ -7,7 +7,7 @@
 //! So a long history of registers is never whole in memory, unless it is a log with:
 //!
 //! - later records that change the meaning of the first batch, such as a plain value among `[key value]` pairs;
-//! - retries under one id, repeated lines, expiring keys, or lists or encoded responses as values;
+//! - ids of requests on retries or on repeated lines, expiring keys, or lists or encoded responses as values;
 //! - zeros or `false` that are left out;
 //! - times without dates, missing starts, or a client whose time jumps back;
 //! - one line for each call, and also faults;
@@ -233,7 +233,10 @@ impl Batches {
     fn add_questions(&mut self) -> Option<()> {
         let pairs = std::mem::take(&mut self.sample).into_pairs(&self.parsed.decisions);
         let outline = &mut self.packer.outline;
-        self.parsed.mark_usage.check(&self.parsed.words.meanings).ok()?;
+        self.parsed
+            .mark_usage
+            .check(&self.parsed.words.meanings)
+            .ok()?;
         import::ask_about_fields(&pairs, &self.parsed, outline);
 
         // A single operation that has ignored its condition makes a history invalid.

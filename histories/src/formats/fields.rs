@@ -26,7 +26,8 @@ use super::batches::{Decisions, EarlierBatches};
 use super::omitted_zeros::OmittedZeros;
 use super::order::{Evidence, RealOrder};
 use super::outcome::{
-    AnswerStyle, MarkUsage, Marked, Meaning, Meanings, OmittedFalse, OutcomeFit, StatusField, StatusKind, Vocabulary,
+    self, AnswerStyle, MarkUsage, Marked, Meaning, Meanings, OmittedFalse, OutcomeFit, StatusField,
+    StatusKind, Vocabulary,
 };
 use super::remarks::{Remark, Remarks};
 use super::rows::{Invalid, RawField, RawRow};
@@ -312,7 +313,7 @@ pub(super) struct RecordSet {
     /// What was expected of the first record that is no operation.
     other: Option<ParseError>,
     /// The latest index of a record, and whether one was missing or not above the one before.
-    last_index: Option<u64>,
+    pub(super) last_index: Option<u64>,
     has_odd_index: bool,
     /// Whether operations are invoked and completed in [Jepsen's own terms](jepsen).
     pub(super) is_jepsens: bool,
@@ -578,7 +579,11 @@ impl RecordSet {
         let parsed = self.parse_client(place, value, name)?;
         row.client = parsed.or(row.client);
         row.has_declared_client = is_declared;
-        if self.client_field.as_ref().is_none_or(|it| is_declared && it != name) {
+        if self
+            .client_field
+            .as_ref()
+            .is_none_or(|it| is_declared && it != name)
+        {
             self.client_field = Some(name.to_owned());
         }
         Ok(())
@@ -673,9 +678,10 @@ impl RecordSet {
             self.last_index = row.index;
         }
 
-        self.name_by_file(&mut record);
+        self.name_by_file(&mut record, &row.fields);
         record.number = self.spellings.add_record(row.index);
         self.fill_times(&mut record, &mut row.fields)?;
+        self.file_clients.note_time(&record);
         if part.is_none() {
             self.zeros.add_untimed(&record);
         }
@@ -808,6 +814,10 @@ impl RecordSet {
         }
         let mut value = value.or_else(|| fields.take(Field::Input));
         let mut answer = fields.take(Field::Result);
+        if is_cas(f) && fields.statuses.iter().any(StatusField::says_swapped) {
+            // Other operations set that field of the struct.
+            answer.take_if(|it| outcome::is_zero(Some(it)));
+        }
         let has_result = answer.as_ref().is_some_and(|it| *it != Value::Null);
         if fields.has(Field::Token) && canonical_name(&["acquire"], f).is_some() {
             answer = fields.take_some(Field::Token).or(answer);
@@ -962,6 +972,11 @@ impl RecordSet {
             self.spellings.add_time(record.number, is_end, written);
         }
         Ok(time)
+    }
+
+    /// The duration of the record with this number, as it is written.
+    pub(super) fn written_duration(&self, record: u32) -> Option<String> {
+        self.spellings.durations.get(record)
     }
 
     pub(super) fn take_spellings(&mut self) -> Arc<Spellings> {

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::calls::{self, CallSpan};
-use super::fields::{FIRST_NAMED, OpRecord, RecordSet};
+use super::fields::{FIRST_NAMED, OpRecord, RecordSet, micro_name};
 use super::order::events::{EventLog, Mark};
-use super::order::{self, Evidence, SessionMap, Sessions, Ties};
+use super::order::{self, Evidence, SessionMap, Sessions, Slack, Ties};
 use super::outcome::{self, Vocabulary};
 use super::pairs::PairedRecords;
 use super::rows::{RecordReader, RowReader};
@@ -148,9 +148,16 @@ pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, histor
         let fields = ambiguity::client_fields(&pairs.records).into_iter();
         history.may_be_clients = Some(fields.map(str::to_owned).collect());
     }
+    if parsed.words.meanings.order.is_none() {
+        parsed.clock.steps.ask(history);
+    }
+    history.has_own_layout = !parsed.is_jepsens;
     if !parsed.is_jepsens {
         let about_words = parsed.outcome_fit.questions().into_iter();
-        about_words.chain(parsed.style.questions()).for_each(|it| history.ask(it));
+        let about_cas = parsed.omitted_false.ask_about_cas();
+        let about_cas = about_cas.filter(|_| parsed.outcome_fit.are_swaps_unseen());
+        let all = about_words.chain(about_cas).chain(parsed.style.questions());
+        all.for_each(|it| history.ask(it));
     }
     ignored::add_questions(pairs, parsed, history);
 }
@@ -166,24 +173,43 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
         !seen.insert((it.client, it.begin, it.end, duration, it.kind, data))
     });
     let is_repeat: Vec<bool> = is_repeat.collect();
-    let first_repeat = is_repeat.iter().position(|it| *it);
     if meanings.drops_duplicates == Some(true) {
         merge_records::remove_marked(records, is_repeat);
-    } else if let (Some(first), None) = (first_repeat, meanings.drops_duplicates) {
-        let line = parsed.files.describe(records[first].place.line);
-        let is_instant = records[first].begin == records[first].end;
-        history.ask(ask_about_repeat(&line, is_coarse || is_instant));
+    } else if meanings.drops_duplicates.is_none() {
+        let repeats = records
+            .iter()
+            .zip(is_repeat)
+            .filter(|(_, is_repeat)| *is_repeat);
+        let repeats = Vec::from_iter(repeats.map(|(record, _)| record));
+        let Some(first) = repeats.first() else {
+            return;
+        };
+        let slack = parsed.decisions.slack;
+        let are_common = repeats
+            .iter()
+            .all(|it| is_common_repeat(&it.f, &CallSpan::new(it, 0), slack));
+        let line = parsed.files.describe(first.place.line);
+        history.ask(ask_about_repeat(&line, is_coarse || are_common));
+    }
+}
+
+/// Whether two calls may well have this same line, and a valid history would stay valid with one of them.
+pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
+    match micro_name(f) {
+        Some("r") => true,
+        Some("w") => slack.hides(call),
+        _ => call.end == Some(call.begin),
     }
 }
 
 /// With a coarse clock, equal lines are common.
-pub(super) fn ask_about_repeat(line: &str, is_coarse: bool) -> Question {
+pub(super) fn ask_about_repeat(line: &str, is_harmless: bool) -> Question {
     let topic = format!(
         "whether {line}, which repeats another with its times, is another operation (keep), \
          or was collected twice (drop)"
     );
     let mut question = Question::new(topic, [false, true].map(Choice::DropsRepeats));
-    question.if_valid = is_coarse.then_some(false);
+    question.if_valid = is_harmless.then_some(false);
     question
 }
 

@@ -16,7 +16,7 @@ use super::outcome::Vocabulary;
 use super::source::{ParseError, ParseResult, Position};
 use super::stream::Stream;
 use super::survey::Survey;
-use super::{Contents, Decoding, Format, Input, error_in, read_contents};
+use super::{Contents, Decoding, Format, Input, error_in, joined_events, read_contents};
 use crate::decompress::{ByteStream, FnReader};
 use crate::limits::MEMORY_PER_BYTE;
 use crate::origin::FileLines;
@@ -89,7 +89,8 @@ impl Log {
     }
 
     /// One history of the records of all these files, of which there must be at least one. A file stands
-    /// for the client of its records that name none. The same name in two files stands for two clients.
+    /// for the client of its records that name none. The same name in two files stands for two clients,
+    /// unless the later file goes on where the earlier one ends.
     pub fn of_files(files: Vec<(PathBuf, Format)>) -> Log {
         let (paths, formats) = files.into_iter().unzip();
         Log {
@@ -123,6 +124,10 @@ impl Log {
     ///
     /// If it is none, if something in it is unclear, or if a limit is reached.
     pub fn read(&self, options: &ReadOptions) -> Result<History, ReadError> {
+        if self.paths.len() > 1 && self.formats.iter().all(|it| *it == Format::Jsonl) {
+            return self.read_own_files(options);
+        }
+
         let words = Vocabulary::new(options.meanings.clone());
         let files = OpenFiles::new(self, options.clone());
         let history = files.open(&words).and_then(|it| read_contents(it, words));
@@ -130,6 +135,24 @@ impl Log {
         let mut history = history.map_err(|error| files.locate(error))?;
         files.finish(&mut history);
         Ok(history)
+    }
+
+    fn read_own_files(&self, options: &ReadOptions) -> Result<History, ReadError> {
+        let files = OpenFiles::new(self, options.clone());
+        let mut parts = Vec::new();
+        for (number, path) in self.paths.iter().enumerate() {
+            let words = Vocabulary::default();
+            let part = files
+                .open_file(number, &words)
+                .and_then(|it| read_contents(it, words));
+            let mut part = part.map_err(|error| error_in(path, error))?;
+            files.decodings[number].finish(&mut part, path, Format::Jsonl);
+            parts.push((path.clone(), part));
+        }
+
+        parts.sort_by_key(|(_, part)| part.events.first().map(|it| it.time));
+        let (paths, parts): (Vec<_>, _) = parts.into_iter().unzip();
+        Ok(joined_events::join(&paths, parts)?)
     }
 
     /// Reads a long history of registers, if `is_wanted` accepts its header. `None` if it cannot be
@@ -234,7 +257,7 @@ impl<'a> OpenFiles<'a> {
             match self.open_file(number, &words)? {
             Contents::Records(notation) => Ok(notation),
             _ => Err(Position::of_line(1).expected(
-                "a log in JSON, CSV or EDN without a header, because only those can be read together",
+                "only logs in JSON, CSV or EDN, or only files in Tribunal's own format, to read them together",
             )),
         }
         };

@@ -84,7 +84,10 @@ impl OmittedZeros {
 
     /// Gives the records without a client the number 0, if all others have other numbers.
     pub(super) fn fill_clients(&mut self, records: &mut [OpRecord]) {
-        let is_other = |it: &OpRecord| it.client_number().is_none_or(|it| (1..FIRST_NAMED).contains(&it));
+        let is_other = |it: &OpRecord| {
+            it.client_number()
+                .is_none_or(|it| (1..FIRST_NAMED).contains(&it))
+        };
         let has_own_call = |it: &OpRecord| it.client.is_none() && it.part != End;
         if !records.iter().any(has_own_call) || !records.iter().all(is_other) {
             return;
@@ -103,7 +106,11 @@ impl OmittedZeros {
         records: &mut [OpRecord],
         words: &mut Vocabulary,
     ) -> Option<Question> {
-        let durations = || records.iter().filter_map(|it| it.extras().duration.as_ref());
+        let durations = || {
+            records
+                .iter()
+                .filter_map(|it| it.extras().duration.as_ref())
+        };
         let shortest = durations().min_by(|one, other| one.number.total_cmp(&other.number))?;
         let may_be_omitted = shortest.number > 0.0 && shortest.number <= SHORTEST_DURATION_MAX;
         if !may_be_omitted || !durations().all(RawDuration::is_whole_number) {

@@ -15,8 +15,8 @@ mod status_words;
 
 use std::collections::BTreeMap;
 
-use self::answer::{Restated, wrapped_value};
 pub(super) use self::answer::{AnswerRules, AnswerStyle, is_count};
+use self::answer::{Restated, wrapped_value};
 use self::fit::Ending;
 pub(super) use self::fit::OutcomeFit;
 pub(super) use self::fractions::{FractionHabits, respell};
@@ -159,7 +159,11 @@ impl Meanings {
         let renamed = self.operations.iter().filter(|(_, name)| *name == f);
         let own = (!self.operations.contains_key(f)).then_some(f);
         let words = Vec::from_iter(renamed.map(|(word, _)| word.as_str()));
-        if words.is_empty() { Vec::from_iter(own) } else { words }
+        if words.is_empty() {
+            Vec::from_iter(own)
+        } else {
+            words
+        }
     }
 }
 
@@ -169,7 +173,10 @@ pub(super) fn resolve_outcomes(
     parsed: &mut RecordSet,
     history: &mut History,
 ) -> ParseResult<()> {
-    parsed.words.meanings.apply_marks(pairs, &mut parsed.mark_usage);
+    parsed
+        .words
+        .meanings
+        .apply_marks(pairs, &mut parsed.mark_usage);
     if let Some(operations) = parsed.words.meanings.own_operations.clone() {
         if parsed.has_nan_for_nil {
             own_operations::replace_nans(pairs);
@@ -181,7 +188,7 @@ pub(super) fn resolve_outcomes(
     }
 
     let omitted = &mut parsed.omitted_false;
-    omitted.observe(pairs);
+    omitted.observe(pairs, &mut parsed.words);
     if let Some(question) = omitted.resolve(pairs, &mut parsed.words) {
         history.ask(question);
     }
@@ -227,6 +234,9 @@ pub(super) fn resolve_outcomes(
             {
                 Meaning::Absent
             }
+            Some(Kind::Ok) if !parsed.is_jepsens && !marked.is_some_and(|it| it.has_outcome) => {
+                Meaning::Outcome(parsed.words.outcome_beside_ok(statuses, it.place))
+            }
             Some(kind) => Meaning::Outcome(kind),
             None => parsed.words.combine(statuses, it.place)?,
         };
@@ -252,7 +262,9 @@ pub(super) fn resolve_outcomes(
         }
         // A table may only have left it out.
         history.says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
+        let is_wrapped = it.is_read && it.is_whole && matches!(answer, Some(Value::Map(_)));
         let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
+        history.says_nothing |= is_wrapped && outcome == Kind::Ok && value == Value::Null;
         let ending = Ending {
             key: record.key.as_ref(),
             outcome,
@@ -269,7 +281,11 @@ pub(super) fn resolve_outcomes(
             record.extras_mut().ignored.append(&mut style.ignored);
         }
         match restated.flatten() {
-            Some(Restated { f, argument, answer }) => {
+            Some(Restated {
+                f,
+                argument,
+                answer,
+            }) => {
                 (record.f, *record.result_mut()) = (f.to_owned(), Some(answer));
                 if let Some(begun) = begun {
                     let begin = &mut pairs.records[begun];
@@ -287,9 +303,15 @@ pub(super) fn resolve_outcomes(
         }
     }
     parsed.words.of_call = None;
+    if pairs.are_whole && !parsed.decisions.lacks_ends {
+        parsed.clock.steps.observe(&pairs.records);
+    }
 
     // Now the fields of answers are known, too.
-    parsed.words.meanings.apply_marks(pairs, &mut parsed.mark_usage);
+    parsed
+        .words
+        .meanings
+        .apply_marks(pairs, &mut parsed.mark_usage);
     let mut has_data: Vec<_> = has_data.into_iter().collect();
     has_data.sort_by_key(|(_, (place, _))| place.line);
     for (f, (place, is_given)) in has_data {
@@ -355,7 +377,7 @@ impl PendingAnswer {
 }
 
 /// Whether it is nothing, or what Go records in its place.
-fn is_zero(value: Option<&Value>) -> bool {
+pub(super) fn is_zero(value: Option<&Value>) -> bool {
     match value {
         None | Some(Value::Null | Value::Int(0)) => true,
         Some(other) => other.as_text() == Some(""),

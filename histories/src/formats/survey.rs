@@ -11,6 +11,9 @@ use super::source::ParseResult;
 use super::times::{self, RawTime, UNIT};
 use crate::Value;
 
+/// The first call of one of Jepsen's runs follows at most a few faults.
+const FIRST_INDEX_MAX: u64 = 16;
+
 /// Who wrote a file, about what, and when.
 #[derive(Clone, Debug)]
 pub struct Survey {
@@ -22,6 +25,9 @@ pub struct Survey {
     is_whole: bool,
     /// Whether its times are dates, and do not count from the start of a test.
     has_dates: bool,
+    mean_time: RawTime,
+    /// Whether it looks like a whole run of Jepsen.
+    is_run: bool,
 }
 
 /// How likely two files are parts of one history.
@@ -30,7 +36,9 @@ pub struct Survey {
 pub enum Kinship {
     /// Nothing suggests that.
     Apart,
-    /// Other clients went on with the same keys, later.
+    /// They look like two tests of one kind. Only a violation that they lack together suggests otherwise.
+    Alike,
+    /// One goes on with the same keys after the other.
     InTurn,
     /// They have the same keys at the same time, but may be two tests.
     Unclear,
@@ -48,6 +56,7 @@ impl Survey {
         let (mut rows, mut parsed) = (RowReader::new(notation), RecordSet::new(words));
         let (mut numbers, mut keys) = (BTreeSet::new(), BTreeSet::new());
         let (mut first, mut last) = (RawTime::MAX, RawTime::MIN);
+        let (mut sum, mut count, mut first_index) = (0, 0, None);
         let mut is_whole = false;
 
         for _ in 0..records_max {
@@ -64,17 +73,22 @@ impl Survey {
                 keys.insert(record.key.clone());
                 for time in [record.begin, record.end].into_iter().flatten() {
                     (first, last) = (first.min(time), last.max(time));
+                    (sum, count) = (RawTime::saturating_add(sum, time), count + 1);
                 }
+                first_index = first_index.or(parsed.last_index);
             }
         }
 
         let numbers = numbers.iter().map(|it| it.to_string());
+        let has_dates = times::epoch_ticks_per_second((first / UNIT) as f64).is_some();
         Ok((first <= last).then(|| Survey {
             clients: numbers.chain(parsed.clients.keys().cloned()).collect(),
             keys,
             times: first..=last,
             is_whole,
-            has_dates: times::epoch_ticks_per_second((first / UNIT) as f64).is_some(),
+            has_dates,
+            mean_time: sum / count,
+            is_run: parsed.is_jepsens && first_index.map_or(!has_dates, |it| it <= FIRST_INDEX_MAX),
         }))
     }
 
@@ -83,25 +97,53 @@ impl Survey {
         !self.is_whole && self.times.end() < other.times.start()
     }
 
+    /// Its earliest time. Only those of files with one clock can be compared.
+    pub fn beginning(&self) -> impl Ord + use<> {
+        *self.times.start()
+    }
+
+    /// Whether a client of this name writes both files.
+    pub fn shares_client(&self, other: &Survey) -> bool {
+        !self.clients.is_disjoint(&other.clients)
+    }
+
     /// What these two surveys suggest.
     pub fn kinship(&self, other: &Survey) -> Kinship {
-        let are_named = !self.clients.is_empty() && !other.clients.is_empty();
-        let has_same_client = !self.clients.is_disjoint(&other.clients);
-        let have_dates = self.has_dates && other.has_dates;
-        let overlap =
-            self.times.start() <= other.times.end() && other.times.start() <= self.times.end();
-
-        let kinship = match (overlap, are_named, has_same_client) {
-            (true, true, false) => Kinship::Together,
-            // Tests that count from their start always overlap, and number their clients alike.
-            (true, _, true) if !have_dates => Kinship::Apart,
-            (true, ..) => Kinship::Unclear,
-            (false, _, false) => Kinship::InTurn,
-            (false, _, true) => Kinship::Apart,
-        };
         if self.is_whole && other.is_whole && self.keys.is_disjoint(&other.keys) {
             return Kinship::Apart;
         }
-        kinship
+
+        let are_named = !self.clients.is_empty() && !other.clients.is_empty();
+        let has_same_client = self.shares_client(other);
+        let overlap =
+            self.times.start() <= other.times.end() && other.times.start() <= self.times.end();
+        let are_runs = self.is_run && other.is_run;
+        let have_dates = self.has_dates && other.has_dates;
+
+        match (overlap, has_same_client) {
+            (true, false) if are_named => Kinship::Together,
+            (true, true) if are_runs && !have_dates => Kinship::Apart,
+            (false, true) if are_runs => Kinship::Apart,
+            (false, false) if are_runs => Kinship::Alike,
+            (false, _) => Kinship::InTurn,
+            _ if self.precedes(other) || other.precedes(self) => Kinship::InTurn,
+            // Tests that count from their start always overlap, and number their clients alike.
+            (true, true) if self.count_from_start(other) => Kinship::Alike,
+            (true, _) => Kinship::Unclear,
+        }
+    }
+
+    /// Whether only its last calls overlap the first ones of the other, as when a log is rotated.
+    fn precedes(&self, other: &Survey) -> bool {
+        self.is_whole
+            && self.mean_time < *other.times.start()
+            && *self.times.end() < other.mean_time
+    }
+
+    fn count_from_start(&self, other: &Survey) -> bool {
+        let [starts, ends] = [RangeInclusive::start, RangeInclusive::end]
+            .map(|bound| [*bound(&self.times), *bound(&other.times)]);
+        let span = ends[0].max(ends[1]) - starts[0].min(starts[1]);
+        starts.iter().all(|it| it.abs() <= span)
     }
 }

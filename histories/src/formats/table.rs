@@ -284,7 +284,10 @@ fn csv_error(error: csv::Error, above: usize) -> ParseError {
 
 /// Whether a key looks like a number, but is not spelled like one. `007` and `7` are two keys.
 fn is_padded_key(cell: &str, role: Option<&Field>) -> bool {
-    let is_key = matches!(role, Some(Field::Key | Field::KeyPart | Field::Name | Field::Within));
+    let is_key = matches!(
+        role,
+        Some(Field::Key | Field::KeyPart | Field::Name | Field::Within)
+    );
     is_key && matches!(cell.as_bytes(), [b'0' | b'+', b'0'..=b'9', ..])
 }
 
@@ -294,7 +297,11 @@ fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Optio
         return (Value::Int(number), None);
     }
     // Programs and spreadsheets write an exponent with a point or a sign, unlike hexadecimal digits.
-    if !keeps_numbers && cell.bytes().all(|it| it.is_ascii_digit() || b"eE".contains(&it)) {
+    if !keeps_numbers
+        && cell
+            .bytes()
+            .all(|it| it.is_ascii_digit() || b"eE".contains(&it))
+    {
         return (Value::Text(cell.to_owned()), None);
     }
     match cell {

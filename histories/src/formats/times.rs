@@ -6,6 +6,7 @@ mod duration_unit;
 mod durations;
 mod fit;
 mod resolution;
+mod steps;
 
 use std::sync::Arc;
 
@@ -194,6 +195,7 @@ pub(super) struct Clock {
     first_zone: Option<String>,
     pub(super) lacks_dates: bool,
     pub(super) resolution: Resolution,
+    pub(super) steps: steps::ClockSteps,
     /// Those of the latest call with a duration.
     pub(super) latest_fields: Option<Arc<TimeFields>>,
     /// How the units were found out.

@@ -243,6 +243,14 @@ impl Packer {
         }
     }
 
+    pub(crate) fn sources(&self) -> &SourceList {
+        &self.lists.sources
+    }
+
+    pub(crate) fn function_of(&self, event: &PackedEvent) -> &str {
+        &self.lists.functions[usize::from(event.function)]
+    }
+
     pub(crate) fn sources_mut(&mut self) -> &mut SourceList {
         &mut self.lists.sources
     }

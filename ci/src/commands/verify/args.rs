@@ -21,7 +21,7 @@ pub struct VerifyArgs {
     #[arg(required = true, value_name = "FILE|RUN")]
     pub files: Vec<PathBuf>,
     /// Whether the files are one history, such as one file for each client [default: together if
-    /// different clients use the same keys at the same time]
+    /// different clients use the same keys at the same time; if they may be one, ask]
     #[arg(long = "files", value_parser = ["together", "apart"], value_name = "HOW")]
     pub file_relation: Option<String>,
     /// Check this specification of each key, or of all keys together; `tribunal list specs` shows

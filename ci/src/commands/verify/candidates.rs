@@ -255,7 +255,9 @@ impl Candidate {
                 for (number, question) in questions.iter().enumerate().rev() {
                     let usual = questions[..number].iter().flat_map(|it| it.answers.first());
                     let earlier = usual.fold(Answer::default(), Answer::and);
+                    // An answer that has changed nothing would be given again and again.
                     let others = question.answers.iter().skip(1);
+                    let others = others.filter(|it| !self.reading.has_words(it));
                     successors.extend(others.map(|it| successor(number, &earlier, it)));
                 }
                 successors

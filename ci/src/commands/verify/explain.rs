@@ -15,7 +15,7 @@ use super::load::InputFile;
 use super::pages::{self, PageTarget};
 use super::reading::Reading;
 use super::report::FileReport;
-use super::{few_effects, own, recorded, transactions};
+use super::{few_effects, own, recorded, transactions, understood};
 
 pub fn explain(
     checked: Checked,
@@ -23,6 +23,7 @@ pub fn explain(
     page: Option<&PageTarget>,
 ) -> anyhow::Result<FileReport> {
     let (case, mut report) = (&checked.case, checked.report);
+    report.understood = understood::describe(case);
     if let Judge::History(checker) = case.judge {
         let saved = SavedReport::of_run(case.subject.file()).unwrap_or_default();
         if let Some(judged) = &checked.judged {

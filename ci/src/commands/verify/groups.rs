@@ -3,15 +3,16 @@
 //! | the files | are checked |
 //! |---|---|
 //! | have different clients that use the same keys at the same time | as one history |
-//! | overlap in time, but name no clients, or have the same clients and dates | both ways; asks if they differ |
-//! | follow each other, with different clients | one by one; asks if only their union is valid |
-//! | have no key in common, or have the same clients in separate tests | one by one |
+//! | overlap in time, but name no clients, or have the same clients | both ways; asks if they differ |
+//! | follow each other | as one history if that is valid and they are not; else asks if the verdicts differ |
+//! | have the same clients, and each counts from its own start | one by one; asks if only their union is valid |
+//! | have no key in common, or are runs of Jepsen with the same clients | one by one |
 //!
 //! The first 2,000 records of each file decide, or all of a file that is earlier than another.
 
 use std::path::{Path, PathBuf};
 
-use tribunal_histories::formats::{Kinship, Log, Survey};
+use tribunal_histories::formats::{Kinship, Log, RealOrder, Survey};
 use tribunal_terminal::exit::Conclusion;
 
 use super::reading::Reading;
@@ -29,18 +30,26 @@ const MAY_BE_A_PART: &str = "the files are also invalid as one history; if they 
 pub struct FileGroup {
     /// The files of each history that is checked.
     pub histories: Vec<Vec<PathBuf>>,
+    /// All of them, as they are read together.
+    joined: Vec<PathBuf>,
     /// How likely it is that these histories are one.
     kinship: Kinship,
 }
 
 /// The groups are in the order of their first files. `are_together` is what the user has said.
 pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading) -> Vec<FileGroup> {
-    let alone = |files| FileGroup {
+    let alone = |files: Vec<PathBuf>| FileGroup {
+        joined: files.clone(),
         histories: vec![files],
         kinship: Kinship::Apart,
     };
-    if are_together == Some(true) || files.len() < 2 {
+    if files.len() < 2 {
         return vec![alone(files)];
+    }
+    if are_together == Some(true) {
+        let surveys = Vec::from_iter(files.iter().map(|it| survey(it, reading, FIRST_RECORDS)));
+        let all = in_time_order(Vec::from_iter(0..files.len()), &surveys, reading);
+        return vec![alone(all.iter().map(|it| files[*it].clone()).collect())];
     }
     if are_together == Some(false) {
         return files.into_iter().map(|file| alone(vec![file])).collect();
@@ -69,12 +78,29 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
         }
 
         let paths = |numbers: &Vec<usize>| numbers.iter().map(|it| files[*it].clone()).collect();
+        let ordered = |numbers: Vec<usize>| paths(&in_time_order(numbers, &surveys, reading));
         groups.push(FileGroup {
-            histories: histories.iter().map(paths).collect(),
+            joined: ordered(histories.concat()),
+            histories: histories.into_iter().map(ordered).collect(),
             kinship: closest,
         });
     }
     groups
+}
+
+/// A client can go on in another file only if that is read later.
+fn in_time_order(
+    mut files: Vec<usize>,
+    surveys: &[Option<Survey>],
+    reading: &Reading,
+) -> Vec<usize> {
+    let known = Vec::from_iter(files.iter().flat_map(|it| &surveys[*it]));
+    let shares_client = |at: usize| known[..at].iter().any(|it| it.shares_client(known[at]));
+    let may_move = known.len() == files.len() && reading.order != Some(RealOrder::Lines);
+    if may_move && (0..known.len()).any(shares_client) {
+        files.sort_by_key(|it| surveys[*it].as_ref().map(Survey::beginning));
+    }
+    files
 }
 
 /// A file is read to its end only if another begins after its first records.
@@ -116,15 +142,15 @@ fn connect(mut left: Vec<usize>, are_linked: impl Fn(usize, usize) -> bool) -> V
 
 impl FileGroup {
     pub fn files(&self) -> Vec<PathBuf> {
-        self.histories.concat()
+        self.joined.clone()
     }
 
     /// Whether its files must also be checked as one history, after these reports on them.
     pub fn needs_joint_check(&self, reports: &[FileReport]) -> bool {
         match self.kinship {
             Kinship::Apart => false,
-            // Tests that follow each other are common. One that misses the writes of another fails.
-            Kinship::InTurn => worst_of(reports) != Conclusion::Valid,
+            // Tests of one kind are common. A part that misses the writes of another fails.
+            Kinship::Alike => worst_of(reports) != Conclusion::Valid,
             _ => true,
         }
     }
@@ -154,11 +180,16 @@ impl FileGroup {
     ) {
         let apart = worst_of(reports);
         let is_better = together.verdict < apart;
-        if together.verdict == Conclusion::Invalid && self.kinship == Kinship::Unclear {
+        if together.verdict == Conclusion::Invalid && self.kinship >= Kinship::InTurn {
             let invalid = reports.iter_mut().filter(|it| it.verdict == apart);
             invalid.for_each(|it| it.warn(MAY_BE_A_PART));
         }
-        if together.verdict == apart || self.kinship == Kinship::InTurn && !is_better {
+        if together.verdict == apart || self.kinship == Kinship::Alike && !is_better {
+            return;
+        }
+        // A later test does not find by chance just what an earlier one has left.
+        if self.kinship == Kinship::InTurn && together.verdict == Conclusion::Valid {
+            *reports = vec![together];
             return;
         }
 
@@ -176,6 +207,7 @@ impl FileGroup {
             together.readings.push(FlagVerdict { flags, verdict });
         }
 
+        together.understood.clear();
         together.make_unknown(reason);
         *reports = vec![together];
     }

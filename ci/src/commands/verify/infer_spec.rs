@@ -248,6 +248,11 @@ pub fn order_events(history: &mut History, prompt: &FilePrompt) -> anyhow::Resul
             let answers = [RealOrder::Lines, RealOrder::Times].map(Choice::Order);
             return Err(prompt.ask(&format!("{doubt}; {question}"), answers).into());
         }
+        (Some(RealOrder::Lines), _) if history.has_whole_calls() => refuse!(
+            "{}: --order file is about logs with a line for each start and each end, but here each line \
+             is a whole call, which its times put in order; leave the flag out",
+            prompt.path().display()
+        ),
         (Some(RealOrder::Times), _) => history.order_by_time(),
         _ => {}
     }

@@ -41,6 +41,15 @@ impl FileErrors {
         Some(&error.file)
     }
 
+    pub fn append(&mut self, more: FileErrors) {
+        self.0.extend(more.0);
+    }
+
+    #[cfg(test)]
+    pub fn first_message(&self) -> Option<&str> {
+        self.0.first().map(|it| &*it.error)
+    }
+
     /// Sets the file aside after an error. A crash of the checker also affects only this file.
     pub fn catch_panic<T>(
         &mut self,

@@ -69,7 +69,10 @@ fn judge(
         checked.make_unknown(reason);
         checked.report.readings = resolution.readings();
         checked.report.because.take_if(|_| unclear.is_some());
-        return explain(checked, reading, page);
+        let mut report = explain(checked, reading, page)?;
+        // It would show one answer as if it had been chosen.
+        report.understood.retain(|_| unclear.is_none());
+        return Ok(report);
     };
 
     let checked = candidates.take_checked(settled.best)?;

@@ -72,6 +72,12 @@ impl Reading {
         reading
     }
 
+    /// Whether the flags of this answer have all been given, and are about the words of a file.
+    pub fn has_words(&self, answer: &Answer) -> bool {
+        let mut choices = answer.choices.iter();
+        !answer.choices.is_empty() && choices.all(|it| self.words.choices.contains(it))
+    }
+
     /// What is to judge every file, if that is said.
     pub fn checker(&self) -> Option<Checker> {
         self.spec.or(self.level)

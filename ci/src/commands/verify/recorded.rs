@@ -135,8 +135,15 @@ impl RecordedRun {
     }
 
     fn excused(&self, verdict: Conclusion) -> Conclusion {
+        // The run knows whether the violation came before the first such fault.
+        let has_accused = self.verdict == Conclusion::Invalid
+            && self
+                .checks_of_history()
+                .any(|it| it.verdict == Conclusion::Invalid);
         match verdict {
-            Conclusion::Invalid if !self.beyond_contract.is_empty() => Conclusion::Unknown,
+            Conclusion::Invalid if !self.beyond_contract.is_empty() && !has_accused => {
+                Conclusion::Unknown
+            }
             verdict => verdict,
         }
     }
@@ -149,16 +156,15 @@ impl RecordedRun {
         }
     }
 
-    fn difference(&self, now: Conclusion) -> Option<String> {
-        let of_history = |check: &&RecordedCheck| {
+    fn checks_of_history(&self) -> impl Iterator<Item = &RecordedCheck> {
+        self.checks.iter().filter(|check| {
             Checker::is_checker(&check.checker)
                 || [detection::NAME, DURABILITY].contains(&check.checker.as_str())
-        };
-        if let Some(check) = self
-            .checks
-            .iter()
-            .filter(of_history)
-            .max_by_key(|it| it.verdict)
+        })
+    }
+
+    fn difference(&self, now: Conclusion) -> Option<String> {
+        if let Some(check) = self.checks_of_history().max_by_key(|it| it.verdict)
             && check.verdict != now
         {
             let then = check.verdict;

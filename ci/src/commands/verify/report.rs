@@ -75,6 +75,9 @@ pub struct FileReport {
     /// Why it was taken for that, where the file does not say it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
+    /// How its first line with each operation and outcome was read, if its layout is its user's own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub understood: Vec<String>,
     /// Fields that nobody knows, and that did not count.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,

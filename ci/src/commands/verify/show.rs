@@ -108,6 +108,10 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
             let _ = writeln!(text, "\n{name} {broken}:\n{says}\n{evidence}");
             text.extend(file.levels.as_ref().map(levels_text));
         }
+        if !file.understood.is_empty() {
+            let lines = joined(&file.understood, "\n  ");
+            let _ = writeln!(text, "\n{name} was read like this:\n  {lines}");
+        }
         let mut note = |note: String| text += &format!("\n{name}: {note}\n");
         if !file.joined_files.is_empty() && file.readings.is_empty() {
             note("checked as one history; `--files apart` checks each file alone".to_owned());

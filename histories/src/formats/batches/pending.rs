@@ -154,20 +154,8 @@ impl PendingEvents {
         parsed: &RecordSet,
         packer: &mut Packer,
     ) -> Option<SessionMap> {
-        order::note_coarseness(&mut self.calls, &mut packer.outline);
-        let drops_duplicates = parsed.words.meanings.drops_duplicates;
-        if drops_duplicates != Some(false)
-            && let Some(repeat) = self.first_repeated_call(packer)
-        {
-            // Packed calls have lost their durations and ids, which may tell them apart.
-            let is_instant = repeat.end == Some(repeat.begin);
-            if drops_duplicates.is_some() || !is_instant || parsed.request.is_some() {
-                return None;
-            }
-            let line = packer.sources_mut().of_event(repeat.place).line;
-            let line = packer.outline.files.describe(line as usize);
-            packer.outline.ask(import::ask_about_repeat(&line, true));
-        }
+        let is_coarse = order::note_coarseness(&mut self.calls, &mut packer.outline);
+        self.handle_repeats(is_coarse, parsed, packer)?;
 
         let sessions = order::order_calls(&mut self.calls, &parsed.evidence(), &mut packer.outline);
         for (place, kind) in order::order_events(&self.calls) {
@@ -185,32 +173,74 @@ impl PendingEvents {
         [self.events[first], self.events[first + 1]]
     }
 
-    /// The first in the file. The calls are sorted by their times and clients.
-    fn first_repeated_call(&self, packer: &Packer) -> Option<CallSpan> {
-        let moment_of = |call: &CallSpan| (call.begin, call.end, call.client);
-        let content_of = |call| self.events_of(call).map(|event| packer.content_of(&event));
+    /// Drops the calls that repeat an earlier line, or asks about them.
+    fn handle_repeats(
+        &mut self,
+        is_coarse: bool,
+        parsed: &RecordSet,
+        packer: &mut Packer,
+    ) -> Option<()> {
+        let drops_duplicates = parsed.words.meanings.drops_duplicates;
+        if drops_duplicates == Some(false) {
+            return Some(());
+        }
+        let mut repeats = self.find_repeats(parsed, packer);
+        repeats.sort_unstable_by_key(|it| it.place);
+        let Some(first) = repeats.first() else {
+            return Some(());
+        };
 
-        let (mut first, mut contents) = (None::<&CallSpan>, Vec::new());
-        for calls in self
+        // Packed calls have lost their ids, which may tell them apart.
+        if parsed.request.is_some() {
+            return None;
+        }
+        if drops_duplicates == Some(true) {
+            let is_repeat = |call: &CallSpan| {
+                repeats
+                    .binary_search_by_key(&call.place, |it| it.place)
+                    .is_ok()
+            };
+            self.calls.retain(|it| !is_repeat(it));
+            return Some(());
+        }
+
+        let is_common = |call| {
+            let f = packer.function_of(&self.events_of(call)[0]);
+            import::is_common_repeat(f, call, parsed.decisions.slack)
+        };
+        let is_harmless = is_coarse || repeats.iter().all(is_common);
+        let line = packer.sources_mut().of_event(first.place).line;
+        let line = packer.outline.files.describe(line as usize);
+        packer
+            .outline
+            .ask(import::ask_about_repeat(&line, is_harmless));
+        Some(())
+    }
+
+    /// The calls are sorted by their times and clients.
+    fn find_repeats(&self, parsed: &RecordSet, packer: &Packer) -> Vec<CallSpan> {
+        let moment_of = |call: &CallSpan| (call.begin, call.end, call.client);
+        let content_of = |call: &CallSpan| {
+            let record = packer.sources().of_event(call.place).record;
+            let events = self.events_of(call).map(|event| packer.content_of(&event));
+            (events, parsed.written_duration(record))
+        };
+
+        let (mut repeats, mut contents) = (Vec::new(), Vec::new());
+        let moments = self
             .calls
-            .chunk_by(|one, next| moment_of(one) == moment_of(next))
-        {
-            let earlier = calls
-                .iter()
-                .filter(|it| first.is_none_or(|first| it.place < first.place));
+            .chunk_by(|one, next| moment_of(one) == moment_of(next));
+        for calls in moments.filter(|it| it.len() > 1) {
             contents.clear();
-            contents.extend(earlier.map(|it| (content_of(it), it)));
+            contents.extend(calls.iter().map(|it| (content_of(it), it)));
             contents.sort_unstable_by(|one, other| {
                 (&one.0, one.1.place).cmp(&(&other.0, other.1.place))
             });
 
-            let repeats = contents.windows(2).filter(|both| both[0].0 == both[1].0);
-            first = repeats
-                .map(|both| both[1].1)
-                .min_by_key(|it| it.place)
-                .or(first);
+            let equal = contents.windows(2).filter(|both| both[0].0 == both[1].0);
+            repeats.extend(equal.map(|both| *both[1].1));
         }
-        first.copied()
+        repeats
     }
 }
 

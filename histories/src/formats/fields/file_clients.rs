@@ -1,11 +1,14 @@
-//! The clients of a history that has several files. Each file is written by clients of its own.
+//! The clients of a history that has several files. A name that comes again in another file is another client,
+//! unless it goes on where it has stopped, as in a rotated log.
 
 use std::path::Path;
 
 use rustc_hash::FxHashMap;
 
-use super::{OpRecord, RecordSet};
+use super::record::RowFields;
+use super::{Field, OpRecord, RecordSet};
 use crate::Process;
+use crate::formats::times::{RawTime, parse_time};
 
 /// In flags, the name of the field that a record without a client gets.
 const FIELD: &str = "file";
@@ -16,8 +19,10 @@ pub(in crate::formats) struct FileClients {
     file: Option<(usize, String)>,
     /// What each client of that file is called in the whole history.
     renamed: FxHashMap<Option<u64>, u64>,
-    /// The file that has first had each client.
-    owners: FxHashMap<u64, usize>,
+    /// The clients that earlier files have had under each name.
+    namesakes: FxHashMap<u64, Vec<u64>>,
+    /// The latest time of each of those.
+    latest: FxHashMap<u64, RawTime>,
 }
 
 impl FileClients {
@@ -31,12 +36,29 @@ impl FileClients {
             self.renamed.clear();
         }
     }
+
+    /// The client of this name that has stopped last, if it has stopped by this time.
+    fn resumed(&self, own: u64, time: Option<RawTime>) -> Option<u64> {
+        let namesakes = self.namesakes.get(&own)?.iter();
+        let stopped = namesakes.filter_map(|it| Some((*self.latest.get(it)?, *it)));
+        let (_, client) = stopped.filter(|(latest, _)| Some(*latest) <= time).max()?;
+        Some(client)
+    }
+
+    pub(super) fn note_time(&mut self, record: &OpRecord) {
+        if self.has_several_files()
+            && let Some((client, time)) = record.client_number().zip(record.begin.or(record.end))
+        {
+            let latest = self.latest.entry(client).or_insert(time);
+            *latest = time.max(*latest);
+        }
+    }
 }
 
 impl RecordSet {
     /// Names a record's client after its file, if it has no name, or one that an earlier file has used.
-    pub(super) fn name_by_file(&mut self, record: &mut OpRecord) {
-        let Some((file, path)) = &self.file_clients.file else {
+    pub(super) fn name_by_file(&mut self, record: &mut OpRecord, fields: &RowFields) {
+        let Some((_, path)) = &self.file_clients.file else {
             return;
         };
         let own = record.client_number();
@@ -48,16 +70,28 @@ impl RecordSet {
             return;
         }
 
+        let mut times = [Field::Start, Field::End, Field::Time].into_iter();
+        let time = times.find_map(|role| parse_time(&fields.get(role)?.value));
+        let resumed = own.and_then(|own| self.file_clients.resumed(own, time));
         let name = match own {
             None => Some(path.clone()),
-            Some(own) if self.file_clients.owners.entry(own).or_insert(*file) == file => None,
+            Some(own) if resumed.is_some() || !self.file_clients.namesakes.contains_key(&own) => {
+                None
+            }
             Some(own) => {
                 let name = self.clients.iter().find(|(_, number)| **number == own);
                 let name = name.map_or(own.to_string(), |(name, _)| name.clone());
                 Some(format!("{name} of {path}"))
             }
         };
-        let client = name.map(|it| self.number_of_client(it)).or(own);
+        let client = name.map(|it| self.number_of_client(it)).or(resumed).or(own);
+        if let Some(own) = own.filter(|_| resumed.is_none()) {
+            self.file_clients
+                .namesakes
+                .entry(own)
+                .or_default()
+                .extend(client);
+        }
         self.file_clients.renamed.extend(client.map(|it| (own, it)));
         record.client = client.map(Process::Client);
         self.client_field.get_or_insert_with(|| FIELD.to_owned());

@@ -369,7 +369,10 @@ impl<'a> RowFields<'a> {
         if is_scalar && is_cas(f) && self.has(Field::Old) && !self.has(Field::New) {
             self.add(Field::New, "new", value.take().unwrap_or_default());
         }
-        if value.as_ref().is_none_or(|value| *value == Value::Null)
+        // Or its value is a field of the struct that only other operations set.
+        let is_unset =
+            is_scalar && is_cas(f) && self.has(Field::Old) && outcome::is_zero(value.as_ref());
+        if (is_unset || value.as_ref().is_none_or(|value| *value == Value::Null))
             && let Some(parts) = self.take_parts(f)
         {
             value = Some(parts);

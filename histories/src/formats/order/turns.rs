@@ -38,6 +38,11 @@ impl Slack {
         }
     }
 
+    /// Whether a call may have taken no time at all.
+    pub(in crate::formats) fn hides(self, call: &CallSpan) -> bool {
+        is_short(call, self)
+    }
+
     /// The times that show the order of a session. A computed one does not.
     fn recorded_times(self, call: &CallSpan) -> (u64, u64) {
         match self {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use super::numbers::{NumberAnswers, NumberMeanings};
 use super::status_words::{
-    Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing, is_of_some_operations, retain_statuses,
+    Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing, retain_statuses,
 };
 use super::{Meanings, PendingAnswer, is_zero};
 use crate::formats::ambiguity;
@@ -349,9 +349,9 @@ impl AnswerStyle {
         };
         match answer.map(|answer| self.rules.numbers.parse(&f, answer)) {
             Some(answer) if it.is_read => Ok(answer),
-            answer if self.rules.numbers.is_removed_value(it) => {
-                Ok(answer.filter(|it| it.as_text() != Some("")).unwrap_or_default())
-            }
+            answer if self.rules.numbers.is_removed_value(it) => Ok(answer
+                .filter(|it| it.as_text() != Some(""))
+                .unwrap_or_default()),
             Some(answer) if let Some(found) = self.rules.numbers.removal_answer(it, &answer) => {
                 Ok(found)
             }
@@ -408,10 +408,10 @@ impl AnswerStyle {
             // `{"swapped":true}` is the whole answer of a cas, whatever unused fields stand beside it.
             let has_value = wrapped.name.is_some() && wrapped.value.as_text() != Some("");
             let is_yes = |it: &StatusField| {
-                let is_whole_answer = !has_value || is_of_some_operations(&it.name);
-                it.kind == StatusKind::Ok && it.value == Value::Bool(true) && is_whole_answer
+                it.says_swapped()
+                    || !has_value && it.kind == StatusKind::Ok && it.value == Value::Bool(true)
             };
-            if is_cas(f) && wrapped.statuses.iter().any(is_yes) {
+            if is_cas(f) && (wrapped.name.is_none() || wrapped.statuses.iter().any(is_yes)) {
                 wrapped.value = Value::Bool(true);
             }
             *answer = wrapped.value;
@@ -557,10 +557,9 @@ impl AnswerStyle {
     }
 }
 
-/// The value in an answer such as `{"ok":true,"value":1}`.
+/// The value in an answer such as `{"ok":true,"value":1}`, which is nil if that has only an outcome.
 pub(super) fn wrapped_value(answer: &Value, f: &str) -> Option<Value> {
-    let wrapped = WrappedAnswer::parse(answer.as_map()?, f)?;
-    wrapped.name.and(Some(wrapped.value))
+    Some(WrappedAnswer::parse(answer.as_map()?, f)?.value)
 }
 
 /// An answer that stood in an object.
@@ -608,8 +607,10 @@ impl WrappedAnswer {
             }
         }
 
-        let is_wrapped = wrapped.name.is_some() || !wrapped.statuses.is_empty();
+        let is_wrapped =
+            wrapped.name.is_some() || !wrapped.statuses.is_empty() || fields.is_empty();
         if let Some(found) = retain_statuses(&mut wrapped.statuses, f)
+            && found.value != Value::Null
             && (is_zero(Some(&wrapped.value)) || found.value == Value::Bool(false))
         {
             (wrapped.name, wrapped.value) = (Some(found.name), found.value);

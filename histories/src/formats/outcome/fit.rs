@@ -29,6 +29,7 @@ pub(in crate::formats) struct OutcomeFit {
     read: FxHashSet<u64>,
     written: FxHashSet<u64>,
     maybe_written: FxHashSet<u64>,
+    swapped_in: FxHashSet<u64>,
     compared: usize,
 }
 
@@ -78,7 +79,10 @@ impl OutcomeFit {
                 self.has_miss |= *ending.answer == Value::Null;
                 self.read.extend(value);
             }
-            (Kind::Ok, _) => self.written.extend(value),
+            (Kind::Ok, _) => {
+                self.written.extend(value);
+                self.swapped_in.extend(value.filter(|_| is_cas(&call.f)));
+            }
             (Kind::Fail, Some(word)) => {
                 let refusals = operation.refusals.entry(word).or_default();
                 refusals.count += 1;
@@ -116,7 +120,8 @@ impl OutcomeFit {
                         "whether a {f} with `{word}` never took effect (fail), although the values of many \
                          were read, or did (ok), or may have (info)"
                     );
-                    let question = Question::new(topic, answers(&[Kind::Fail, Kind::Ok, Kind::Info]));
+                    let question =
+                        Question::new(topic, answers(&[Kind::Fail, Kind::Ok, Kind::Info]));
                     questions.push(question.limited_to(false, false));
                 }
             }
@@ -124,9 +129,17 @@ impl OutcomeFit {
         questions
     }
 
+    /// Whether some cas has succeeded, but no read has returned the value of any.
+    pub(in crate::formats) fn are_swaps_unseen(&self) -> bool {
+        !self.swapped_in.is_empty() && self.swapped_in.is_disjoint(&self.read)
+    }
+
     /// Whether `false` may be how reads say that there was no value, as in Go's `value, ok := m[key]`.
     fn lacks_misses(&self) -> bool {
-        let writes = self.operations.iter().filter(|(f, _)| micro_name(f) == Some("w"));
+        let writes = self
+            .operations
+            .iter()
+            .filter(|(f, _)| micro_name(f) == Some("w"));
         let mut refusals = writes.flat_map(|(_, it)| it.refusals.keys());
         !self.has_miss && !refusals.any(|word| is_no(word))
     }

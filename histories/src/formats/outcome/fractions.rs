@@ -25,7 +25,9 @@ impl FractionHabits {
     pub(in crate::formats) fn observe(&mut self, records: &[OpRecord]) {
         written_fractions(records).for_each(|it| self.of_writes.observe(it));
         let answers = records.iter().filter_map(returned_value);
-        answers.filter_map(as_fraction).for_each(|it| self.of_reads.observe(it));
+        answers
+            .filter_map(as_fraction)
+            .for_each(|it| self.of_reads.observe(it));
     }
 
     /// Whether [`respell`] may change an answer.

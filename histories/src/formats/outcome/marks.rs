@@ -29,6 +29,8 @@ pub(in crate::formats) struct Marked {
     /// The file's name for its operation.
     operation: Option<String>,
     words: Vec<WrittenWord>,
+    /// Whether a mark has given it its outcome.
+    pub(super) has_outcome: bool,
     /// The word that has this outcome in this call, whatever it means in others.
     pub(super) meaning: Option<(String, Kind)>,
 }
@@ -114,7 +116,7 @@ impl Meanings {
             let record = &mut pairs.records[end];
             record.kind = kind.or(record.kind);
             if let Some(marked) = &mut record.extras_mut().marked {
-                marked.meaning = meaning;
+                (marked.has_outcome, marked.meaning) = (kind.is_some(), meaning);
             }
         }
     }
@@ -140,7 +142,10 @@ impl Meanings {
             let mut operations = operations.iter().filter(|_| written.is_outcome);
             let of_operation = operations.find_map(|it| self.mark(it, &written.word));
             let of_field = || self.mark(&written.field, &written.word);
-            let of_any = || self.mark(&written.field, ANY).filter(|_| written.is_outcome);
+            let of_any = || {
+                self.mark(&written.field, ANY)
+                    .filter(|_| written.is_outcome)
+            };
             Some((written, of_operation.or_else(of_field).or_else(of_any)?))
         })
     }

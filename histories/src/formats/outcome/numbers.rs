@@ -72,8 +72,7 @@ impl Answers {
 
     /// Whether they are 1 and 0, or true and false. `true` alone only acknowledges.
     fn are_yes_or_no(&self) -> bool {
-        self.all(is_yes_or_no)
-            && !self.all(|answer| *answer == Value::Bool(true))
+        self.all(is_yes_or_no) && !self.all(|answer| *answer == Value::Bool(true))
     }
 }
 
@@ -101,6 +100,7 @@ impl NumberAnswers {
         for (call, answer) in own_answers(pairs) {
             let answer = bare_answer(answer, &call.f);
             match (&*call.f, &answer) {
+                (_, Value::Null) => {}
                 ("write" | "put" | "set", _) => *writes_answer_zero |= answer == Value::Int(0),
                 (f, _) if is_removal(f) => {
                     if is_zero(call.value.as_ref()) {
@@ -119,9 +119,13 @@ impl NumberAnswers {
         // A set answers how many elements are new.
         let may_count_elements = sums.are_yes_or_no() && !sums.are_results;
         // Then 0 is a status, as it is for a process.
-        let count_keys = removals.are_yes_or_no() && !*writes_answer_zero;
+        let are_statuses = *writes_answer_zero && !removals.all(|it| matches!(it, Value::Bool(_)));
+        let count_keys = removals.are_yes_or_no() && !are_statuses;
         let is_written = |call: &OpRecord| {
-            let value = call.value.as_ref().filter(|_| call.part != End && !is_query(&call.f));
+            let value = call
+                .value
+                .as_ref()
+                .filter(|_| call.part != End && !is_query(&call.f));
             value.is_some_and(|it| !is_zero(Some(it)) && removals.values.contains(it))
         };
         let may_be_values = removals.are_results && !removals.all(is_yes_or_no);

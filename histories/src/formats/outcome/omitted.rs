@@ -5,12 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::answer::wrapped_value;
 use super::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_nothing, is_of_some_operations,
 };
-use crate::formats::fields::{Field, OpRecord, RecordPart};
+use crate::formats::fields::{Field, OpRecord, RecordPart, is_cas};
 use crate::formats::pairs::PairedRecords;
 use crate::{Choice, Kind, Question, Value};
+
+/// The field by which a cas would say that it has swapped.
+const SWAPPED: &str = "swapped";
 
 #[derive(Default)]
 pub(in crate::formats) struct OmittedFalse {
@@ -22,6 +26,9 @@ pub(in crate::formats) struct OmittedFalse {
     lacking_own: BTreeSet<String>,
     /// The fields that were false somewhere.
     printed: BTreeSet<String>,
+    /// Whether some cas has an answer of its own, and the user's word on those that have none.
+    has_cas_answer: bool,
+    is_swapped_said: bool,
 }
 
 /// The end of a call, with the fields that say how it ended, in the record or in its answer.
@@ -31,7 +38,8 @@ struct End<'a> {
 }
 
 impl OmittedFalse {
-    pub(super) fn observe(&mut self, pairs: &PairedRecords) {
+    pub(super) fn observe(&mut self, pairs: &PairedRecords, words: &mut Vocabulary) {
+        self.is_swapped_said = words.user_outcome(&word_for(SWAPPED)).is_some();
         for end in (0..pairs.records.len()).filter_map(|at| End::at(pairs, at)) {
             let mut has_own = false;
             for (field, truth) in end.confirmations() {
@@ -48,10 +56,12 @@ impl OmittedFalse {
                 }
             }
 
+            self.has_cas_answer =
+                self.has_cas_answer || is_cas(end.f) && (has_own || end.has_answer());
             if !has_own && !self.lacking_own.contains(end.f) {
                 self.lacking_own.insert(end.f.to_owned());
             }
-            if !self.silent.contains(end.f) && end.is_silent() {
+            if !self.silent.contains(end.f) && end.is_silent(words) {
                 self.silent.insert(end.f.to_owned());
             }
         }
@@ -65,15 +75,35 @@ impl OmittedFalse {
 
     fn field(&self) -> Option<&str> {
         let mut fields = self.silent.iter().filter_map(|f| self.confirmed.get(f));
-        fields.find(|it| !self.printed.contains(*it)).map(String::as_str)
+        fields
+            .find(|it| !self.printed.contains(*it))
+            .map(String::as_str)
     }
 
-    fn own_field(&self, f: &str) -> Option<&String> {
-        self.confirmed_by_own.get(f).filter(|it| !self.printed.contains(*it))
+    fn own_field(&self, f: &str) -> Option<&str> {
+        let said = (self.is_swapped_said && is_cas(f)).then_some(SWAPPED);
+        let confirmed = self
+            .confirmed_by_own
+            .get(f)
+            .filter(|it| !self.printed.contains(*it));
+        confirmed.map(String::as_str).or(said)
+    }
+
+    /// If no cas has ever swapped, no record shows that `swapped` is left out. Call this if no read shows it either.
+    pub(in crate::formats) fn ask_about_cas(&self) -> Option<Question> {
+        let topic = "whether a cas without a response has swapped (ok), although no read returned its value, \
+                     or its recorder leaves out `false` (fail)";
+        let answers = [Kind::Ok, Kind::Fail].map(|it| Choice::Outcome(word_for(SWAPPED), it));
+        let is_open = !self.has_cas_answer && !self.is_swapped_said && self.printed.is_empty();
+        is_open.then(|| Question::new(topic, answers).limited_to(false, false))
     }
 
     /// Gives the calls that lack it the outcome that the user has named, or else asks for that.
-    pub(super) fn resolve(&self, pairs: &mut PairedRecords, words: &mut Vocabulary) -> Option<Question> {
+    pub(super) fn resolve(
+        &self,
+        pairs: &mut PairedRecords,
+        words: &mut Vocabulary,
+    ) -> Option<Question> {
         if !self.is_suspected() {
             return None;
         }
@@ -88,8 +118,12 @@ impl OmittedFalse {
         let topic = format!(
             "what became of the calls that lack `{field}`, which others have as true and none as false"
         );
-        let answers = [Kind::Ok, Kind::Fail, Kind::Info].map(|it| Choice::Outcome(word.clone(), it));
-        words.user_outcome(&word).is_none().then(|| Question::new(topic, answers))
+        let answers =
+            [Kind::Ok, Kind::Fail, Kind::Info].map(|it| Choice::Outcome(word.clone(), it));
+        words
+            .user_outcome(&word)
+            .is_none()
+            .then(|| Question::new(topic, answers))
     }
 
     fn outcome_of(&self, end: &End<'_>, words: &mut Vocabulary) -> Option<Kind> {
@@ -100,7 +134,7 @@ impl OmittedFalse {
             return words.user_outcome(&word_for(own)).or(Some(Kind::Fail));
         }
 
-        let is_meant = self.confirmed.contains_key(end.f) && end.is_silent();
+        let is_meant = self.confirmed.contains_key(end.f) && end.is_silent(words);
         words.user_outcome(&word_for(self.field().filter(|_| is_meant)?))
     }
 }
@@ -125,11 +159,18 @@ impl<'a> End<'a> {
     fn statuses(&self) -> impl Iterator<Item = (StatusKind, &'a str, &'a Value)> {
         let own = self.record.extras().statuses.iter();
         let own = own.map(|it| (it.kind, it.name.as_str(), &it.value));
-        let answer = self.record.result().and_then(Value::as_map).into_iter().flatten();
-        own.chain(answer.filter_map(|(name, value)| match Field::named(name)? {
-            Field::Status(kind) => Some((kind, name.as_str(), value)),
-            _ => None,
-        }))
+        let answer = self
+            .record
+            .result()
+            .and_then(Value::as_map)
+            .into_iter()
+            .flatten();
+        own.chain(
+            answer.filter_map(|(name, value)| match Field::named(name)? {
+                Field::Status(kind) => Some((kind, name.as_str(), value)),
+                _ => None,
+            }),
+        )
     }
 
     /// The fields that say whether it took effect.
@@ -140,15 +181,38 @@ impl<'a> End<'a> {
         })
     }
 
-    /// Whether no field says how it ended. An error that was never set says nothing.
-    fn is_silent(&self) -> bool {
-        let is_set = |value: &Value| *value != Value::Null && !value.as_text().is_some_and(is_nothing);
+    /// Whether no field says how it ended. An error that was never set says nothing. Nor does the status of
+    /// a cas, which is the same whether it has swapped or not.
+    fn is_silent(&self, words: &mut Vocabulary) -> bool {
+        if is_cas(self.f) {
+            return !self.has_answer()
+                && self.confirmations().next().is_none()
+                && self.seems_successful(words);
+        }
+
+        let is_set =
+            |value: &Value| *value != Value::Null && !value.as_text().is_some_and(is_nothing);
         self.record.kind.is_none() && !self.statuses().any(|(.., value)| is_set(value))
     }
 
+    /// Whether it has returned more than its arguments and its status.
+    fn has_answer(&self) -> bool {
+        let Some(answer) = self.record.result() else {
+            return false;
+        };
+        let inner = wrapped_value(answer, self.f);
+        !matches!(
+            inner.as_ref().unwrap_or(answer),
+            Value::Null | Value::List(_)
+        )
+    }
+
     fn seems_successful(&self, words: &mut Vocabulary) -> bool {
-        let statuses = self.statuses().filter(|(kind, ..)| *kind != StatusKind::Found);
-        let statuses = statuses.map(|(kind, name, value)| StatusField::new(kind, name, value.clone()));
+        let statuses = self
+            .statuses()
+            .filter(|(kind, ..)| *kind != StatusKind::Found);
+        let statuses =
+            statuses.map(|(kind, name, value)| StatusField::new(kind, name, value.clone()));
         let meaning = words.combine(&Vec::from_iter(statuses), self.record.place);
         matches!(meaning, Ok(Meaning::Nothing | Meaning::Outcome(Kind::Ok)))
     }

@@ -63,6 +63,13 @@ impl StatusField {
         text.filter(|text| !is_nothing(text))
     }
 
+    /// Whether it is a field of some operations only, such as `swapped`, and says yes.
+    pub fn says_swapped(&self) -> bool {
+        self.kind == StatusKind::Ok
+            && self.value == Value::Bool(true)
+            && is_of_some_operations(&self.name)
+    }
+
     /// Whether it was done before, if it says that.
     pub fn replayed(&self) -> Option<bool> {
         let is_no = matches!(self.value, Value::Bool(false) | Value::Null | Value::Int(0));
@@ -391,11 +398,14 @@ impl Vocabulary {
         place: Position,
     ) -> ParseResult<Meaning> {
         let (mut sure, mut wrong, mut error) = (None, None, Meaning::Nothing);
-        let (mut is_absent, mut other) = (false, None);
+        let (mut is_absent, mut is_not_found, mut other) = (false, false, None);
         for StatusField { kind, name, value } in statuses {
             let is_error = *kind == StatusKind::Error;
             let meaning = self.classify_field(*kind, value);
-            if matches!(meaning, Meaning::Outcome(Kind::Fail) | Meaning::Wrong(Kind::Fail)) {
+            if matches!(
+                meaning,
+                Meaning::Outcome(Kind::Fail) | Meaning::Wrong(Kind::Fail)
+            ) {
                 self.note_refusal(&value.to_text());
             }
             match meaning {
@@ -406,6 +416,7 @@ impl Vocabulary {
                 // What leaves a doubt outweighs the rest.
                 Meaning::Outcome(kind) => sure = sure.max(Some(kind)),
                 Meaning::Wrong(kind) => wrong = wrong.max(Some(kind)),
+                Meaning::Absent if *kind == StatusKind::Found => is_not_found = true,
                 Meaning::Absent => is_absent = true,
                 Meaning::Unknown => other = other.or(Some((name, value))),
             }
@@ -417,6 +428,8 @@ impl Vocabulary {
             // Nobody knows what an error left.
             (None, Meaning::Unknown) => Meaning::Outcome(Kind::Info),
             (Some(_), Meaning::Unknown) if wrong.is_some() => Meaning::Outcome(Kind::Info),
+            // A call that has gone wrong has found nothing either.
+            _ if is_not_found && wrong.is_none() => Meaning::Absent,
             _ => match (wrong.or(sure), other) {
                 (Some(kind), _) => Meaning::Outcome(kind),
                 (None, None) => Meaning::Nothing,
@@ -425,6 +438,17 @@ impl Vocabulary {
                 }
             },
         })
+    }
+
+    /// The outcome of a call whose type is `ok`. That may only say that it has returned, beside `"swapped":false`.
+    pub(super) fn outcome_beside_ok(&mut self, statuses: &[StatusField], place: Position) -> Kind {
+        let says_outcome =
+            |it: &&StatusField| !matches!(it.kind, StatusKind::Error | StatusKind::Found);
+        let others = Vec::from_iter(statuses.iter().filter(says_outcome).cloned());
+        match self.combine(&others, place) {
+            Ok(Meaning::Outcome(kind)) => kind,
+            _ => Kind::Ok,
+        }
     }
 
     /// Keeps the word by which the current call has failed, unless its meaning is certain. A word that says

@@ -90,11 +90,7 @@ pub(in crate::formats) struct WrittenTime<'a> {
 }
 
 impl<'a> WrittenTime<'a> {
-    pub(in crate::formats) fn new(
-        name: Cow<'a, str>,
-        value: &Value,
-        is_start: bool,
-    ) -> Self {
+    pub(in crate::formats) fn new(name: Cow<'a, str>, value: &Value, is_start: bool) -> Self {
         let unit = match value.field("$date").unwrap_or(value) {
             Value::Text(text) if text.contains(':') => Some(SECONDS),
             Value::Map(parts) if parts.keys().all(|it| !it.starts_with('$')) => Some(NANOSECONDS),
@@ -136,7 +132,9 @@ fn name_of(unit: Unit) -> &'static str {
 pub(super) fn ask_for_missing_unit<T>(records: &[OpRecord]) -> ParseResult<T> {
     let mut all = with_durations(records);
     let Some((record, duration)) = all.find(|(_, it)| it.unit().is_none()) else {
-        return Err(records[0].place.expected("a unit for every duration, or for none"));
+        return Err(records[0]
+            .place
+            .expected("a unit for every duration, or for none"));
     };
     let name = &duration.fields.duration;
     let question = format!("other durations have a unit; what is that of `{name}`?");
@@ -201,12 +199,16 @@ impl Units<'_> {
         // No clock has fractions of nanoseconds.
         let finest = NANOSECONDS - i32::from(self.has_fractions);
         let is_possible = |&(times, durations): &(Unit, Unit)| {
-            self.fields.time_unit.map_or(times <= finest, |it| it == times)
+            self.fields
+                .time_unit
+                .map_or(times <= finest, |it| it == times)
                 && self.of_durations.is_none_or(|it| it == durations)
                 && (SECONDS..=NANOSECONDS).contains(&durations)
         };
         let of_times = self.likely_of_times().into_iter();
-        let pairs = of_times.chain(SECONDS..=NANOSECONDS).map(|it| (it, it - ratio));
+        let pairs = of_times
+            .chain(SECONDS..=NANOSECONDS)
+            .map(|it| (it, it - ratio));
         pairs.into_iter().find(is_possible)
     }
 
@@ -244,7 +246,11 @@ impl Units<'_> {
         if let Some(&short) = longer.iter().find(|it| is_too_short(**it)) {
             fitting.retain(|it| *it > short || is_protected(*it));
         }
-        if fitting.is_empty() { possible } else { fitting }
+        if fitting.is_empty() {
+            possible
+        } else {
+            fitting
+        }
     }
 
     /// The expected ratio, unless another one explains the log as well.
@@ -273,14 +279,18 @@ impl Units<'_> {
             names.push((&*fields.time, format!("{role}_{}", name_of(times))));
         }
         if self.of_durations.is_none() {
-            names.push((&*fields.duration, format!("duration_{}", name_of(durations))));
+            names.push((
+                &*fields.duration,
+                format!("duration_{}", name_of(durations)),
+            ));
         }
         names
     }
 
     fn describe(&self, ratio: Ratio) -> String {
         let names = self.names_with_units(ratio).into_iter();
-        let names = Vec::from_iter(names.map(|(name, read)| format!("`{name}` is read as `{read}`")));
+        let names =
+            Vec::from_iter(names.map(|(name, read)| format!("`{name}` is read as `{read}`")));
         format!("{}: no other unit fits the calls", names.join(", and "))
     }
 
@@ -296,6 +306,10 @@ impl Units<'_> {
                 self.fields.time, self.fields.duration
             ),
         };
-        Err(Ambiguous(place, question, fitting.iter().map(to_answer).collect()))
+        Err(Ambiguous(
+            place,
+            question,
+            fitting.iter().map(to_answer).collect(),
+        ))
     }
 }

@@ -34,6 +34,7 @@ pub(super) struct Fit {
     /// For each client, the gaps between its calls in their order.
     gaps: Vec<Vec<Gap>>,
     median_duration: f64,
+    has_named_unit: bool,
     /// From the first time to the last.
     span: f64,
     /// What the last digit of a time counts.
@@ -97,27 +98,44 @@ impl Fit {
         Fit {
             gaps: gaps_of_clients(&calls),
             median_duration: median(calls.iter().map(|it| it.duration)).unwrap_or(0.0),
+            has_named_unit: unit.is_some(),
             span: calls.last().map_or(0.0, |last| last.time - calls[0].time),
             tick: clock.resolution.finest_tick() as f64 / UNIT as f64,
-            threads: if are_sessions { SHARE_OF_SESSION_MAX } else { THREADS_MAX },
+            threads: if are_sessions {
+                SHARE_OF_SESSION_MAX
+            } else {
+                THREADS_MAX
+            },
             until_writes: gaps_until_writes(&calls),
         }
     }
 
     /// Whether most calls would last far beyond their client's next call, or beyond the whole log.
     pub(super) fn is_too_long(&self, ratio: Ratio) -> bool {
-        let outlasts_log = self.median_duration * factor_of(ratio) > THREADS_MAX * (self.span + self.tick);
-        outlasts_log || self.share(ratio).is_some_and(|it| it > self.threads)
+        let outlasts_log =
+            self.median_duration * factor_of(ratio) > THREADS_MAX * (self.span + self.tick);
+        let is_within_one_digit =
+            self.median_duration == 0.0 && factor_of(ratio) > self.span + self.tick;
+        outlasts_log
+            || is_within_one_digit && !self.has_named_unit
+            || self.share(ratio).is_some_and(|it| it > self.threads)
     }
 
     /// Whether most calls would overlap their client's next call.
     pub(super) fn has_overlaps(&self, ratio: Ratio) -> bool {
-        self.share(ratio).is_some_and(|it| it > SHARE_OF_SESSION_MAX)
+        self.share(ratio)
+            .is_some_and(|it| it > SHARE_OF_SESSION_MAX)
     }
 
     /// Whether the calls would take a noticeable part of their clients' time.
     pub(super) fn fills_gaps(&self, ratio: Ratio) -> bool {
-        let of_log = self.median_duration * factor_of(ratio) / (self.span + self.tick);
+        // Durations that are all 0 have been rounded.
+        let duration = if self.median_duration == 0.0 {
+            0.5
+        } else {
+            self.median_duration
+        };
+        let of_log = duration * factor_of(ratio) / (self.span + self.tick);
         self.share(ratio).unwrap_or(of_log) >= SHARE_MIN
     }
 
@@ -151,7 +169,10 @@ impl Fit {
     }
 
     fn votes(&self, ratio: Ratio) -> Votes {
-        let mut votes = Votes { better: 0, worse: 0 };
+        let mut votes = Votes {
+            better: 0,
+            worse: 0,
+        };
         for both in self.gaps.iter().flat_map(|it| it.windows(2)) {
             let change = both[1].length - both[0].length;
             let longer = both[1].duration - both[0].duration;
@@ -186,7 +207,9 @@ fn gaps_of_clients(calls: &[Call<'_>]) -> Vec<Vec<Gap>> {
             continue;
         };
         match clients.get_mut(&client) {
-            Some((latest, gaps)) => gaps.push(Gap::between(&std::mem::replace(latest, *call), call)),
+            Some((latest, gaps)) => {
+                gaps.push(Gap::between(&std::mem::replace(latest, *call), call))
+            }
             None => drop(clients.insert(client, (*call, Vec::new()))),
         }
     }
@@ -207,7 +230,9 @@ fn gaps_until_writes(calls: &[Call<'_>]) -> Vec<Gap> {
         let parts = value.as_list().unwrap_or(std::slice::from_ref(value));
         for part in parts {
             let write = writes.entry((&update.record.key, part));
-            write.and_modify(|it| *it = None).or_insert(is_write.then_some(update));
+            write
+                .and_modify(|it| *it = None)
+                .or_insert(is_write.then_some(update));
         }
     }
 

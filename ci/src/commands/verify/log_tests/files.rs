@@ -76,20 +76,54 @@ fn two_tests_with_the_same_clients_stay_apart() {
 }
 
 #[test]
-fn clients_that_follow_each_other_get_a_question() {
-    let texts = logs(
-        "a,put,x,1,10,20",
-        "b,get,x,1,30,40 b,put,x,2,50,60 b,get,x,2,70,80",
-    );
-    let reports = verify_files(&texts, &["--initial", "0"]);
+fn a_later_file_that_finds_the_values_of_an_earlier_one_is_joined() {
+    for reader in ["a", "b"] {
+        let texts = logs("a,put,x,1,10,20", &format!("{reader},get,x,1,30,40"));
+        assert_eq!(verdicts(&texts, &[]), [Valid]);
+    }
+}
+
+#[test]
+fn a_later_file_that_misses_them_gets_a_question() {
+    let texts = logs("a,put,x,1,10,20", "b,get,x,null,30,40");
+    let reports = verify_files(&texts, &["--nil", "initial"]);
     assert_eq!((reports.len(), reports[0].verdict), (1, Unknown));
-    assert!(
-        reports[0]
-            .reason
-            .as_ref()
-            .unwrap()
-            .contains("--files together")
-    );
+    let reason = reports[0].reason.as_ref().unwrap();
+    assert!(reason.contains("--files together"), "{reason}");
+}
+
+#[test]
+fn a_client_goes_on_in_a_rotated_log() {
+    let flags = ["--files", "together", "--spec", "owned-mutex"];
+    let [earlier, later] = logs("a,acquire,l,,10,20", "a,release,l,,30,40");
+    assert_eq!(verdicts(&[later, earlier.clone()], &flags), [Valid]);
+
+    // This one has begun while the other was still at work.
+    let [_, namesake] = logs("", "a,acquire,m,,5,8 a,release,l,,30,40");
+    assert_eq!(verdicts(&[earlier, namesake], &flags), [Invalid]);
+}
+
+#[test]
+fn files_in_our_own_format_are_joined_on_request() {
+    let file = |f: &str, value: &str, start: u32| {
+        let event = |index, kind, time| {
+            format!(
+                r#"{{"index":{index},"time":{time},"process":0,"type":"{kind}","f":"{f}","value":{value}}}"#
+            )
+        };
+        let header = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
+        format!(
+            "{header}\n{}\n{}\n",
+            event(0, "invoke", start),
+            event(1, "ok", start + 10)
+        )
+    };
+    let with_read_at = |start| [file("read", "null", start), file("write", "1", 10)];
+
+    let together = ["--files", "together"];
+    assert_eq!(verdicts(&with_read_at(30), &[]), [Valid, Valid]);
+    assert_eq!(verdicts(&with_read_at(30), &together), [Invalid]);
+    assert_eq!(verdicts(&with_read_at(15), &together), [Valid]);
 }
 
 #[test]
@@ -116,7 +150,7 @@ fn the_files_may_have_different_formats() {
 }
 
 #[test]
-fn long_tests_that_follow_each_other_stay_apart() {
+fn only_the_end_of_a_long_file_shows_whether_the_next_one_follows_it() {
     let counts = |client: &str, first: u32| {
         let lines = (first..first + 2_100).map(|at| format!("{client},incr,,{at}0,{at}5\n"));
         let read = format!("{client},get,2100,{0}0,{0}5\n", first + 2_100);
@@ -126,7 +160,7 @@ fn long_tests_that_follow_each_other_stay_apart() {
         )
     };
     let in_turn = [counts("a", 1), counts("b", 9_000)];
-    assert_eq!(verdicts(&in_turn, &[]), [Valid, Valid]);
+    assert_eq!(verdicts(&in_turn, &[]), [Unknown]);
 
     let overlapping = [counts("a", 1), counts("b", 2_050)];
     assert_eq!(verdicts(&overlapping, &[]), [Invalid]);

@@ -65,15 +65,9 @@ fn one_long_call_does_not_shrink_the_unit_of_durations() {
     let with_long_call = log.clone() + &timeout(1_500, 900) + &timeout(1_505, 2);
     assert_eq!(verdict(&with_long_call, &[]), Valid);
 
-    // Here it fits no gap, so the unit is a question.
+    // Here it fits no gap, but most calls do.
     let with_overlap = log + &timeout(1_500, 2) + &timeout(1_505, 900);
-    let report = verify(&with_overlap, &[]).unwrap();
-    assert_eq!(report.verdict, Unknown);
-    let asked = serde_json::to_string(&report).unwrap();
-    assert!(
-        asked.contains("=duration_ms") && !asked.contains("=duration_s"),
-        "{asked}"
-    );
+    assert_eq!(verdict(&with_overlap, &[]), Valid);
 }
 
 #[test]

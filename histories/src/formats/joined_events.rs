@@ -1,0 +1,164 @@
+//! Joins files in Tribunal's own format, such as one for each client, or the parts of a rotated log.
+//!
+//! Each file has its events in their real order. Between files, only their times tell it.
+
+use std::path::PathBuf;
+
+use rustc_hash::FxHashMap;
+
+use crate::origin::Source;
+use crate::{Event, History, HistoryError, Kind, Process, Question};
+
+/// An event with its place among those of all files.
+struct Placed {
+    time: u64,
+    /// The number of completions in its tick and its file, up to itself. So starts come first where they can.
+    rank: usize,
+    file: usize,
+    event: Event,
+    source: Source,
+}
+
+/// The numbers of processes in the joined history.
+#[derive(Default)]
+struct Processes {
+    /// The latest event of each process.
+    latest: FxHashMap<u64, (u64, Kind)>,
+    /// What the numbers of the current file stand for.
+    of_file: FxHashMap<u64, u64>,
+    /// No file has this number, or a larger one.
+    unused: u64,
+}
+
+/// `parts` has the history of each of these paths. They are in the order of their first events.
+pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, HistoryError> {
+    let mut joined = History::new(parts[0].header.clone(), Vec::new());
+    let clients = parts.iter().flat_map(History::client_events);
+    let mut processes = Processes {
+        unused: clients
+            .filter_map(|it| number_of(it.process))
+            .max()
+            .unwrap_or(0)
+            .saturating_add(1),
+        ..Processes::default()
+    };
+
+    let (mut all, mut lines_before) = (Vec::new(), 0);
+    for (file, (path, part)) in paths.iter().zip(parts).enumerate() {
+        if part.header != joined.header {
+            let header = joined.header.to_line();
+            return Err(
+                part.malformed_header(format!("the same header as in the other files: {header}"))
+            );
+        }
+        joined.files.add(path, lines_before);
+        let warnings = part
+            .truncated
+            .iter()
+            .map(ToString::to_string)
+            .chain(part.warnings.clone());
+        joined
+            .warnings
+            .extend(warnings.map(|it| format!("{}: {it}", path.display())));
+        let finals = part.final_reads.iter();
+        joined
+            .final_reads
+            .extend(finals.map(|(line, time)| (line + lines_before, *time)));
+
+        processes.of_file.clear();
+        let (mut time, mut rank, mut last_line) = (0, 0, 1);
+        for (mut event, source) in part.events.into_iter().zip(part.sources) {
+            if event.time > time {
+                (time, rank) = (event.time, 0);
+            }
+            if let Some(own) = number_of(event.process) {
+                event.process = Process::Client(processes.number_for(own, time, event.kind));
+                rank += usize::from(event.kind != Kind::Invoke);
+            }
+            last_line = source.line as usize;
+            let source = Source::of_line(lines_before + last_line);
+            all.push(Placed {
+                time,
+                rank,
+                file,
+                event,
+                source,
+            });
+        }
+        lines_before += last_line;
+    }
+
+    put_in_order(&mut all);
+    if has_invented_order(&all) {
+        let topic =
+            "the order of events that have the same time in different files; record finer times";
+        joined.ask(Question::without_answers(topic, false));
+    }
+    for (placed, index) in all.into_iter().zip(0..) {
+        joined.push(
+            Event {
+                index,
+                ..placed.event
+            },
+            placed.source,
+        );
+    }
+    Ok(joined)
+}
+
+fn put_in_order(all: &mut [Placed]) {
+    all.sort_by_key(|it| it.time);
+    for tick in all.chunk_by_mut(|one, other| one.time == other.time) {
+        // A process that goes on in a later file must keep the order of the files.
+        let mut files = FxHashMap::default();
+        let mut clients = tick
+            .iter()
+            .filter(|it| it.event.process != Process::Nemesis);
+        if clients.all(|it| *files.entry(it.event.process).or_insert(it.file) == it.file) {
+            tick.sort_by_key(|it| it.rank);
+        }
+    }
+}
+
+/// Whether a call begins after one of another file has ended in the same tick.
+fn has_invented_order(all: &[Placed]) -> bool {
+    all.chunk_by(|one, other| one.time == other.time)
+        .any(|tick| {
+            let mut ended = Vec::new();
+            let mut clients = tick
+                .iter()
+                .filter(|it| it.event.process != Process::Nemesis);
+            clients.any(|it| {
+                if it.event.kind != Kind::Invoke && !ended.contains(&it.file) {
+                    ended.push(it.file);
+                }
+                it.event.kind == Kind::Invoke && ended.iter().any(|file| *file != it.file)
+            })
+        })
+}
+
+fn number_of(process: Process) -> Option<u64> {
+    match process {
+        Process::Client(number) => Some(number),
+        Process::Nemesis => None,
+    }
+}
+
+impl Processes {
+    /// A process of an earlier file goes on if this event can be its next one. Otherwise it is another.
+    fn number_for(&mut self, own: u64, time: u64, kind: Kind) -> u64 {
+        let number = *self.of_file.entry(own).or_insert_with(|| {
+            let goes_on = self.latest.get(&own).is_none_or(|&(latest, last_kind)| {
+                let is_open = last_kind == Kind::Invoke;
+                latest <= time && last_kind != Kind::Info && is_open == (kind != Kind::Invoke)
+            });
+            if goes_on {
+                return own;
+            }
+            let next = self.unused.saturating_add(1);
+            std::mem::replace(&mut self.unused, next)
+        });
+        self.latest.insert(number, (time, kind));
+        number
+    }
+}

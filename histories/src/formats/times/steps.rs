@@ -1,0 +1,102 @@
+//! Finds a clock that was set back, in a log with one line for each call.
+//!
+//! A client writes its lines in their order, so its times never go back. If they do so all over the file, its
+//! lines were sorted or mixed, and its times are right. If they do so once or twice, the clock may be wrong.
+
+use std::hash::BuildHasher;
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
+
+use super::RawTime;
+use crate::formats::fields::OpRecord;
+use crate::formats::order::RealOrder;
+use crate::{Choice, History, Kind, Question};
+
+/// A clock is not set back more often during a test.
+const STEPS_MAX: usize = 2;
+
+#[derive(Debug, Default)]
+pub(in crate::formats) struct ClockSteps {
+    clients: FxHashMap<u64, Client>,
+}
+
+#[derive(Debug)]
+struct Client {
+    latest: Line,
+    steps: usize,
+    first_step: Option<usize>,
+    /// How often its key, and its operation, have changed without a step back, or stayed at one.
+    unexplained: [usize; 2],
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Line {
+    begin: RawTime,
+    end: RawTime,
+    /// The hashes of its key and its operation, by which a file may be sorted.
+    groups: [u64; 2],
+}
+
+impl ClockSteps {
+    /// A call that has not succeeded may have been logged when the test was over.
+    pub(in crate::formats) fn observe(&mut self, records: &[OpRecord]) {
+        for record in records.iter().filter(|it| it.kind == Some(Kind::Ok)) {
+            let (Some(client), Some(begin), Some(end)) =
+                (record.client_number(), record.begin, record.end)
+            else {
+                continue;
+            };
+            let groups = [
+                FxBuildHasher.hash_one(&record.key),
+                FxBuildHasher.hash_one(&record.f),
+            ];
+            let line = Line { begin, end, groups };
+            let client = self.clients.entry(client).or_insert(Client {
+                latest: line,
+                steps: 0,
+                first_step: None,
+                unexplained: [0; 2],
+            });
+            client.add(line, record.place.line);
+        }
+    }
+
+    /// Warns of a step, and doubts a violation.
+    pub(in crate::formats) fn ask(&self, history: &mut History) {
+        let clients = || self.clients.values().filter(|it| it.steps > 0);
+        let is_sorted_by = |group: usize| clients().all(|it| it.unexplained[group] == 0);
+        if clients().any(|it| it.steps > STEPS_MAX) || is_sorted_by(0) || is_sorted_by(1) {
+            return;
+        }
+        let Some(line) = clients().filter_map(|it| it.first_step).min() else {
+            return;
+        };
+
+        let step = format!(
+            "on {}, the times of a client go back",
+            history.files.describe(line)
+        );
+        let topic =
+            format!("whether the clock was set back, or only the lines are out of order: {step}");
+        let question = Question::new(topic, [Choice::Order(RealOrder::Times)]);
+        history.ask(question.limited_to(false, true));
+        history
+            .warnings
+            .push(format!("{step}; the verdict trusts the times"));
+    }
+}
+
+impl Client {
+    fn add(&mut self, line: Line, number: usize) {
+        let before = std::mem::replace(&mut self.latest, line);
+        let is_step = line.begin < before.begin && line.end < before.end;
+        if is_step {
+            self.steps += 1;
+            self.first_step.get_or_insert(number);
+        }
+        for group in 0..2 {
+            let has_changed = line.groups[group] != before.groups[group];
+            self.unexplained[group] += usize::from(has_changed != is_step);
+        }
+    }
+}
