@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use tribunal_adapter::{Manifest, toml_fields};
+use tribunal_catalog::is_manifest;
+use tribunal_containers::stack::compose_file_in;
 use tribunal_report::files::SCHEDULE;
 
 use crate::UserOptions;
@@ -86,7 +88,8 @@ impl CampaignPaths {
             _ => folder.join(path),
         };
 
-        let system = self.system_file().map(resolve).map(into_text);
+        let system = self.system_file().map(resolve);
+        let system = system.or_else(|| self.system_in(folder)).map(into_text);
         if !self.test.is_empty() || self.scenario.iter().any(ScenarioTable::may_have_commands) {
             let written = self.test_directory.as_deref().unwrap_or(Path::new("."));
             self.test_directory = Some(resolve(written));
@@ -130,6 +133,17 @@ impl CampaignPaths {
     fn system_file(&self) -> Option<&Path> {
         let system = self.system.as_deref();
         system.filter(|it| Manifest::is_file(it)).map(Path::new)
+    }
+
+    /// A bare name is that of a folder next to the file, unless Tribunal has such a system.
+    fn system_in(&self, folder: &Path) -> Option<PathBuf> {
+        let name = self.system.as_deref()?;
+        let path = Path::new(".").join(folder).join(name);
+        let is_system = is_manifest(&path) || compose_file_in(&path).is_some();
+        if !is_system || tribunal_catalog::names().contains(&name) {
+            return None;
+        }
+        Some(path)
     }
 
     fn within_checkout<'a>(&self, path: &'a Path) -> Option<&'a Path> {
@@ -228,6 +242,34 @@ mod tests {
             assert_eq!(found.system, expected.system, "{file_in} {typed_in}");
             assert_eq!(found.test_directory, expected.test_directory);
         }
+    }
+
+    #[test]
+    fn a_system_is_found_from_its_campaign_file_however_the_path_is_spelled() {
+        let (_folder, home) = clones();
+        fs::create_dir(home.join("a/kv/campaigns")).unwrap();
+        fs::create_dir(home.join("a/redis")).unwrap();
+        fs::write(home.join("a/redis/system.toml"), "name = 'redis'").unwrap();
+        let resolve = |file_in: &str, system: &str| {
+            let paths = CampaignPaths {
+                system: Some(system.to_owned()),
+                ..CampaignPaths::default()
+            };
+            let found = paths.resolve(&home.join(file_in), &home.join("b"));
+            PathBuf::from(found.system.unwrap())
+        };
+
+        for (file_in, system) in [
+            ("a/kv", "."),
+            ("a/kv/campaigns", ".."),
+            ("a", "./kv"),
+            ("a", "kv"),
+        ] {
+            let found = resolve(file_in, system).canonicalize().ok();
+            assert_eq!(found, Some(home.join("a/kv")), "{system}");
+        }
+        assert_eq!(resolve("a", "redis"), Path::new("redis"));
+        assert_eq!(resolve("downloads", "kv"), Path::new("kv"));
     }
 
     #[test]

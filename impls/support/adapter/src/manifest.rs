@@ -40,6 +40,7 @@ impl Manifest {
     /// Whether a system is given as a path instead of a name.
     pub fn is_file(name: &str) -> bool {
         name.contains('/')
+            || [".", ".."].contains(&name)
             || [".toml", ".yaml", ".yml"]
                 .iter()
                 .any(|end| name.ends_with(end))
