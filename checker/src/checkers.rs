@@ -10,6 +10,7 @@
 //! |---|---|
 //! | linearizable registers, queues, sets, locks, … | [`Checker::Order`], with the object's [`Spec`] |
 //! | sequential or causal consistency, session guarantees, or bounded staleness of registers | [`Checker::Weaker`], with a [`Property`] |
+//! | read-after-write consistency of sets | [`Checker::Weaker`], with [`Property::Regular`] |
 //! | serializability, snapshot isolation, or another isolation level | [`Checker::Level`], with a [`Level`] |
 //! | atomic transfers between accounts | [`Checker::Bank`] |
 //! | reads from any replica that report their log position, as in ZooKeeper | [`Checker::LocalReads`] |
@@ -54,7 +55,7 @@ use crate::transactions::level::Guarantee;
 use crate::transactions::{self, Level};
 use crate::{
     ClientNames, Engine, Limits, Options, Spec, crdt, echo, jobs, local_reads, offset_log,
-    total_queue, unique_ids, verdict, watches,
+    regular_set, total_queue, unique_ids, verdict, watches,
 };
 
 /// The time for a search that only adds to a result, such as one for a better witness.
@@ -67,6 +68,7 @@ pub enum Checker {
     /// agrees with real time, and that this specification allows.
     Order(Spec),
     /// A [consistency model](consistency) of registers that is weaker than linearizability.
+    /// [`Property::Regular`] also applies to [sets](regular_set).
     Weaker {
         /// The consistency model to check.
         property: Property,
@@ -348,6 +350,10 @@ impl Checker {
                 check_order(history, &options, names)
             }
             Checker::Weaker {
+                property: Property::Regular,
+                ..
+            } if regular_set::fits(history) => check_regular_sets(history, nil, names),
+            Checker::Weaker {
                 property,
                 staleness,
             } => {
@@ -398,6 +404,17 @@ fn check_property(
         staleness: judged.staleness,
         ..CheckerReport::new(&judged.verdict, |it| it.details(names), summary)
     })
+}
+
+fn check_regular_sets(
+    history: &History,
+    nil: Option<Nil>,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
+    let report = regular_set::check(history, nil)?;
+    let (count, keys) = (report.operations, count_keys(report.keys));
+    let about = format!("{count} operations on {keys}, regular set");
+    Ok(from_values(history, &report, about, names))
 }
 
 fn check_local_reads(

@@ -24,7 +24,7 @@ named_enum! {
             "registers: a session that reads a write also sees what its writer had seen";
         KAtomicity: "k-atomicity",
             "registers: linearizable, but reads may return any of the last k values";
-        Regular: "regular", "registers: reads return the last value, or one that is being written";
+        Regular: "regular", "registers and sets: reads return the last value, or one that is being written";
         Safe: "safe", "registers: reads that overlap no write return the last value";
     }
 }

@@ -91,10 +91,12 @@ pub fn level(name: &str) -> anyhow::Result<Checker> {
     level.map_err(|_| usage(unknown_name(NameKind::Level, name, &known)))
 }
 
+/// The `spec` of a run that asks for linearizability.
+pub const LINEARIZABLE: &str = "linearizable";
+
 /// The checker of a model to which a run can hold registers. `None` for linearizability, which the
 /// workload checks anyway.
 pub fn consistency_model(name: &str) -> anyhow::Result<Option<Checker>> {
-    const LINEARIZABLE: &str = "linearizable";
     if name == LINEARIZABLE {
         return Ok(None);
     }

@@ -90,6 +90,8 @@ impl Anomaly {
         Some(match name {
             "missing-transfer" => Anomaly::StaleRead,
             "doubled" => Anomaly::DoubleDelivery,
+            "missing-element" => Anomaly::MissingElement,
+            "unadded-element" => Anomaly::UnaddedValue,
             "garbage-read" => Anomaly::GarbageRead,
             "duplicate-elements" => Anomaly::DuplicateElement,
             "incompatible-order" => Anomaly::IncompatibleOrders,

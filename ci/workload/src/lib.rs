@@ -718,6 +718,11 @@ impl WorkloadInfo {
         self.name == WORKLOADS[0].name && self.own.is_none()
     }
 
+    /// Whether it is the workload `set`, and not one of the user's with that name.
+    pub fn is_set(&self) -> bool {
+        self.name == BASE.name && self.judge == BASE.judge && self.object == BASE.object
+    }
+
     pub fn has_jobs(&self) -> bool {
         self.object == ObjectKind::Jobs
     }

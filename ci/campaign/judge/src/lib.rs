@@ -27,6 +27,8 @@ pub mod detection;
 #[cfg(unix)]
 mod edges;
 #[cfg(unix)]
+mod event_checker;
+#[cfg(unix)]
 mod expectations;
 pub mod history;
 #[cfg(unix)]

@@ -1,4 +1,4 @@
-//! Checks the history of a run while it is recorded, if its operations need a valid order. A
+//! Checks the history of a run while it is recorded, for linearizability or for regular sets. A
 //! violation can end the run early, but the verdict comes from the whole history after the run.
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::model::{Access, ModelSpec};
-use tribunal_checker::{Limits, Online, Spec};
+use tribunal_checker::{Limits, Spec};
 use tribunal_histories::{Event, Header, History, Kind, Recorder, Value};
 use tribunal_nemesis::BoxFuture;
 use tribunal_plan::checks::CheckPlan;
@@ -26,6 +26,7 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::{Judge, WorkloadInfo};
 
+use super::event_checker::{EventChecker, LiveProperty};
 use super::history::{checker_panic, panic_message};
 use super::key_index::KeyIndex;
 use super::round_check::RoundChecker;
@@ -41,8 +42,8 @@ const FLUSH_BACKOFF: u32 = 20;
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 pub struct LiveChecker {
-    /// The specification, if the operations need a valid order.
-    spec: Option<Spec>,
+    /// `None` if the workload is not checked live.
+    property: Option<LiveProperty>,
     judge: Judge,
     workload: &'static WorkloadInfo,
     rounds: Arc<Mutex<Option<RoundChecker>>>,
@@ -147,12 +148,13 @@ impl LiveChecker {
         workload: &'static WorkloadInfo,
         history: PathBuf,
     ) -> LiveChecker {
-        let spec = match checks.judge {
-            Judge::History(Checker::Order(spec)) => Some(spec),
+        let property = match checks.judge {
+            Judge::History(Checker::Order(spec)) => Some(LiveProperty::Order(spec)),
+            _ if checks.has_regular_sets => Some(LiveProperty::RegularSets),
             _ => None,
         };
         LiveChecker {
-            spec,
+            property,
             judge: checks.judge,
             workload,
             rounds: Arc::default(),
@@ -167,16 +169,24 @@ impl LiveChecker {
 
     /// `None` if the workload is not checked live.
     pub fn result(&self) -> Option<LiveResult> {
-        self.spec.map(|_| self.result.lock().clone())
+        self.property.map(|_| self.result.lock().clone())
     }
 
     /// The thread ends with the recorder.
-    fn spawn(&self, spec: Spec, header: &Header, recorder: &Recorder) -> JoinHandle<()> {
+    fn spawn(
+        &self,
+        property: LiveProperty,
+        header: &Header,
+        recorder: &Recorder,
+    ) -> JoinHandle<()> {
         let (shared, violated) = (Arc::clone(&self.result), self.violated.clone());
         let events = recorder.watch();
-        let online = Online::new(header, spec).in_batches();
+        let checker = EventChecker::new(property, header);
         thread::spawn(move || {
-            let check = || check_events(online, &events, &shared, &violated);
+            let check = || match checker {
+                Ok(checker) => check_events(checker, &events, &shared, &violated),
+                Err(expected) => shared.lock().ended = Some(expected),
+            };
             if let Err(panic) = catch_unwind(AssertUnwindSafe(check)) {
                 shared.lock().panic = Some(panic_message(&*panic));
             }
@@ -186,10 +196,16 @@ impl LiveChecker {
 
 impl LiveCheck for LiveChecker {
     fn follow(&self, header: &Header, recorder: &Recorder) {
-        if let Some(spec) = self.spec {
-            self.spawn(spec, header, recorder);
+        if let Some(property) = self.property {
+            self.spawn(property, header, recorder);
         }
-        if let Judge::History(checker) = self.judge
+
+        // A round of any sets only asks whether the live check has refuted a key.
+        let judge = match self.property {
+            Some(LiveProperty::RegularSets) => Judge::History(Checker::Order(Spec::Set)),
+            _ => self.judge,
+        };
+        if let Judge::History(checker) = judge
             && let Ok(index) = KeyIndex::open(&self.history, header, self.workload)
         {
             *self.rounds.lock() = Some(RoundChecker::new(checker, self.limits.clone(), index));
@@ -215,7 +231,7 @@ impl LiveCheck for LiveChecker {
 
     fn check_round(&self) -> BoxFuture<'_, RoundFinding> {
         let (rounds, result) = (Arc::clone(&self.rounds), Arc::clone(&self.result));
-        let is_live = self.spec.is_some();
+        let is_live = self.property.is_some();
         let check = move || {
             if is_live {
                 catch_up(&result);
@@ -286,7 +302,7 @@ fn catch_up(result: &Mutex<LiveResult>) {
     }
 }
 
-/// The one result of the two checkers of linearizability. If only the live one has found a violation, the
+/// The one result of the live check and the final one. If only the live one has found a violation, the
 /// other has given up, or one of them is wrong.
 pub fn combine(live: &LiveResult, check: Check) -> Check {
     let Some(place) = live.violation.as_ref().map(LiveViolation::place) else {
@@ -320,7 +336,7 @@ pub fn check_early_end(course: &Course, others: &[Check]) -> Option<Check> {
 
 /// Checks events until the recorder closes. `violated` is set at the first violation.
 fn check_events(
-    mut online: Online,
+    mut checker: EventChecker,
     events: &Receiver<Event>,
     shared: &Mutex<LiveResult>,
     violated: &watch::Sender<bool>,
@@ -340,12 +356,12 @@ fn check_events(
             }
             Ok(event) => {
                 index = event.index;
-                online.event(&event)
+                checker.event(&event)
             }
             Err(error) => {
                 is_over = error == RecvTimeoutError::Disconnected;
                 let began = Instant::now();
-                let result = online.flush();
+                let result = checker.flush();
                 let pause = FLUSH_INTERVAL.max(FLUSH_BACKOFF * began.elapsed());
                 next_flush = Instant::now() + pause;
                 result
@@ -363,8 +379,8 @@ fn check_events(
         };
 
         let mut seen = shared.lock();
-        seen.lag = Duration::from_nanos(online.judged().lag);
-        seen.given_up = online.given_up();
+        seen.lag = checker.lag();
+        seen.given_up = checker.given_up();
         if let Some(violation) = violation {
             seen.refuted_keys
                 .insert(violation.key.clone().unwrap_or(Value::Null));
@@ -418,7 +434,7 @@ mod tests {
         let mut plan = planned("raft", 1);
         plan.checks.judge = Judge::History(checker);
         let live = LiveChecker::new(&plan.checks, plan.load.workload, path.clone());
-        let checking = live.spawn(spec, &header, &recorder);
+        let checking = live.spawn(LiveProperty::Order(spec), &header, &recorder);
 
         let put = recorder.invoke(0, "put", None, &Value::Null, None).unwrap();
         let answer = Value::Int(1);
@@ -438,6 +454,41 @@ mod tests {
         let history = History::open(&path).unwrap();
         let judge = || checker.judge(&history, None, None, Limits::default());
         assert!(catch_unwind(AssertUnwindSafe(judge)).is_err());
+    }
+
+    #[test]
+    fn a_regular_set_is_checked_live() {
+        let options =
+            serde_json::json!({ "system": "redis", "workload": "set", "spec": "regular" });
+        let plan = tribunal_plan::testing::resolved(options).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("history.jsonl");
+        let header = plan.load.workload.header(Value::Null);
+        let recorder = Recorder::create(&path, &header).unwrap();
+        let live = LiveChecker::new(&plan.checks, plan.load.workload, path);
+        let checking = live.spawn(live.property.unwrap(), &header, &recorder);
+
+        // Reads may lose the element until its add ends, which is event 5.
+        let (key, element) = (Value::Int(1), Value::Int(7));
+        let read = |found: &[Value]| {
+            let read = recorder.invoke(1, "read", Some(&key), &Value::Null, None);
+            let found = Value::List(found.to_vec());
+            recorder
+                .complete(read.unwrap(), Kind::Ok, &found, None, None)
+                .unwrap();
+        };
+        let add = recorder.invoke(0, "add", Some(&key), &element, None);
+        read(std::slice::from_ref(&element));
+        read(&[]);
+        recorder
+            .complete(add.unwrap(), Kind::Ok, &element, None, None)
+            .unwrap();
+        read(&[]);
+        drop(recorder);
+
+        checking.join().unwrap();
+        let violation = live.result().unwrap().violation.unwrap();
+        assert_eq!(violation.place(), "on key 1 at event 7");
     }
 
     #[test]

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use tribunal_catalog::{SystemInfo, lookup};
+use tribunal_catalog::SystemInfo;
+use tribunal_catalog::lookup::{self, LINEARIZABLE};
 use tribunal_checker::Limits;
 use tribunal_checker::checkers::Checker;
+use tribunal_checker::consistency::Property;
 use tribunal_checker::total_queue::Delivery;
 use tribunal_checker::transactions::Level;
 use tribunal_nemesis::netns::is_inside;
@@ -19,6 +21,9 @@ use super::load::LoadPlan;
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(120));
 const DEFAULT_MEMORY: Size = Size(2 << 30);
 
+/// The usual `spec` of the workload `set`.
+const REGULAR: &str = Property::Regular.name();
+
 /// The extra time of a failure detector on a busy machine.
 const DETECTION_SLACK: Duration = Duration::from_millis(500);
 
@@ -28,8 +33,10 @@ pub struct CheckPlan {
     pub judge: Judge,
     /// The isolation level, if it is not the workload's own.
     pub level: Option<String>,
-    /// The consistency model of registers or the promise of a queue, if a flag or the manifest names one.
+    /// The consistency model or the promise of a queue, if it is not that of the workload's judge.
     pub spec: Option<String>,
+    /// Whether the workload is `set`, and its sets need not be linearizable.
+    pub has_regular_sets: bool,
     pub stop_on_invalid: bool,
     /// The limits of each checker.
     pub timeout: Time,
@@ -57,8 +64,9 @@ impl CheckPlan {
             judge = apply_spec(judge, name)?;
         }
 
+        let has_regular_sets = workload.is_set() && spec.as_deref() == Some(REGULAR);
         let stop_on_invalid = options.stop_on_invalid.unwrap_or(false);
-        if stop_on_invalid {
+        if stop_on_invalid && !has_regular_sets {
             check_live_checking(judge, info, load)?;
         }
 
@@ -66,14 +74,26 @@ impl CheckPlan {
             judge,
             level,
             spec,
+            has_regular_sets,
             stop_on_invalid,
             timeout: options.check_timeout.unwrap_or(DEFAULT_TIMEOUT),
             memory: options.check_memory.unwrap_or(DEFAULT_MEMORY),
         })
     }
 
+    /// Whether registers are held to less than linearizability.
     pub fn has_weaker_model(&self) -> bool {
-        matches!(self.judge, Judge::History(Checker::Weaker { .. }))
+        matches!(self.judge, Judge::History(Checker::Weaker { .. })) && !self.has_regular_sets
+    }
+
+    /// Whether a read may miss a write that was acknowledged before the read began.
+    pub fn allows_stale_reads(&self) -> bool {
+        match self.judge {
+            Judge::History(Checker::Weaker { property, .. }) => {
+                !matches!(property, Property::Regular | Property::Safe)
+            }
+            _ => false,
+        }
     }
 
     pub fn forbids_repeated_jobs(&self) -> bool {
@@ -103,17 +123,10 @@ fn choose_spec(
     info: &SystemInfo,
     workload: &WorkloadInfo,
 ) -> anyhow::Result<Option<String>> {
-    let fits = |name: &String| match Delivery::named(name) {
-        Some(delivery) => workload.judge.with_delivery(delivery).is_some(),
-        None => workload.is_register(),
-    };
     let Some(name) = &options.spec else {
-        return Ok(info
-            .manifest()
-            .and_then(|it| it.says.spec.clone())
-            .filter(fits));
+        return Ok(default_spec(info, workload).map(str::to_owned));
     };
-    if fits(name) {
+    if applies_to(name, workload) {
         return Ok(Some(name.clone()));
     }
 
@@ -124,10 +137,34 @@ fn choose_spec(
         );
     }
     lookup::consistency_model(name)?;
+    if workload.is_set() {
+        refuse!(
+            "--spec {name} applies to the workload register, and this run has set; choose {REGULAR} or \
+             {LINEARIZABLE}, or --workload g-set if reads may be stale"
+        );
+    }
     refuse!(
         "--spec {name} applies to the workload register, and this run has {chosen}; leave it out, or add \
          --workload register"
     )
+}
+
+fn default_spec<'a>(info: &'a SystemInfo, workload: &WorkloadInfo) -> Option<&'a str> {
+    let promised = info.manifest().and_then(|it| it.says.spec.as_deref());
+    match promised.filter(|name| applies_to(name, workload)) {
+        // The judges of both registers and sets check this.
+        Some(LINEARIZABLE) => None,
+        None if workload.is_set() => Some(REGULAR),
+        other => other,
+    }
+}
+
+fn applies_to(spec: &str, workload: &WorkloadInfo) -> bool {
+    match Delivery::named(spec) {
+        Some(delivery) => workload.judge.with_delivery(delivery).is_some(),
+        None if workload.is_set() => [REGULAR, LINEARIZABLE].contains(&spec),
+        None => workload.is_register(),
+    }
 }
 
 /// Refuses unknown isolation levels, and those that do not apply to the workload.
@@ -223,28 +260,73 @@ pub fn settle_time(within: Duration) -> Duration {
 mod tests {
     use serde_json::json;
 
+    use super::*;
     use crate::testing::resolved;
 
-    #[test]
-    fn the_flag_outranks_the_manifest_and_both_speak_only_of_registers() {
+    /// The checks of a store with this line in its manifest. `None` if they are refused.
+    fn checks(line: &str, workload: &str, spec: Option<&str>) -> Option<CheckPlan> {
         let folder = tempfile::tempdir().unwrap();
-        let manifest = "version = 1\nname = 'kv'\nspec = 'sequential'\nclient.speaks = 'redis'\n\
-                        node = { command = ['true'], ports = [7000] }";
-        std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
-        let judge = |workload: &str, spec: Option<&str>| {
-            let plan =
-                resolved(json!({ "system": folder.path(), "workload": workload, "spec": spec }));
-            plan.ok().map(|it| it.checks.judge.name())
-        };
-
-        assert_eq!(judge("register", None), Some("sequential"));
-        assert_eq!(judge("register", Some("causal")), Some("causal"));
-        assert_eq!(
-            judge("register", Some("linearizable")),
-            Some("cas-register")
+        let manifest = format!(
+            "version = 1\nname = 'kv'\n{line}\nclient.speaks = 'redis'\n\
+             node = {{ command = ['true'], ports = [7000] }}"
         );
-        assert_eq!(judge("register", Some("queue")), None);
-        assert_eq!(judge("counter", None), Some("counter"));
-        assert_eq!(judge("counter", Some("causal")), None);
+        std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+
+        let options = json!({ "system": folder.path(), "workload": workload, "spec": spec });
+        resolved(options).ok().map(|plan| plan.checks)
+    }
+
+    #[test]
+    fn the_flag_outranks_the_manifest_and_both_speak_only_of_workloads_that_they_fit() {
+        let sequential = "spec = 'sequential'";
+        let linearizable = "spec = 'linearizable'";
+        for (line, workload, spec, expected) in [
+            (sequential, "register", None, Some("sequential")),
+            (sequential, "register", Some("causal"), Some("causal")),
+            (
+                sequential,
+                "register",
+                Some(LINEARIZABLE),
+                Some("cas-register"),
+            ),
+            (sequential, "register", Some("queue"), None),
+            (sequential, "counter", None, Some("counter")),
+            (sequential, "counter", Some("causal"), None),
+            ("", "set", None, Some(REGULAR)),
+            ("", "set", Some(LINEARIZABLE), Some("set")),
+            ("", "set", Some("causal"), None),
+            (sequential, "set", None, Some(REGULAR)),
+            (linearizable, "set", None, Some("set")),
+            (linearizable, "set", Some(REGULAR), Some(REGULAR)),
+            (linearizable, "g-set", None, Some("converging-set")),
+        ] {
+            let judge = checks(line, workload, spec).map(|it| it.judge.name());
+            assert_eq!(judge, expected, "{line} {workload} {spec:?}");
+        }
+    }
+
+    #[test]
+    fn only_models_without_real_time_allow_stale_reads() {
+        for (workload, spec, expected) in [
+            ("register", "sequential", true),
+            ("register", "read-your-writes", true),
+            ("register", REGULAR, false),
+            ("register", "safe", false),
+            ("register", LINEARIZABLE, false),
+            ("set", REGULAR, false),
+        ] {
+            let checks = checks("", workload, Some(spec)).unwrap();
+            assert_eq!(checks.allows_stale_reads(), expected, "{workload} {spec}");
+        }
+    }
+
+    #[test]
+    fn the_shipped_redis_keeps_the_stricter_check_of_sets_and_both_checks_can_stop_a_run() {
+        for (spec, expected) in [(None, "set"), (Some(REGULAR), REGULAR)] {
+            let options = json!({
+                "system": "redis", "workload": "set", "spec": spec, "stop-on-invalid": true,
+            });
+            assert_eq!(resolved(options).unwrap().checks.judge.name(), expected);
+        }
     }
 }

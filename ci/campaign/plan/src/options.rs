@@ -183,7 +183,7 @@ pub struct UserOptions {
     /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
     #[arg(long, value_name = "LEVEL", help_heading = "Checking")]
     pub level: Option<String>,
-    /// Guarantee to check: for registers a model such as sequential, for queues and jobs at-least-once or exactly-once [default: the manifest's `spec`, or the workload's own]
+    /// Guarantee to check: for registers a model such as sequential, for sets regular or linearizable, for queues and jobs at-least-once or exactly-once [default: the manifest's `spec`, or the workload's own]
     #[arg(long, value_name = "SPEC", help_heading = "Checking")]
     pub spec: Option<String>,
     /// Stop at the first violation that the live check finds

@@ -95,7 +95,8 @@ pub struct ManifestSchema {
     /// The default is strict serializability.
     pub level: Option<String>,
     /// The guarantee to check in place of the usual one: a weaker consistency model for registers,
-    /// such as `"sequential"`, or `"at-least-once"` or `"exactly-once"` for queues and jobs.
+    /// such as `"regular"` for read-after-write or `"sequential"`; `"linearizable"` for sets; or
+    /// `"at-least-once"` or `"exactly-once"` for queues and jobs.
     pub spec: Option<String>,
     /// The meaning of a cas that the driver reports as `fail` without an error. With `"observed"`,
     /// the default, the key held another value, and the run checks that. With `"fail"`, it says
