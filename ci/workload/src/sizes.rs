@@ -98,6 +98,20 @@ impl Padding {
         sent
     }
 
+    /// The numbers of an operation that the system gets as texts, each with its text.
+    pub fn texts_in(&self, invocation: &Invocation) -> Vec<(i64, String)> {
+        let mut value = invocation.value.clone();
+        let mut texts = Vec::new();
+        for stored in in_request(&invocation.f, &invocation.key, &mut value) {
+            if let Value::Int(number) = *stored.value
+                && let Value::Text(text) = self.stored_form(&stored, number)
+            {
+                texts.push((number, text));
+            }
+        }
+        texts
+    }
+
     /// Turns the answer to an operation into what the history gets.
     pub fn reduce(&self, invocation: &Invocation, answer: &mut Value) {
         for stored in in_answer(&invocation.f, &invocation.key, answer) {

@@ -24,6 +24,7 @@ use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 use tribunal_terminal::units::Size;
 
+use super::large_values;
 use super::streamed::Streamed;
 
 /// The characters of an answer that fit in a few lines of an error.
@@ -106,7 +107,9 @@ pub async fn check(
 
     let mut durability = None;
     if needs_durability {
-        durability = Some(check_durability(&excerpt.history, roles));
+        let mut check = check_durability(&excerpt.history, roles);
+        large_values::add_remarks(&mut check.anomalies, &excerpt.history, plan);
+        durability = Some(check);
     }
     let (consistency, refutation) = describe(checker.checker(), judged, excerpt, plan, roles);
     Ok(HistoryChecks {
@@ -159,6 +162,8 @@ fn describe(
         None,
         &plan.checks.limits(),
     );
+
+    large_values::add_remarks(&mut diagnosis.anomalies, &excerpt.history, plan);
 
     let (witness, shown) = judged.witness.clone().unwrap_or_default();
     let check = Check {

@@ -35,6 +35,7 @@ pub mod history;
 mod invariants;
 #[cfg(unix)]
 mod key_index;
+pub mod large_values;
 #[cfg(unix)]
 mod leads;
 #[cfg(unix)]
