@@ -258,6 +258,35 @@ mod sweeps {
             code == 0 && case["phase"] == "first-start" && case["is_counted"] == false,
             "{report}"
         );
+        assert_eq!(case["excuse"], "nothing-acknowledged", "{report}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
+    fn zeros_excuse_a_refusal_only_if_the_node_serves_without_them() {
+        let (code, report) = log_verdict("refuses-zeros", &["--workload-only"]);
+        let excuse = &report["cases"][0]["excuse"];
+        assert_eq!((code, excuse), (0, &"zeros".into()), "{report}");
+
+        let (code, report) = log_verdict("unsynced-id", ONE_ROUND);
+        let case = &report["cases"][0];
+        assert_eq!((code, &case["model"]), (1, &"ext4".into()), "{report}");
+        assert!(case["says"].to_string().contains("no id"), "{case}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
+    fn a_regular_register_must_keep_its_acknowledged_writes() {
+        for (way, expected) in [("plain", 0), ("syncfs-elsewhere", 1)] {
+            let folder = TestFolder::new();
+            let words = set_up(folder.path(), Some((LOG_STORE, way)));
+            let manifest = folder.path().join("mine/system.toml");
+            let text = fs::read_to_string(&manifest).unwrap();
+            fs::write(&manifest, text + "spec = 'regular'\n").unwrap();
+
+            let (code, report) = run(&words, ONE_ROUND);
+            assert_eq!(code, expected, "{way}: {report}");
+        }
     }
 
     #[test]

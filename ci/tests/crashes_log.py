@@ -45,6 +45,16 @@ def check_boot_id():
         os.symlink(boot, "boot")
 
 
+def check_id():
+    """Needs a file that it never syncs. Nobody reads the other one, in which a power failure can leave zeros."""
+    if not os.path.exists("id"):
+        for name, text in [("id", "0123"), ("layout", "a" * 498), ("layout", "b" * 801)]:
+            with open(name, "w") as file:
+                file.write(text)
+    if os.path.getsize("id") != 4:
+        sys.exit("no id")
+
+
 def write_under_signals():
     """Uses the C library, because Python would hide EINTR. Its handlers have no SA_RESTART."""
     scratch = os.open("../scratch", os.O_WRONLY | os.O_CREAT)
@@ -95,6 +105,8 @@ def save(record, at):
 
 def recover():
     text = read_log()
+    if way == "refuses-zeros" and len(text) < os.path.getsize("log"):
+        sys.exit("the log ends in zeros")
     if way == "never-recovers" and text:
         sys.exit("cannot read the log")
     if way == "rewrites-in-place" and text:
@@ -121,6 +133,8 @@ if way == "own-path":
         os.symlink(address + data, "home")
     if os.readlink("home") != address + data:
         sys.exit("moved")
+if way == "unsynced-id":
+    check_id()
 if way == "signals":
     write_under_signals()
 

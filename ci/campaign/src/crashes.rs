@@ -10,11 +10,12 @@
 //! | record the workload and its calls | `recording`, `recorded_run` |
 //! | choose the next disk | `targets`, `search`, `recoveries`, `scenario` |
 //! | restart on it, with several clusters at once | `trial`, `jobs` |
-//! | judge the answers | `histories`, `judge`, `confirmation` |
+//! | judge the answers | `histories`, `judge`, `excuses`, `confirmation` |
 //! | report the violations, and keep their disks | `case`, `report`, `kept_disk`, `replay` |
 
 mod case;
 mod confirmation;
+mod excuses;
 mod histories;
 mod jobs;
 mod judge;

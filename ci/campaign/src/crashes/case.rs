@@ -15,6 +15,7 @@ use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 use tribunal_terminal::units::{plural, times};
 
+use super::excuses::Excuse;
 use super::histories::acknowledged_writes;
 use super::recorded_run::RecordedRun;
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
@@ -36,6 +37,9 @@ pub struct Violation {
     /// All keys that are known to have no order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub broken_keys: Vec<tribunal_histories::Value>,
+    /// A sentence about the texts that the driver got for the numbers of the witness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub large_values: Option<String>,
     #[serde(skip)]
     pub shown: String,
     /// Whether the first restart was right, and only the one after another kill was not.
@@ -91,9 +95,12 @@ pub struct CrashCase {
     /// False for a refusal to start on zeros, unless the model is `posix`, and for one after a crash
     /// of a start before any write was acknowledged.
     pub is_counted: bool,
+    /// The reason why it is not counted, once that is proved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excuse: Option<Excuse>,
     pub kept: Option<PathBuf>,
     /// Whether the crash came after an acknowledged write. A refusal to start then costs data.
-    #[serde(skip)]
+    #[serde(default)]
     follows_a_write: bool,
     #[serde(skip)]
     pub origin: Option<(Scenario, History)>,
@@ -232,11 +239,31 @@ impl CrashCase {
             recovery,
             count: 1,
             is_counted: violation.witness.is_some() || !may_refuse,
+            excuse: None,
             violation,
             follows_a_write: last_write.is_some(),
             kept: None,
             origin: Some((scenario, before)),
         }
+    }
+
+    /// The excuse that must be proved for a case that is not counted.
+    pub fn claimed_excuse(&self) -> Excuse {
+        if self.phase != CrashPhase::Workload && !self.follows_a_write {
+            Excuse::NothingAcknowledged
+        } else {
+            Excuse::Zeros
+        }
+    }
+
+    /// Takes the violation of another start on its disk. An excuse was proved only for the old one.
+    pub fn replace_violation(&mut self, violation: Violation) {
+        self.is_counted |= violation.witness.is_some();
+        if self.is_counted || !violation.words().eq(self.violation.words()) {
+            self.excuse = None;
+        }
+        self.violation = violation;
+        self.count = 1;
     }
 
     /// Whether two cases probably have the same cause.
@@ -274,15 +301,21 @@ impl CrashCase {
         damaged.map(|file| without_digits(&file.name)).collect()
     }
 
-    /// Orders cases: those that count, with one crash, in the strictest model, with few and early
-    /// changes.
+    /// Orders cases: those that count or have no excuse, with one crash, in the strictest model, with
+    /// few and early changes.
     pub fn size(&self) -> impl Ord + use<> {
         let size = self.origin.as_ref().map(|(scenario, _)| {
             let crash = scenario.second.as_ref().map_or(&scenario.first, |it| &it.1);
             let kept = crash.unsynced.len() - crash.lost.len();
             (crash.lost.len().min(kept), crash.call, kept)
         });
-        (!self.is_counted, self.phase, self.model, size)
+        (
+            !self.is_counted,
+            self.excuse.is_some(),
+            self.phase,
+            self.model,
+            size,
+        )
     }
 
     /// The violation with its shortest proof, or with the checker's whole explanation.
@@ -306,6 +339,10 @@ impl CrashCase {
             let witness = violation.witness.as_ref().map(WitnessFields::of);
             let evidence = witness.unwrap_or_default().with_evidence(&violation.says);
             writeln!(text, "{evidence}\n")?;
+        }
+
+        if let Some(remark) = &violation.large_values {
+            writeln!(text, "{remark}\n")?;
         }
 
         self.changes.show(text)?;
@@ -332,12 +369,12 @@ impl CrashCase {
     }
 
     fn conclusion(&self) -> &'static str {
+        if let Some(excuse) = self.excuse {
+            return excuse.describe();
+        }
         match self.model {
-            model
-                if !self.is_counted
-                    && (self.phase == CrashPhase::FirstStart || model != DiskModel::Zeros) =>
-            {
-                "Not counted: nothing had been acknowledged, so deleting the data folder loses nothing."
+            _ if !self.is_counted => {
+                "Undecided: the node may have a reason to refuse this disk, but that is not proved."
             }
             DiskModel::Kill if self.violation.witness.is_none() => {
                 "The recovery is wrong: it fails with nothing lost, so a kill is enough."
@@ -346,12 +383,7 @@ impl CrashCase {
                 "The recovery is wrong, or the node answers before it writes: nothing was lost, so a kill is enough."
             }
             DiskModel::Ext4 => "ext4 or XFS can leave this disk.",
-            DiskModel::Zeros if self.is_counted => {
-                "ext4 or XFS can leave this disk, with zeros for appended data."
-            }
-            DiskModel::Zeros => {
-                "Not counted: the disk has zeros for appended data, which many programs leave to a repair tool. --disk posix counts it."
-            }
+            DiskModel::Zeros => "ext4 or XFS can leave this disk, with zeros for appended data.",
             DiskModel::Posix => "This needs --disk posix: ext4 and XFS cannot leave this disk.",
         }
     }

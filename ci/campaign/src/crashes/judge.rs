@@ -5,7 +5,7 @@ use tribunal_checker::checkers::Checker;
 use tribunal_checker::total_queue::{self, DEQUEUE};
 use tribunal_histories::{Event, History, Kind};
 use tribunal_judge::time_limit::are_checkers_stopped;
-use tribunal_judge::{history, own_check};
+use tribunal_judge::{history, large_values, own_check};
 use tribunal_plan::Plan;
 use tribunal_report::counterexample::Anomalies;
 use tribunal_report::diagnosis;
@@ -23,6 +23,11 @@ use super::trial::{Restart, RestartFailure};
 
 /// The checker. Weaker levels would allow a read to miss an acknowledged write.
 fn checker(plan: &Plan) -> Option<Checker> {
+    // Those that allow stale reads were refused.
+    if let Judge::History(checker @ Checker::Weaker { .. }) = plan.checks.judge {
+        return Some(checker);
+    }
+
     let judge = plan.load.workload.judge_of_run();
     let is_strict = plan.checks.judge == judge.at_level("strict-serializable");
     let judge = match (is_strict || plan.load.concurrency == 1, judge) {
@@ -208,6 +213,7 @@ impl CrashReport {
             says,
             witness: Some(witness),
             broken_keys: judged.broken,
+            large_values: large_values::first_remark(&anomalies, all, plan),
             shown: if anomalies.are_complete {
                 anomalies.show("", output::Detail::Summary, output::width())
             } else {

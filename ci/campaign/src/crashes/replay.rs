@@ -52,7 +52,7 @@ impl KeptFolder {
 /// Restarts the nodes on a disk that was kept in this folder, at most so many times.
 pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<CrashReport> {
     let KeptFolder {
-        mut kept,
+        kept,
         plan,
         before,
         image,
@@ -89,9 +89,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
             };
             report.disks += 1;
             if let Some(violation) = report.judge(&cluster.plan, &before, &restart)? {
-                kept.case.violation = violation;
-                kept.case.count = 1;
-                report.add(kept.case);
+                report.add_replayed(kept.case, violation);
                 break;
             }
         }

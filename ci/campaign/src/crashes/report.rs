@@ -63,6 +63,9 @@ pub struct CrashReport {
     pub notes: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     beyond_contract: Option<String>,
+    /// Whether the fault beyond the contract is only the loss of power, and not the kill that comes with it.
+    #[serde(skip)]
+    survives_kills: bool,
     /// The positions of the nodes whose services do not claim to survive a power failure.
     #[serde(skip)]
     pub excluded_nodes: BTreeSet<usize>,
@@ -112,6 +115,7 @@ impl CrashReport {
     fn read_contracts(&mut self, system: &SystemPlan, model: DiskModel) {
         if system.info.stack().is_none() {
             self.beyond_contract = find_excluded_fault(system, model).map(|it| it.to_string());
+            self.survives_kills = find_excluded_fault(system, DiskModel::Kill).is_none();
             return;
         }
 
@@ -124,6 +128,16 @@ impl CrashReport {
                 let positions = service.nodes().map(|node| usize::from(node) - 1);
                 self.excluded_nodes.extend(positions);
             }
+        }
+    }
+
+    /// A loss of power excuses no violation that also comes with nothing lost.
+    fn apply_contract(&mut self) {
+        let needs_no_loss = |case: &CrashCase| case.is_counted && case.model == DiskModel::Kill;
+        if self.survives_kills && self.cases.iter().any(needs_no_loss) {
+            self.beyond_contract = None;
+        } else if self.beyond_contract.is_none() {
+            self.beyond_contract = self.find_excluded_loss();
         }
     }
 
@@ -186,9 +200,7 @@ impl CrashReport {
     }
 
     pub fn print(mut self, began: Instant, format: OutputFormat) -> anyhow::Result<Conclusion> {
-        if self.beyond_contract.is_none() {
-            self.beyond_contract = self.find_excluded_loss();
-        }
+        self.apply_contract();
         let (verdict, reason) = match (self.verdict(), &self.beyond_contract) {
             (Conclusion::Invalid, Some(fault)) => {
                 let reason = beyond_contract_reason(&self.violations(), &self.system, fault);
@@ -286,5 +298,50 @@ impl CrashReport {
             text.push_str("next: --kill, --disk posix, or more --writes to reach a checkpoint\n");
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+
+    #[test]
+    fn a_contract_excuses_only_a_violation_that_needs_the_excluded_fault() {
+        for (stands, model, expected) in [
+            ("power-loss = 'none'", "ext4", Some("power-loss")),
+            ("power-loss = 'none'", "kill", None),
+            (
+                "kill = 'none', power-loss = 'none'",
+                "kill",
+                Some("power-loss"),
+            ),
+            ("power-loss = 'all'", "ext4", None),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let manifest = format!(
+                "version = 1\nname = 'kv'\nclient.speaks = 'redis'\ncontract.stands = {{ {stands} }}\n\
+                 node = {{ command = ['true'], ports = [7000] }}"
+            );
+            std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+            let plan = resolved(json!({ "system": folder.path(), "faults": "none" })).unwrap();
+
+            let mut report = CrashReport::default();
+            report.read_contracts(&plan.system, DiskModel::Ext4);
+            let case = json!({
+                "crash": "", "node": 0, "model": model, "calls": [], "says": "n1 does not start",
+                "witness": null, "count": 1, "is_counted": true, "kept": null,
+            });
+            report.add(serde_json::from_value(case).unwrap());
+
+            report.apply_contract();
+            assert_eq!(
+                report.beyond_contract.as_deref(),
+                expected,
+                "{stands} {model}"
+            );
+        }
     }
 }

@@ -4,24 +4,30 @@
 //! crashes of recoveries. Crashes that leave the same disk share one restart, but each is judged
 //! against its own history: a disk without `x = 1` is right before that write was acknowledged, and
 //! wrong after it.
+//!
+//! The control of an [excuse](super::excuses) comes before all other disks, even if the search has had
+//! its time.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
 use tribunal_judge::time_limit::are_checkers_stopped;
-use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage, Recording};
+use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::with_commas;
 
 use super::case::CrashCase;
+use super::excuses::Excuse;
 use super::histories::acknowledged_writes;
 use super::recorded_run::RecordedRun;
 use super::recoveries::{Recoveries, RecoveryJob};
 use super::report::{CrashReport, ServiceCoverage};
 use super::scenario::Scenario;
 use super::status::print_above;
-use super::trial::{Restart, TrialDisk, WAIT_FACTOR, WAIT_MIN};
+use super::trial::{
+    RecordedRecovery, Restart, TrialDisk, UNHURRIED_WAIT_FACTOR, WAIT_FACTOR, WAIT_MIN,
+};
 use super::untried::Untried;
 
 const UNRECORDED_RECOVERY: &str =
@@ -32,6 +38,9 @@ const COUNTING_TIME: Duration = Duration::from_millis(300);
 
 /// A case is confirmed on two disks with two starts each. As much again is the margin.
 const STARTS_TO_CONFIRM: u32 = 8;
+
+/// A refusal and its control have two starts each.
+const STARTS_TO_PROVE: u32 = 4;
 
 /// The times by which a search decides when to end.
 pub struct SearchTimes {
@@ -55,9 +64,16 @@ pub enum Job {
     Wait,
 }
 
+/// A scenario whose disk is to be tried.
+struct Trial {
+    scenario: Scenario,
+    /// The refusal of which it is the control, if it is one.
+    refusal: Option<CrashCase>,
+}
+
 enum DiskStatus {
-    /// A cluster is restarting on it. These scenarios wait for the result.
-    Running(Vec<Scenario>),
+    /// A cluster is restarting on it. These trials wait for the result.
+    Running(Vec<Trial>),
     Tried(Restart),
 }
 
@@ -70,6 +86,10 @@ pub struct Search<'a> {
     /// Many crashes leave the same disk, and differ in what was acknowledged.
     disks: HashMap<u64, DiskStatus>,
     hasher: RandomState,
+    /// The refusals whose controls have not been handed out.
+    refusals: VecDeque<CrashCase>,
+    /// Whether a node has refused zeros. It will do so again, and each time needs another control.
+    has_refused_zeros: bool,
     /// The crash points for which a disk has been handed out, and those with a result.
     begun: BTreeSet<usize>,
     tried: BTreeSet<usize>,
@@ -93,6 +113,8 @@ impl<'a> Search<'a> {
             crashes_recoveries: false,
             disks: HashMap::new(),
             hasher: RandomState::new(),
+            refusals: VecDeque::new(),
+            has_refused_zeros: false,
             begun: BTreeSet::new(),
             tried: BTreeSet::new(),
             running_jobs: 0,
@@ -114,16 +136,27 @@ impl<'a> Search<'a> {
 
     /// `None` if the search is over.
     pub fn next_job(&mut self) -> anyhow::Result<Option<Job>> {
-        while !self.is_time_up() {
+        loop {
+            if let Some(job) = self.next_control()? {
+                self.running_jobs += 1;
+                return Ok(Some(job));
+            }
+            if self.is_time_up() {
+                break;
+            }
+
             let job = match self.next_step() {
-                Some(RecoveryJob::Try(scenario)) => self.job_for(scenario)?,
+                Some(RecoveryJob::Try(scenario)) => {
+                    let disk = self.run.trial_disk(&scenario);
+                    let refusal = None;
+                    self.job_for(Trial { scenario, refusal }, disk)?
+                }
                 Some(RecoveryJob::Record(crash)) => {
                     let image = self.run.recording.disk_after(&crash);
                     Some(Job::Record(crash, image))
                 }
-                None if self.running_jobs > 0 => return Ok(Some(Job::Wait)),
                 None => {
-                    self.has_run_dry = true;
+                    self.has_run_dry = self.running_jobs == 0;
                     break;
                 }
             };
@@ -132,6 +165,32 @@ impl<'a> Search<'a> {
                 self.running_jobs += 1;
                 self.is_turn_of_recoveries ^= true;
                 return Ok(job);
+            }
+        }
+
+        if self.running_jobs > 0 {
+            return Ok(Some(Job::Wait));
+        }
+        Ok(None)
+    }
+
+    /// `None` if no refusal waits for a control that needs a restart of its own.
+    fn next_control(&mut self) -> anyhow::Result<Option<Job>> {
+        while let Some(refusal) = self.refusals.pop_front() {
+            let (refused, _) = refusal.origin.as_ref().expect("the search found this case");
+            let excuse = refusal.claimed_excuse();
+            let scenario = excuse.control(&self.run.recording, refused);
+
+            let mut disk = self.run.trial_disk(&scenario);
+            disk.starts_twice |= refusal.violation.is_after_second_kill;
+            // A start on an empty folder may take much longer than any restart.
+            if excuse == Excuse::NothingAcknowledged {
+                disk.wait_factor = UNHURRIED_WAIT_FACTOR;
+            }
+
+            let refusal = Some(refusal);
+            if let Some(job) = self.job_for(Trial { scenario, refusal }, disk)? {
+                return Ok(Some(job));
             }
         }
         Ok(None)
@@ -145,7 +204,7 @@ impl<'a> Search<'a> {
         is_enough && self.times.began.elapsed() > self.times.enough
     }
 
-    /// Whether the time that is left is needed to confirm the cases so far.
+    /// Whether the time that is left is needed to confirm the cases so far, or to prove an excuse.
     fn is_near_deadline(&self) -> bool {
         let Some(deadline) = self.times.deadline else {
             return false;
@@ -161,6 +220,9 @@ impl<'a> Search<'a> {
         if !needed.is_zero() {
             // Restarts that are under way come first, and may wait in vain.
             needed += WAIT_MIN.max(WAIT_FACTOR * self.times.start);
+        }
+        if self.has_refused_zeros && self.has_begun_all_points() {
+            needed = needed.max(WAIT_MIN + STARTS_TO_PROVE * self.times.start);
         }
         deadline.saturating_duration_since(Instant::now()) <= needed
     }
@@ -186,9 +248,8 @@ impl<'a> Search<'a> {
         Some(RecoveryJob::Try(Scenario::of(crash)))
     }
 
-    /// `None` if the scenario's disk needs no restart of its own.
-    fn job_for(&mut self, scenario: Scenario) -> anyhow::Result<Option<Job>> {
-        let disk = self.run.trial_disk(&scenario);
+    /// `None` if the trial's disk needs no restart of its own.
+    fn job_for(&mut self, trial: Trial, disk: TrialDisk) -> anyhow::Result<Option<Job>> {
         let files = disk.image.fingerprints(&self.run.recording.folders);
         // A restart that waits for stale reads serves only crashes after the same writes.
         let workload = self.run.plan.load.workload;
@@ -201,14 +262,15 @@ impl<'a> Search<'a> {
                 .hash_one((files, writes, disk.starts_twice, disk.wait_factor));
 
         match self.disks.get_mut(&fingerprint) {
-            Some(DiskStatus::Running(waiting)) => waiting.push(scenario),
+            Some(DiskStatus::Running(waiting)) => waiting.push(trial),
             Some(DiskStatus::Tried(restart)) => {
-                let case = self.run.judge(&scenario, restart, &mut self.report)?;
-                self.count(&scenario, case);
+                let case = self.run.judge(&trial.scenario, restart, &mut self.report)?;
+                let has_served = restart.failure.is_none();
+                self.finish_trial(trial, has_served, case);
             }
             None => {
                 self.disks
-                    .insert(fingerprint, DiskStatus::Running(vec![scenario]));
+                    .insert(fingerprint, DiskStatus::Running(vec![trial]));
                 return Ok(Some(Job::Restart(fingerprint, Box::new(disk))));
             }
         }
@@ -220,20 +282,33 @@ impl<'a> Search<'a> {
         self.report.disks += 1;
 
         if let Some(DiskStatus::Running(waiting)) = self.disks.remove(&fingerprint) {
-            for scenario in waiting {
-                let case = self.run.judge(&scenario, &restart, &mut self.report)?;
-                self.count(&scenario, case);
+            for trial in waiting {
+                let case = self
+                    .run
+                    .judge(&trial.scenario, &restart, &mut self.report)?;
+                self.finish_trial(trial, restart.failure.is_none(), case);
             }
         }
         self.disks.insert(fingerprint, DiskStatus::Tried(restart));
         Ok(())
     }
 
-    pub fn finish_recording(&mut self, crash: &CrashState, recovery: Option<Recording>) {
+    pub fn finish_recording(&mut self, crash: &CrashState, recovery: RecordedRecovery) {
         self.running_jobs -= 1;
         match recovery {
-            Some(recovery) => self.recoveries.add_recorded(crash, recovery),
-            None => self.report.note_once(UNRECORDED_RECOVERY.to_owned()),
+            RecordedRecovery::Complete(recovery) => self.recoveries.add_recorded(crash, *recovery),
+            RecordedRecovery::Incomplete => self.report.note_once(UNRECORDED_RECOVERY.to_owned()),
+            RecordedRecovery::Ended(how) => {
+                let doubt = format!("a node ended on a disk on which it had served before: {how}");
+                self.report.unknown.get_or_insert(doubt);
+            }
+        }
+    }
+
+    fn finish_trial(&mut self, trial: Trial, has_served: bool, case: Option<CrashCase>) {
+        match trial.refusal {
+            Some(refusal) => self.report.add_with_control(refusal, has_served, case),
+            None => self.count(&trial.scenario, case),
         }
     }
 
@@ -254,20 +329,25 @@ impl<'a> Search<'a> {
             }
         }
 
-        if let Some(case) = case {
-            let is_first = self
-                .report
-                .cases
-                .iter()
-                .all(|it| !it.is_counted || it.violation.is_early_timeout);
-            if is_first && case.is_counted && !case.violation.is_early_timeout {
-                print_above(&format!(
-                    "violation, yet to be confirmed: {}",
-                    case.violation.says
-                ));
-            }
-            self.report.add(case);
+        let Some(case) = case else { return };
+        if !case.is_counted {
+            self.has_refused_zeros |= case.claimed_excuse() == Excuse::Zeros;
+            self.refusals.push_back(case);
+            return;
         }
+
+        let is_first = self
+            .report
+            .cases
+            .iter()
+            .all(|it| !it.is_counted || it.violation.is_early_timeout);
+        if is_first && !case.violation.is_early_timeout {
+            print_above(&format!(
+                "violation, yet to be confirmed: {}",
+                case.violation.says
+            ));
+        }
+        self.report.add(case);
     }
 
     pub fn progress(&self) -> String {
@@ -277,6 +357,8 @@ impl<'a> Search<'a> {
     }
 
     pub fn into_report(mut self) -> CrashReport {
+        self.add_unproved_refusals();
+
         let (tried, points) = (self.tried.len(), self.plan.points);
         self.report.crash_points = tried as u64;
         self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
@@ -303,6 +385,20 @@ impl<'a> Search<'a> {
             self.report.notes.push(note.to_owned());
         }
         self.report
+    }
+
+    /// Adds the refusals whose controls have had no time.
+    fn add_unproved_refusals(&mut self) {
+        for status in self.disks.values_mut() {
+            if let DiskStatus::Running(waiting) = status {
+                self.refusals
+                    .extend(waiting.drain(..).filter_map(|it| it.refusal));
+            }
+        }
+        for refusal in self.refusals.drain(..) {
+            let why = "the time was up before a start without that damage";
+            self.report.add_unproved(refusal, why);
+        }
     }
 
     fn count_points_by_service(&self) -> Vec<ServiceCoverage> {

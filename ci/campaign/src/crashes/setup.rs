@@ -257,7 +257,7 @@ pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
              meet power failures with `run --faults power-loss`"
         );
     }
-    if plan.checks.has_weaker_model() {
+    if plan.checks.allows_stale_reads() {
         refuse!(
             "the `spec` of {name} allows stale reads, so a read after a restart cannot show what a crash \
              lost; try `run --faults power-loss`"

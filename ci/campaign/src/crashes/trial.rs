@@ -50,6 +50,9 @@ pub const WAIT_FACTOR: u32 = 10;
 /// For a crash of the first start, after which a timeout does not count.
 pub const FIRST_START_WAIT_FACTOR: u32 = 3;
 
+/// Gives a start all of the system's own limit.
+pub const UNHURRIED_WAIT_FACTOR: u32 = u32::MAX;
+
 /// The requests after a restart begin with a write for each of the two starts on a disk.
 const WRITES: usize = 2;
 
@@ -148,6 +151,15 @@ pub struct Restart {
     pub failure: Option<RestartFailure>,
     /// The sentence about calls that the harness has refused, if it has.
     pub refusal: Option<&'static str>,
+}
+
+/// The result of a start that was to be recorded.
+pub enum RecordedRecovery {
+    Complete(Box<Recording>),
+    /// The recording has missed a change, or has slowed the nodes down too much.
+    Incomplete,
+    /// A node has ended, as this sentence says.
+    Ended(String),
 }
 
 pub fn data_folders(run: &Path, nodes: u8) -> Vec<PathBuf> {
@@ -320,12 +332,8 @@ impl TrialCluster {
         Ok(Some(restart))
     }
 
-    /// Records a start on this disk, until the nodes serve. `None` if they do not, or if the
-    /// recording is incomplete.
-    pub async fn record_recovery(
-        &mut self,
-        image: &DiskImage,
-    ) -> anyhow::Result<Option<Recording>> {
+    /// Records a start on this disk, until the nodes serve.
+    pub async fn record_recovery(&mut self, image: &DiskImage) -> anyhow::Result<RecordedRecovery> {
         self.put_in_place(image).await?;
         self.recorder.begin(self.data_folders())?;
 
@@ -341,10 +349,15 @@ impl TrialCluster {
         let is_complete =
             matches!(served, Some(Ok(_))) && matches!(self.recorder.end_phase(), Ok(Ok(_)));
         let recording = self.recorder.finish();
-        if !is_complete {
-            return Ok(None);
-        }
-        Ok(Some(recording))
+        Ok(match served {
+            _ if is_complete => RecordedRecovery::Complete(Box::new(recording)),
+            Some(Err(RestartFailure { failure, .. }))
+                if failure.kind != FailureKind::NoRecovery =>
+            {
+                RecordedRecovery::Ended(failure.text)
+            }
+            _ => RecordedRecovery::Incomplete,
+        })
     }
 
     fn data_folders(&self) -> Vec<PathBuf> {

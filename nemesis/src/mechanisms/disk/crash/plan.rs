@@ -400,6 +400,31 @@ impl Recording {
         }
         image
     }
+
+    /// The same crash, but each size that has arrived has its appended data. Nothing else changes, and
+    /// [`DiskModel::Ext4`] allows the result unless the crash needs [`DiskModel::Posix`].
+    pub fn without_zeros(&self, crash: &CrashState) -> CrashState {
+        if crash.model != DiskModel::Zeros {
+            return crash.clone();
+        }
+
+        let rules = Dependencies::new(self, DiskModel::Ext4);
+        let unsynced = rules.unsynced(self, crash.call);
+        let mut lost = &crash.lost & &unsynced;
+        rules.keep_needed(&unsynced, &mut lost);
+
+        let model = if lost.is_empty() {
+            DiskModel::Kill
+        } else {
+            DiskModel::Ext4
+        };
+        CrashState {
+            model,
+            unsynced,
+            lost,
+            ..*crash
+        }
+    }
 }
 
 /// The half of its torn write that a crash leaves on the disk.

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use expect_test::expect;
 
-use super::{CallRecorder, CrashPlan, DiskModel};
+use super::{CallRecorder, CrashPlan, CrashState, DiskModel, Recording};
 use crate::disk::calls::PAGE;
 
-/// Lists the disks at the end of a script, each with the first model that allows it. A letter
-/// stands for a page, `0` for a page of zeros, and `?` for a torn one. The file `old` holds `xx`.
-fn disks(script: &str) -> String {
-    let folder = tempfile::tempdir().unwrap();
-    let folders = vec![folder.path().join("data")];
+/// Records a script in a data folder below this one. A letter stands for a page, and the file `old`
+/// holds `xx`.
+fn record(folder: &Path, script: &str) -> Recording {
+    let folders = vec![folder.join("data")];
     let (root, pages) = (&folders[0], |text: &str| {
         let pages = text.bytes().flat_map(|it| [it; PAGE as usize]);
         pages.collect::<Vec<u8>>()
@@ -43,22 +43,34 @@ fn disks(script: &str) -> String {
     }
     recorder.end_start();
     recorder.lock().add_phase_end(0);
-    let recording = recorder.finish();
+    recorder.finish()
+}
+
+/// The files after a crash. `0` stands for a page of zeros, and `?` for a torn one.
+fn files_after(recording: &Recording, crash: &CrashState) -> String {
+    let folders = &recording.folders;
+    recording.disk_after(crash).write(folders).unwrap();
+
+    let letter = |page: &[u8]| match page[0] {
+        first if page.iter().any(|it| *it != first) => '?',
+        0 => '0',
+        first => first as char,
+    };
+    let files = fs::read_dir(&folders[0]).unwrap().flatten().map(|file| {
+        let bytes = fs::read(file.path()).unwrap();
+        let text: String = bytes.chunks(PAGE as usize).map(letter).collect();
+        format!("{}={text}", file.file_name().display())
+    });
+    Vec::from_iter(BTreeSet::from_iter(files)).join(" ")
+}
+
+/// Lists the disks at the end of a script, each with the first model that allows it.
+fn disks(script: &str) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let recording = record(folder.path(), script);
     let mut found = BTreeSet::new();
     for crash in CrashPlan::new(&recording, DiskModel::Posix, 1) {
-        recording.disk_after(&crash).write(&folders).unwrap();
-        let letter = |page: &[u8]| match page[0] {
-            first if page.iter().any(|it| *it != first) => '?',
-            0 => '0',
-            first => first as char,
-        };
-        let files = fs::read_dir(root).unwrap().flatten().map(|file| {
-            let bytes = fs::read(file.path()).unwrap();
-            let text: String = bytes.chunks(PAGE as usize).map(letter).collect();
-            format!("{}={text}", file.file_name().display())
-        });
-        let files: Vec<_> = files.collect::<BTreeSet<_>>().into_iter().collect();
-        found.insert((crash.model, files.join(" ")));
+        found.insert((crash.model, files_after(&recording, &crash)));
     }
     let mut seen = BTreeSet::new();
     let new = found.into_iter().filter(|it| seen.insert(it.1.clone()));
@@ -93,6 +105,29 @@ fn appended_pages_arrive_in_order_or_leave_zeros() {
         Posix: old=xxa?
     "#]]
     .assert_eq(&disks("write old 2 ab"));
+}
+
+#[test]
+fn a_disk_without_its_zeros_keeps_all_other_damage() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = "write old 2 ab, resize old 3, create id, write id 0 i, sync .";
+    let recording = record(folder.path(), script);
+
+    let mut changes = BTreeSet::new();
+    for crash in CrashPlan::new(&recording, DiskModel::Zeros, 1) {
+        let filled = recording.without_zeros(&crash);
+        let [before, after] = [&crash, &filled].map(|it| files_after(&recording, it));
+        changes.insert(format!("{before} -> {:?}: {after}\n", filled.model));
+    }
+    expect![[r#"
+        id= old=xx0 -> Ext4: id= old=xxa
+        id= old=xxa -> Ext4: id= old=xxa
+        id=0 old=xx0 -> Kill: id=i old=xxa
+        id=0 old=xxa -> Kill: id=i old=xxa
+        id=i old=xx0 -> Kill: id=i old=xxa
+        id=i old=xxa -> Kill: id=i old=xxa
+    "#]]
+    .assert_eq(&String::from_iter(changes));
 }
 
 #[test]

@@ -1,0 +1,191 @@
+//! The reasons for which a refusal to serve may not count, and their proofs.
+//!
+//! An excuse names some damage, and holds only if the nodes serve without it. Suppose that a disk has
+//! zeros in a file that nobody reads, and an empty file `id` that was never synced. The node refuses to
+//! start. It also refuses the *control*, which is the same disk with the data in place of the zeros. So
+//! the zeros excuse nothing, and the control is a violation of its own.
+
+use serde::{Deserialize, Serialize};
+use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording};
+
+use super::case::{CrashCase, Violation};
+use super::report::CrashReport;
+use super::scenario::Scenario;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Excuse {
+    /// A start was crashed before any write was acknowledged, so an operator could begin again.
+    NothingAcknowledged,
+    /// A file has its new size, but zeros in place of the appended data.
+    Zeros,
+}
+
+impl Excuse {
+    /// The scenario that differs from this one only in the excused damage.
+    pub fn control(self, run: &Recording, scenario: &Scenario) -> Scenario {
+        match self {
+            Excuse::NothingAcknowledged => Scenario::of(CrashState::with_nothing_lost(0)),
+            Excuse::Zeros => without_zeros(run, scenario),
+        }
+    }
+
+    /// The sentence below a case for which it is proved.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Excuse::NothingAcknowledged => {
+                "Not counted: nothing had been acknowledged, and the node serves again once the data folder is deleted."
+            }
+            Excuse::Zeros => {
+                "Not counted: the node serves on the same disk without the zeros for appended data, which many programs leave to a repair tool. --disk posix counts it."
+            }
+        }
+    }
+
+    fn damage(self) -> &'static str {
+        match self {
+            Excuse::NothingAcknowledged => "an unfinished start",
+            Excuse::Zeros => "zeros for appended data",
+        }
+    }
+}
+
+fn without_zeros(run: &Recording, scenario: &Scenario) -> Scenario {
+    let first = run.without_zeros(&scenario.first);
+    let Some((recovery, second)) = &scenario.second else {
+        return Scenario::of(first);
+    };
+
+    // The recovery was recorded on the disk of the first crash, so that disk must stay as it is.
+    let files = |crash| run.disk_after(crash).fingerprints(&run.folders);
+    let has_zeros =
+        scenario.first.model == DiskModel::Zeros && files(&first) != files(&scenario.first);
+    Scenario {
+        first: if has_zeros {
+            scenario.first.clone()
+        } else {
+            first
+        },
+        second: Some((recovery.clone(), recovery.without_zeros(second))),
+    }
+}
+
+impl CrashReport {
+    /// Adds a refusal by the result of its control: whether the nodes served there, and what went wrong.
+    pub fn add_with_control(
+        &mut self,
+        mut refusal: CrashCase,
+        has_served: bool,
+        control: Option<CrashCase>,
+    ) {
+        let excuse = refusal.claimed_excuse();
+        let is_proved = match (excuse, control) {
+            // A disk without zeros is an ordinary one, and its violation stands for both.
+            (Excuse::Zeros, Some(control)) if control.is_counted => return self.add(control),
+            (_, control) => has_served && control.is_none(),
+        };
+
+        if !is_proved {
+            return self.add_unproved(refusal, "no start without that damage went right");
+        }
+        refusal.excuse = Some(excuse);
+        self.add(refusal);
+    }
+
+    /// Adds what a kept disk has shown this time. Its control was not kept.
+    pub fn add_replayed(&mut self, mut kept: CrashCase, violation: Violation) {
+        kept.replace_violation(violation);
+        if kept.is_counted || kept.excuse.is_some() {
+            return self.add(kept);
+        }
+        self.add_unproved(kept, "only `crashes` can try the disk without that damage");
+    }
+
+    /// Adds a refusal whose excuse is neither proved nor refuted, which allows no valid verdict.
+    pub fn add_unproved(&mut self, refusal: CrashCase, why: &str) {
+        let (damage, says) = (refusal.claimed_excuse().damage(), &refusal.violation.says);
+        self.unknown.get_or_insert(format!(
+            "a node may have refused to serve only because of {damage}, but {why}: {says}"
+        ));
+        self.add(refusal);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_terminal::exit::Conclusion::{Invalid, Unknown, Valid};
+
+    use super::*;
+
+    const SAYS: &str = "n1 does not start";
+
+    fn case(model: &str, phase: &str, is_counted: bool) -> CrashCase {
+        let fields = json!({
+            "crash": "", "node": 0, "model": model, "phase": phase, "calls": [], "says": SAYS,
+            "witness": null, "count": 1, "is_counted": is_counted, "kept": null,
+        });
+        serde_json::from_value(fields).unwrap()
+    }
+
+    #[test]
+    fn a_refusal_leaves_the_verdict_valid_only_if_its_control_goes_right() {
+        let on_zeros = || case("zeros", "workload", false);
+        let of_start = || case("ext4", "first-start", false);
+        let counted = || Some(case("ext4", "workload", true));
+        for (row, (refusal, has_served, control, expected)) in [
+            (on_zeros(), true, None, Valid),
+            (on_zeros(), false, counted(), Invalid),
+            (on_zeros(), true, counted(), Invalid),
+            // The zeros of a first crash cannot be taken out of its recovery.
+            (on_zeros(), false, Some(on_zeros()), Unknown),
+            // The host was too busy for the control.
+            (on_zeros(), false, None, Unknown),
+            (of_start(), true, None, Valid),
+            (of_start(), false, Some(of_start()), Unknown),
+            // An empty folder lacks the set-up, and no crash leaves it.
+            (of_start(), true, counted(), Unknown),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let mut report = CrashReport::default();
+            report.add_with_control(refusal, has_served, control);
+
+            assert_eq!(report.verdict(), expected, "row {row}");
+            assert_eq!(
+                report.cases[0].excuse.is_some(),
+                expected == Valid,
+                "row {row}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_replay_keeps_an_excuse_only_for_the_refusal_for_which_it_was_proved() {
+        let wrong_read = Some(json!({}));
+        for (excuse, says, witness, expected) in [
+            (Some(Excuse::Zeros), SAYS, None, Valid),
+            (
+                Some(Excuse::Zeros),
+                "n1 starts, and then ends",
+                None,
+                Unknown,
+            ),
+            (Some(Excuse::Zeros), SAYS, wrong_read, Invalid),
+            (None, SAYS, None, Unknown),
+        ] {
+            let mut kept = case("zeros", "workload", false);
+            kept.excuse = excuse;
+            let violation = Violation {
+                says: says.to_owned(),
+                witness,
+                ..Violation::default()
+            };
+
+            let mut report = CrashReport::default();
+            report.add_replayed(kept, violation);
+            assert_eq!(report.verdict(), expected, "{excuse:?} {says}");
+        }
+    }
+}
