@@ -1,6 +1,7 @@
 //! The report of a run, for `--format json` and `verdict.json`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -267,6 +268,9 @@ pub struct Check {
     pub kind: Option<FailureKind>,
     #[serde(skip)]
     pub waited: Waited,
+    /// A time of the history after which nothing could have undone the violation, if one is known.
+    #[serde(skip)]
+    pub certain_at: Option<Duration>,
     /// Why the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

@@ -208,7 +208,8 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
         });
     }
 
-    if !report.beyond_contract.is_empty() {
+    // A violation that counts came before those faults.
+    if !report.beyond_contract.is_empty() && report.verdict != Conclusion::Invalid {
         let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
         warnings.push(Warning {
             label: NOTE,

@@ -1,12 +1,15 @@
 //! A violation under faults that the system does not claim to survive proves nothing against it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tribunal_nemesis::{FaultKind, FaultReport, Outcome};
 use tribunal_plan::Plan;
 use tribunal_plan::contract::beyond_contract_reason;
 use tribunal_plan::types::List;
 use tribunal_record::RunRecord;
+use tribunal_record::course::Course;
+use tribunal_record::fault_times::faults_during;
 use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_report::run::Check;
 
@@ -39,6 +42,16 @@ pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
         kinds.insert(FaultKind::Damage);
     }
     kinds.into_iter().collect()
+}
+
+/// Whether a violation was certain before the first fault of these kinds began, so that none of them can
+/// be its cause.
+pub fn precedes_faults(check: &Check, course: &Course, kinds: &[FaultKind]) -> bool {
+    let Some(certain_at) = check.certain_at else {
+        return false;
+    };
+    let earlier = faults_during(&course.faults, Duration::ZERO, certain_at);
+    !earlier.iter().any(|it| kinds.contains(&it.fault))
 }
 
 /// `None` if the system claims to survive all faults of the run.

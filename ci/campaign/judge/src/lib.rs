@@ -58,6 +58,8 @@ mod own_properties;
 #[cfg(unix)]
 mod own_tests;
 #[cfg(unix)]
+mod panic_excuses;
+#[cfg(unix)]
 mod replicas;
 #[cfg(unix)]
 mod round_check;

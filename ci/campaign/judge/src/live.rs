@@ -66,6 +66,8 @@ pub struct LiveResult {
     pub ended: Option<String>,
     /// The violation with the earliest event.
     pub violation: Option<LiveViolation>,
+    /// The time at which the checker first found any violation.
+    pub found_at: Option<Instant>,
     /// The message, if the checker has panicked.
     pub panic: Option<String>,
     pub refuted_keys: BTreeSet<Value>,
@@ -97,6 +99,7 @@ impl LiveResult {
 
     /// Keeps the earliest violation. The checker may find them in another order.
     fn add_violation(&mut self, violation: LiveViolation) {
+        self.found_at.get_or_insert_with(Instant::now);
         let earliest = self.violation.as_ref();
         if earliest.is_none_or(|earliest| violation.event < earliest.event) {
             self.violation = Some(violation);

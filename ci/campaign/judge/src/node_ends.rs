@@ -1,7 +1,8 @@
 //! Checks that no node has crashed or panicked by itself.
 
 use std::fs::File;
-use std::io::{Seek, SeekFrom};
+use std::io::{Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,9 +10,9 @@ use serde_json::json;
 use tribunal_adapter::log_kinds::without_colours;
 use tribunal_adapter::log_tail::lossy_lines;
 use tribunal_adapter::rust_panic;
-use tribunal_nemesis::nemesis::PUT_BACK;
 use tribunal_nemesis::process::ExitEvent;
-use tribunal_nemesis::{ExitEffect, FaultReport, Node, Outcome, node_name};
+use tribunal_nemesis::{ExitEffect, Node, node_name};
+use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
@@ -24,6 +25,7 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::times;
 
 use super::circumstances::{describe, describe_versions};
+use super::panic_excuses::unexcused_parts;
 
 const PANIC_LINES: usize = 12;
 const QUOTE_LENGTH_MAX: usize = 200;
@@ -41,8 +43,8 @@ enum LoggedPanic {
     Prefixed(String),
 }
 
-pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Check {
-    let exits = &record.course.exits;
+pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
+    let (system, exits) = (&plan.system, &record.course.exits);
     let mut by_itself = exits.iter().filter(|event| !event.exit.from_outside());
     if let Some(event) = by_itself.next() {
         let mut check = crash_result(
@@ -56,16 +58,22 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
             .or_else(|| restart_advice(system, record, event.node, at))
             .unwrap_or_default();
         check.says = check.says.map(|says| says + &versions + &advice);
+        check.certain_at = Some(at);
         return check;
     }
 
     let mut doubt = None;
-    for node in (1..=system.nodes).filter(|node| !may_panic(*node, system, record)) {
+    for node in 1..=system.nodes {
         let log = folder.node(node).join("log");
-        match find_panic(&log, excused_bytes(node, record)) {
-            Some(LoggedPanic::Certain(lines)) => return panic_result(node, &log, &lines),
-            Some(LoggedPanic::Prefixed(line)) => doubt = Some(unclear_panic_result(node, &line)),
-            None => {}
+        let from = excused_bytes(node, record);
+        for part in unexcused_parts(plan, record, node, &folder.node(node)) {
+            match find_panic(&log, part.start.max(from)..part.end) {
+                Some(LoggedPanic::Certain(lines)) => return panic_result(node, &log, &lines),
+                Some(LoggedPanic::Prefixed(line)) => {
+                    doubt = Some(unclear_panic_result(node, &line))
+                }
+                None => {}
+            }
         }
     }
     if let Some(check) = doubt {
@@ -134,18 +142,6 @@ fn restart_advice(
     ))
 }
 
-/// A node may panic over damaged files, over calls that failed, and if it expects to be restarted.
-fn may_panic(node: Node, system: &SystemPlan, record: &RunRecord) -> bool {
-    let name = node_name(node);
-    let excuses = |fault: &FaultReport| {
-        let may_end =
-            fault.fault.info().ends == ExitEffect::Maybe && fault.outcome != Outcome::Skipped;
-        fault.targets.contains(&name) && (may_end || fault.evidence.facts.contains_key(PUT_BACK))
-    };
-    let has_restarts = system.info.restarts_of(node).is_some();
-    record.course.faults.iter().any(excuses) || has_restarts && record.nodes.was_restarted(node)
-}
-
 /// The bytes at the start of a log in which a node may have panicked because it was refused io_uring.
 fn excused_bytes(node: Node, record: &RunRecord) -> u64 {
     record
@@ -185,7 +181,7 @@ fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
     };
 
     // With backtraces, the last lines do not show the reason.
-    let lines = match find_panic(&event.log, log_from) {
+    let lines = match find_panic(&event.log, log_from..u64::MAX) {
         Some(LoggedPanic::Certain(lines)) => lines,
         _ => event.last_lines.clone(),
     };
@@ -235,13 +231,14 @@ fn log_tail(log: &Path, lines: &[String]) -> String {
     format!("the end of {}:{}", log.display(), lines.collect::<String>())
 }
 
-/// The first panic in a log, from this byte on.
-fn find_panic(log: &Path, from: u64) -> Option<LoggedPanic> {
+/// The first panic in these bytes of a log.
+fn find_panic(log: &Path, bytes: Range<u64>) -> Option<LoggedPanic> {
     // A missing log shows elsewhere.
     let mut file = File::open(log).ok()?;
-    file.seek(SeekFrom::Start(from)).ok()?;
+    file.seek(SeekFrom::Start(bytes.start)).ok()?;
 
-    let mut lines = lossy_lines(file).map_while(Result::ok);
+    let part = file.take(bytes.end.saturating_sub(bytes.start));
+    let mut lines = lossy_lines(part).map_while(Result::ok);
     let mut prefixed = None;
     while let Some(line) = lines.next() {
         match rust_panic::find_report(&without_colours(&line)) {
@@ -298,7 +295,7 @@ mod tests {
                 [b"caf\xe9\n", line.as_bytes(), b"\nboom\n"].concat(),
             )
             .unwrap();
-            assert_eq!(find_panic(file.path(), 0), expected);
+            assert_eq!(find_panic(file.path(), 0..u64::MAX), expected);
         }
     }
 

@@ -131,6 +131,8 @@ async fn check_consistency(
     if let Some(live) = live {
         live.require_no_panic(&history::kept_history(folder))?;
         consistency = live::combine(live, consistency);
+        let origin = record.timeline.origin;
+        consistency.certain_at = live.found_at.map(|at| at.saturating_duration_since(origin));
     }
 
     // Lost data is the worse finding, so it comes first.
@@ -169,7 +171,7 @@ async fn check_record(
     if let Some(wanted) = system.info.conventions.availability {
         checks.push(liveness::check_availability(wanted, clients.meter.all));
     }
-    checks.push(node_ends::check(system, record, folder));
+    checks.push(node_ends::check(plan, record, folder));
     checks.extend(containers::check_jobs(record));
     checks.push(activity::check(plan, record));
     Ok(checks)

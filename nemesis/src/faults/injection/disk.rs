@@ -70,6 +70,11 @@ async fn inject(
         let what = if fails { "failed" } else { "delayed" };
         it.say(format!("{} of {name} {what}", plural(count, call.name())));
         counts.insert(name, Value::Int(count as i64));
+
+        // The first call may have come after the last poll.
+        if count > 0 && !it.report.effective {
+            it.took_effect(true);
+        }
     }
     it.fact(&format!("{call}s"), Value::Map(counts));
     Ok(!fails || it.restart_ended(&own_nodes).await)

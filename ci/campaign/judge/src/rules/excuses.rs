@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::{ExitEffect, FaultKind, FaultScope};
+use tribunal_nemesis::{ExitEffect, FaultKind, FaultReport, FaultScope};
 use tribunal_record::course::Course;
 use tribunal_record::fault_times::faults_during;
 use tribunal_report::failure::{Failure, FailureKind};
@@ -10,6 +10,7 @@ use tribunal_report::run::Check;
 
 use super::Case;
 use crate::liveness::{Outage, does_any_serve};
+use crate::panic_excuses::may_have_hit;
 use crate::{circumstances, contract, control, overload};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +38,7 @@ impl Excuse {
             ],
             Excuse::Damage => [
                 "damage",
-                "a fault made a node's system calls fail or corrupted its files, so the node may need an operator. For failing reads, the fault must be in the same round",
+                "a fault made a node's system calls fail or corrupted its files, so the node may need an operator. A disk fault that hit no call or file does not count. For failing reads, the fault must be in the same round",
             ],
             Excuse::Reconfigured => [
                 "reconfiguration",
@@ -53,7 +54,7 @@ impl Excuse {
             ],
             Excuse::Contract => [
                 "contract",
-                "the run injected a fault that the system does not claim to survive",
+                "the run injected a fault that the system does not claim to survive. This does not excuse a node that had exited, or a wrong response that the live check had found, before the first such fault",
             ],
         }
     }
@@ -70,10 +71,11 @@ impl Excuse {
             {
                 None
             }
-            Excuse::Damage => find_lasting_fault(check, case, can_damage),
+            Excuse::Damage => find_lasting_fault(check, case, may_have_damaged),
             Excuse::Reconfigured => find_lasting_fault(check, case, can_reconfigure),
             Excuse::Overload => overload::excuse(check, case.record),
             Excuse::Control => control::excuse(check, course),
+            Excuse::Contract if contract::precedes_faults(check, course, &case.unpromised) => None,
             Excuse::Contract => contract::excuse(check, case.plan.system.name(), &case.unpromised),
         }
     }
@@ -106,7 +108,7 @@ fn find_late_recovery(check: &Check, case: &Case<'_>) -> Option<Failure> {
 fn find_lasting_fault(
     check: &Check,
     case: &Case<'_>,
-    is_kind: fn(FaultKind) -> bool,
+    may_last: fn(&FaultReport) -> bool,
 ) -> Option<Failure> {
     // A node may come upon old damage at any restart, and then wait or only read.
     let course = &case.record.course;
@@ -115,18 +117,22 @@ fn find_lasting_fault(
         _ => course.last_recovery,
     };
     let recent = faults_during(&course.faults, since, Duration::MAX);
-    let fault = recent.into_iter().rfind(|it| is_kind(it.fault))?;
+    let fault = recent.into_iter().rfind(|it| may_last(it))?;
 
     let (what, fault) = (&check.about, circumstances::describe(fault));
     let why = format!("{what}, but a node may need its operator after {fault}");
     Some(FailureKind::NeedsOperator.because(why))
 }
 
-fn can_damage(kind: FaultKind) -> bool {
-    kind.info().ends == ExitEffect::Maybe || kind == FaultKind::Damage
+fn may_have_damaged(fault: &FaultReport) -> bool {
+    let can_damage =
+        fault.fault.info().ends == ExitEffect::Maybe || fault.fault == FaultKind::Damage;
+    can_damage && may_have_hit(fault)
 }
 
-fn can_reconfigure(kind: FaultKind) -> bool {
+/// A request that has failed may still have changed something.
+fn can_reconfigure(fault: &FaultReport) -> bool {
+    let kind = fault.fault;
     matches!(
         kind.info().strikes,
         FaultScope::Cluster | FaultScope::Anything

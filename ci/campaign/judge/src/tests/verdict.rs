@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_adapter::log_index;
 use tribunal_nemesis::Outcome;
 use tribunal_nemesis::process::{Exit, ExitEvent, ExitRequest};
 use tribunal_plan::testing::planned;
@@ -14,11 +15,14 @@ use tribunal_record::executions::{TestEnd, TestStage};
 use tribunal_record::in_doubt::{BlockedTxns, OpenTxns, Termination};
 use tribunal_record::recovery::OperationKind::{Named, Read, Write};
 use tribunal_report::run_screen;
-use tribunal_terminal::exit::Conclusion::{Invalid, Unknown};
+use tribunal_terminal::exit::Conclusion::{Invalid, Unknown, Valid};
+use tribunal_terminal::units::unix_ms;
+use tribunal_workload::Sizes;
 
 use super::builder::{RecordBuilder, run, run_of, run_with_tests, silence_of};
 use super::{assert_all, assert_valid};
 use crate::live::{LiveResult, LiveViolation};
+use crate::node_ends;
 
 const WAITED: Duration = Duration::from_secs(30);
 
@@ -125,6 +129,22 @@ fn a_wrong_read_outranks_all_that_is_unknown() {
 }
 
 #[test]
+fn a_counterexample_says_which_texts_the_driver_got() {
+    let remarks = |sizes| {
+        let lost = run().with(|it| (it.plan.load.sizes, it.value_read) = (sizes, 7));
+        let report = lost.judge();
+        report.checks[0].anomalies.examples[0].remarks.join(" ")
+    };
+
+    let large = remarks(Sizes::Large);
+    assert!(
+        large.contains("`large-values`, the driver got 1 as \"1:"),
+        "{large}"
+    );
+    assert!(!remarks(Sizes::Small).contains("large-values"));
+}
+
+#[test]
 fn only_injected_faults_beyond_the_contract_excuse_a_violation() {
     let wrong_under = |kind| {
         let run = run_of("contract.stands.pause = 'none'").fault(kind, 5..7);
@@ -137,6 +157,44 @@ fn only_injected_faults_beyond_the_contract_excuse_a_violation() {
     let skipped = wrong_under("pause").course(|it| it.faults[0].outcome = Outcome::Skipped);
     let table = vec![(wrong_under("kill"), "returned 7"), (skipped, "returned 7")];
     assert_all("linearizability", Invalid, table);
+}
+
+#[test]
+fn a_fault_beyond_the_contract_excuses_nothing_that_was_certain_before_it() {
+    let paused = || run_of("contract.stands.pause = 'none'").fault("pause", 5..7);
+    let found_at = |second| {
+        paused().with(|it| {
+            it.value_read = 7;
+            it.live = Some(LiveResult {
+                found_at: Some(it.record.timeline.origin + Duration::from_secs(second)),
+                ..LiveResult::default()
+            });
+        })
+    };
+    let ended_at = |second| {
+        paused().with(|it| {
+            it.record.course.exits.push(ExitEvent {
+                at: it.record.timeline.origin + Duration::from_secs(second),
+                ..exit_of_n2(Exit::Code(3))
+            });
+        })
+    };
+
+    assert_all(
+        "linearizability",
+        Invalid,
+        vec![(found_at(4), "returned 7")],
+    );
+    assert_all("crash", Invalid, vec![(ended_at(4), "n2 exited")]);
+    for second in [6, 9] {
+        let excused = "does not claim to survive";
+        assert_all(
+            "linearizability",
+            Unknown,
+            vec![(found_at(second), excused)],
+        );
+        assert_all("crash", Unknown, vec![(ended_at(second), excused)]);
+    }
 }
 
 #[test]
@@ -244,6 +302,22 @@ fn a_node_that_hangs_after_a_crash_is_blamed_unless_its_files_were_damaged() {
 }
 
 #[test]
+fn a_fault_that_has_damaged_nothing_excuses_nothing() {
+    let hung = |fault| {
+        unhealed(stuck()).fault(fault, 5..7).course(|it| {
+            it.hung_nodes = vec![2];
+            it.faults[0].effective = false;
+        })
+    };
+    let blamed = ["damage", "disk-error"].map(|fault| (hung(fault), "n2 did not get ready"));
+    assert_all("liveness", Invalid, blamed.into());
+
+    let unsure = hung("disk-error").course(|it| it.faults[0].outcome = Outcome::Indeterminate);
+    let excused = [unsure, hung("few-files")].map(|run| (run, "may need its operator"));
+    assert_all("liveness", Unknown, excused.into());
+}
+
+#[test]
 fn a_fault_that_may_need_an_operator_excuses_only_its_own_round() {
     let silent = || run().fault("disk-error", 5..7).lapsed(Read, Some(2));
     assert_all(
@@ -322,6 +396,12 @@ fn a_node_must_not_end_or_panic_by_itself() {
         (ended(Exit::Signal(6)), "SIGABRT"),
         (panicked(), "n2 panicked"),
         (panicked().fault("pause", 5..7), "n2 panicked"),
+        (
+            panicked()
+                .fault("disk-error", 5..7)
+                .course(|it| it.faults[0].effective = false),
+            "n2 panicked",
+        ),
     ];
     assert_all("crash", Invalid, table);
     assert_all(
@@ -348,6 +428,25 @@ fn a_node_must_not_end_or_panic_by_itself() {
             "it expects to be restarted",
         ),
     ]);
+}
+
+#[test]
+fn failing_calls_excuse_only_the_panics_of_their_own_time() {
+    let panicked_at = |second: u64| {
+        let mut run = with_log_of_n2(run(), PANIC).fault("disk-error", 5..7);
+        // The run is over, and so is the time that a node has to give up.
+        let age = Duration::from_secs(10) + run.plan.recovery_limit();
+        run.record.timeline.origin -= age;
+
+        let written = unix_ms() - age.as_millis() as u64 + 1000 * second;
+        let entry = log_index::entry(written, PANIC.len() as u64, "log".as_ref());
+        fs::write(run.folder.node(2).join(log_index::FILE), entry).unwrap();
+        node_ends::check(&run.plan, &run.record, &run.folder).verdict
+    };
+
+    let limit = run().plan.recovery_limit().as_secs();
+    let verdicts = [2, 6, 8, limit + 9].map(panicked_at);
+    assert_eq!(verdicts, [Invalid, Valid, Valid, Invalid]);
 }
 
 #[test]

@@ -1,0 +1,102 @@
+//! The parts of a node's log in which it may panic.
+//!
+//! A node may panic over damaged files, over calls that failed, and if it expects to be restarted. Such a
+//! cause excuses only the panics of its own time. The run then shows that the node serves without it.
+
+use std::ops::Range;
+use std::path::Path;
+use std::time::Instant;
+
+use tribunal_adapter::log_index;
+use tribunal_nemesis::nemesis::PUT_BACK;
+use tribunal_nemesis::{ExitEffect, FaultReport, FaultScope, Node, Outcome, node_name};
+use tribunal_plan::Plan;
+use tribunal_record::RunRecord;
+use tribunal_record::fault_times::fault_window;
+use tribunal_report::node_logs::merge_ranges;
+use tribunal_terminal::units::unix_ms;
+
+/// The index of a log has the time of day, and the record a monotonic one. This covers their drift.
+const CLOCK_MARGIN_MS: u64 = 100;
+
+/// The bytes of the log in this folder of a node that were written while it had no excuse, in order.
+pub fn unexcused_parts(
+    plan: &Plan,
+    record: &RunRecord,
+    node: Node,
+    folder: &Path,
+) -> Vec<Range<u64>> {
+    let mut parts = Vec::new();
+    let mut from = 0;
+    for excused in excused_parts(plan, record, node, folder) {
+        parts.push(from..excused.start);
+        from = excused.end;
+    }
+    parts.push(from..u64::MAX);
+    parts.retain(|part| !part.is_empty());
+    parts
+}
+
+fn excused_parts(plan: &Plan, record: &RunRecord, node: Node, folder: &Path) -> Vec<Range<u64>> {
+    let (now, now_ms) = (Instant::now(), unix_ms());
+    let to_unix_ms = |at: Instant| {
+        let [ahead, ago] = [at - now, now - at].map(|it| it.as_millis() as u64);
+        (now_ms + ahead).saturating_sub(ago)
+    };
+    let growth = log_index::read(folder).remove(Path::new("log"));
+
+    let mut parts = Vec::new();
+    for time in excused_times(plan, record, node, now) {
+        // Without an index, any line may be of this time.
+        let Some(growth) = &growth else {
+            parts.push(0..u64::MAX);
+            continue;
+        };
+
+        let from = to_unix_ms(time.start).saturating_sub(CLOCK_MARGIN_MS);
+        let mut bytes = growth.bytes_during(from..to_unix_ms(time.end));
+        // The index may lack the last lines of a run.
+        if time.end >= now {
+            bytes.end = u64::MAX;
+        }
+        parts.push(bytes);
+    }
+    parts.retain(|part| !part.is_empty());
+    merge_ranges(parts)
+}
+
+/// A node has as long to give up as it has to recover.
+fn excused_times(plan: &Plan, record: &RunRecord, node: Node, now: Instant) -> Vec<Range<Instant>> {
+    let (origin, grace) = (record.timeline.origin, plan.recovery_limit());
+    let mut times = Vec::new();
+    for fault in record.course.faults.iter().filter(|it| may_end(it, node)) {
+        let window = fault_window(fault);
+        let healed = origin.checked_add(window.end).unwrap_or(now);
+        times.push(origin + window.start..healed + grace);
+    }
+
+    if plan.system.info.restarts_of(node).is_some() {
+        for exit in record.nodes.restarts.iter().filter(|it| it.node == node) {
+            let began = exit.at.checked_sub(grace).unwrap_or(record.timeline.began);
+            times.push(began..exit.at + grace);
+        }
+    }
+    times
+}
+
+fn may_end(fault: &FaultReport, node: Node) -> bool {
+    let has_failing_calls = fault.fault.info().ends == ExitEffect::Maybe && may_have_hit(fault);
+    fault.targets.contains(&node_name(node))
+        && (has_failing_calls || fault.evidence.facts.contains_key(PUT_BACK))
+}
+
+/// False if a fault on calls or files is known to have hit none.
+pub fn may_have_hit(fault: &FaultReport) -> bool {
+    match fault.outcome {
+        Outcome::Skipped => false,
+        // Tribunal sees each call that a disk fails and each file that it damages, but not each file that
+        // a node cannot open.
+        Outcome::Installed => fault.effective || fault.fault.info().strikes == FaultScope::Files,
+        Outcome::Indeterminate => true,
+    }
+}
