@@ -247,6 +247,26 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
+    fn a_check_refuses_wrong_responses_and_keeps_their_history() {
+        let folder = TestFolder::new();
+        let system = sample(folder.path());
+        edited(&system, "\"{node}\"", "\"n1\"");
+
+        let mut check = command(&["adapter", "check", system.to_str().unwrap()]);
+        let done = done(&check.env("TMPDIR", folder.path()).output().unwrap());
+        assert_eq!(done.code, 254, "{}", done.stdout);
+        assert!(
+            done.stderr.contains("the responses are wrong"),
+            "{}",
+            done.stderr
+        );
+
+        let history = done.stderr.split_whitespace().last().unwrap();
+        assert!(Path::new(history).is_file(), "{}", done.stderr);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn a_new_system_works_at_once() {
         let folder = TestFolder::new();
         let system = sample(folder.path());

@@ -1,9 +1,11 @@
 //! A short run that tests the description of a system and its driver, but
 //! not the system. The first failing step is a usage error that says where to correct it.
 
+mod answers;
 mod faults;
 mod operations;
 mod services;
+mod texts;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,8 +33,9 @@ use tribunal_terminal::exit::usage;
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::units::{HumanTime, plural};
 
+use self::answers::{accept_answers, judge_answers};
 use self::faults::{check_damage, check_stop, try_fault};
-use self::operations::{check_answers, check_operations, try_own_check};
+use self::operations::{check_operations, try_own_check};
 use super::block_on;
 
 /// Short next to the start of a node, whose time the steps report.
@@ -59,6 +62,11 @@ impl StepResult {
             about: about.into(),
             note: None,
         }
+    }
+
+    fn add_note(&mut self, note: Option<String>) {
+        let notes = self.note.take().into_iter().chain(note);
+        self.note = notes.reduce(|first, second| format!("{first}; {second}"));
     }
 
     fn not_tried() -> StepResult {
@@ -257,11 +265,12 @@ async fn check_driver(
     report: &mut OnStep<'_>,
 ) -> anyhow::Result<()> {
     let operations = check_operations(plan, &cluster.run).await;
-    // An operation may never succeed only because the model and the system disagree on another.
-    let answers = check_answers(plan, folder).await?;
-    let (about, note) = (operations?, note_unknown_operations(plan, &cluster.run));
-    report("operations", StepResult { about, note })?;
-    report("answers", answers)?;
+    let answers = judge_answers(plan, folder).await?;
+
+    let mut operations = operations?;
+    operations.add_note(note_unknown_operations(plan, &cluster.run));
+    report("operations", operations)?;
+    report("answers", accept_answers(answers, &folder.history())?)?;
     if let Some(result) = try_own_check(plan, folder)? {
         report("checker", result)?;
     }

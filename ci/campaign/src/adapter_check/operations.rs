@@ -1,4 +1,4 @@
-//! Checks that the driver performs each kind of operation, and that its answers make sense.
+//! Checks that the driver performs each kind of operation, and returns values as it got them.
 
 use std::collections::BTreeSet;
 
@@ -6,16 +6,15 @@ use tribunal_adapter::{Completion, Invocation};
 use tribunal_cluster::run_state::RunState;
 use tribunal_conduct::jobs::JobWatch;
 use tribunal_histories::Value;
-use tribunal_judge::{history, own_check};
+use tribunal_judge::own_check;
 use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
-use tribunal_report::roles::Roles;
-use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
-use tribunal_workload::{Judge, ObjectKind, Sizes};
+use tribunal_workload::{ObjectKind, Sizes};
 
 use super::StepResult;
+use super::texts::TextTally;
 
 /// So many operations are performed in any case.
 const OPERATIONS_MIN: usize = 60;
@@ -97,7 +96,7 @@ impl OperationTally {
 }
 
 /// Performs one operation at a time, on each node in turn, until one of each kind took effect.
-pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<String> {
+pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<StepResult> {
     if let Some(mut jobs) = JobWatch::new(run, plan) {
         jobs.try_without_faults().await?;
     }
@@ -106,6 +105,7 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
         missing: plan.load.operations().map(str::to_owned).collect(),
         ..OperationTally::default()
     };
+    let mut texts = TextTally::new(plan.load.sizes, plan.seed);
     let places = 0..run.client_plans().len();
     let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
 
@@ -113,7 +113,13 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
         plan.load.check_own_programs()?;
         if tally.is_complete(count, run) {
             let all = joined(&tally.succeeded, ", ");
-            return Ok(format!("{count} at one node after the other: {all}"));
+            return Ok(StepResult {
+                about: format!(
+                    "{count} at one node after the other: {all}{}",
+                    texts.describe()
+                ),
+                note: texts.doubt(),
+            });
         }
 
         let index = count % clients.len();
@@ -126,6 +132,7 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
         run.workload().observe(worker, &invocation, &done);
 
         tally.add(run, &invocation, client.node(), &done);
+        texts.add(&invocation, &done);
         match &done {
             Completion::Ok(read) => tally.check_values(plan, &invocation.f, client.node(), read)?,
             // Its process may still be waiting, so a new one takes over.
@@ -143,7 +150,10 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
     let last = tally
         .last_failure
         .map_or(String::new(), |it| format!("; {it}"));
-    refuse!("no {missing} took effect among {OPERATIONS_MAX} operations without faults{last}")
+    let doubt = texts.doubt().map_or(String::new(), |it| format!("\n{it}"));
+    refuse!(
+        "no {missing} took effect among {OPERATIONS_MAX} operations without faults{last}{doubt}"
+    )
 }
 
 fn may_be_follower(run: &RunState, node: Node) -> bool {
@@ -153,43 +163,6 @@ fn may_be_follower(run: &RunState, node: Node) -> bool {
         .get(&node)
         .is_some_and(|it| it.successes > 0);
     !has_served || meter.last_responses.followers().contains(&node)
-}
-
-/// Checks the answers to a single client. If they make no sense, the driver is the likely reason,
-/// but it can be the system.
-pub async fn check_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<StepResult> {
-    let Judge::History(checker) = plan.checks.judge else {
-        return Ok(StepResult::without_note("not checked"));
-    };
-    let check = history::check(checker, plan, folder, Roles::default(), false)
-        .await?
-        .consistency;
-    if check.verdict != Conclusion::Invalid {
-        return Ok(StepResult::without_note(check.about));
-    }
-
-    if plan.load.workload.has_own_operations() {
-        refuse!(
-            "the model and the system disagree without any fault, and with one client at a time, so \
-             look at the model and the driver first:\n  {}\n\
-             The driver must return exactly what the model's method returns, and use a separate object \
-             for each key. If any node may answer a read from an older copy, mark it with \
-             @read(stale=True). All operations are in {}",
-            check.says.unwrap_or_default(),
-            folder.history().display()
-        );
-    }
-
-    let shown = check.shown.unwrap_or_default();
-    let note = format!(
-        "the responses to one client at a time fit no order, even without faults: either the system \
-         returns stale values, or the driver changes them; `tribunal run` finds out more. {}",
-        shown.lines().next().unwrap_or_default()
-    );
-    Ok(StepResult {
-        about: check.about,
-        note: Some(note),
-    })
 }
 
 /// Runs the user's checker, if there is one. The history has no final reads, so only a crash of the
