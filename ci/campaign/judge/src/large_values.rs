@@ -6,7 +6,7 @@
 use tribunal_adapter::Invocation;
 use tribunal_histories::{Event, History};
 use tribunal_plan::Plan;
-use tribunal_report::counterexample::{Anomalies, Counterexample};
+use tribunal_report::counterexample::{Anomalies, Step};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{plural, with_commas};
 use tribunal_workload::Padding;
@@ -23,15 +23,20 @@ pub fn add_remarks(anomalies: &mut Anomalies, history: &History, plan: &Plan) {
         return;
     };
     for example in &mut anomalies.examples {
-        let remark = describe(example, history, &padding);
+        // The proof comes first. A value that nobody wrote may stem from a text in its context.
+        let mut steps = Vec::from_iter(&example.steps);
+        steps.sort_by_key(|step| step.is_context);
+
+        let remark = describe(&steps, history, &padding);
         example.remarks.extend(remark);
     }
 }
 
-/// The remark for the worst anomaly.
+/// The remark for the proof of the worst anomaly, in a report that shows no context.
 pub fn first_remark(anomalies: &Anomalies, history: &History, plan: &Plan) -> Option<String> {
     let example = anomalies.examples.first()?;
-    describe(example, history, &Padding::new(plan.load.sizes, plan.seed)?)
+    let proof = Vec::from_iter(example.steps.iter().filter(|step| !step.is_context));
+    describe(&proof, history, &Padding::new(plan.load.sizes, plan.seed)?)
 }
 
 /// A number and the text that stood for it: `15 as "15:kT3xW0a9b…" (412 bytes)`.
@@ -43,16 +48,11 @@ pub fn describe_text(number: i64, text: &str) -> String {
     format!("{number} as \"{text:.CHARACTERS_SHOWN$}…\" ({bytes} bytes)")
 }
 
-fn describe(example: &Counterexample, history: &History, padding: &Padding) -> Option<String> {
-    // The values of the proof come before those of its context.
-    let mut steps = Vec::from_iter(&example.steps);
-    steps.sort_by_key(|step| step.is_context);
+fn describe(steps: &[&Step], history: &History, padding: &Padding) -> Option<String> {
+    let invocations = steps.iter().filter_map(|step| step.invoked);
 
     let mut texts = Vec::new();
-    for event in steps
-        .iter()
-        .filter_map(|step| find_event(history, step.invoked?))
-    {
+    for event in invocations.filter_map(|index| find_event(history, index)) {
         let invocation = Invocation {
             f: event.f.clone(),
             key: event.key.clone().unwrap_or_default(),
