@@ -27,12 +27,15 @@ pub mod detection;
 #[cfg(unix)]
 mod edges;
 #[cfg(unix)]
+mod event_checker;
+#[cfg(unix)]
 mod expectations;
 pub mod history;
 #[cfg(unix)]
 mod invariants;
 #[cfg(unix)]
 mod key_index;
+pub mod large_values;
 #[cfg(unix)]
 mod leads;
 #[cfg(unix)]
@@ -54,6 +57,8 @@ pub mod own_check;
 mod own_properties;
 #[cfg(unix)]
 mod own_tests;
+#[cfg(unix)]
+mod panic_excuses;
 #[cfg(unix)]
 mod replicas;
 #[cfg(unix)]
