@@ -131,14 +131,26 @@ mod comparison {
         }
 
         fn add_coarse_clock(&mut self) -> anyhow::Result<()> {
-            let [coarse, fine] =
-                [Notation::CallsInMilliseconds, Notation::Calls].map(|notation| Shape {
-                    notation,
-                    clients: 16,
-                    ..REGISTERS
-                });
-            let row = "16 clients: milliseconds / nanoseconds";
-            self.compare(row, (NEW, coarse), (NEW, fine), Limit::Both(2.0))
+            let [fine, coarse, with_durations] = [
+                Notation::Calls,
+                Notation::CallsInMilliseconds,
+                Notation::CallsWithDurations,
+            ]
+            .map(|notation| Shape {
+                notation,
+                clients: 16,
+                ..REGISTERS
+            });
+            for (label, shape) in [
+                ("milliseconds", coarse),
+                ("milliseconds, invalid", invalid(coarse)),
+                ("durations", with_durations),
+                ("durations, invalid", invalid(with_durations)),
+            ] {
+                let row = format!("16 clients: {label} / nanoseconds");
+                self.compare(&row, (NEW, shape), (NEW, fine), Limit::Both(2.0))?;
+            }
+            Ok(())
         }
 
         fn add_busy_clients(&mut self) -> anyhow::Result<()> {

@@ -39,6 +39,8 @@ pub enum Notation {
     Calls,
     /// The same with a coarse clock.
     CallsInMilliseconds,
+    /// The same with a duration in place of each end.
+    CallsWithDurations,
 }
 
 #[derive(Clone, Copy)]
@@ -266,7 +268,9 @@ impl<W: Write> Generator<W> {
 
     fn time(&self) -> u64 {
         match self.shape.notation {
-            Notation::CallsInMilliseconds => self.events / EVENTS_PER_MILLISECOND,
+            Notation::CallsInMilliseconds | Notation::CallsWithDurations => {
+                self.events / EVENTS_PER_MILLISECOND
+            }
             _ => 1_000 * self.events,
         }
     }
@@ -305,12 +309,18 @@ impl<W: Write> Generator<W> {
                     "{{:index {index}, :time {time}, :type :{kind}, :process {process}, :f :{f}, :value {value}}}"
                 )
             }
-            Notation::Calls | Notation::CallsInMilliseconds if outcome.is_none() => Ok(()),
-            Notation::Calls | Notation::CallsInMilliseconds => {
+            _ if outcome.is_none() => Ok(()),
+            Notation::Calls | Notation::CallsInMilliseconds | Notation::CallsWithDurations => {
                 let field = if *f == "read" { "result" } else { "value" };
+                let times = match self.shape.notation {
+                    Notation::CallsWithDurations => {
+                        format!(r#""start_ms":{start},"duration_ms":{}"#, time - start)
+                    }
+                    _ => format!(r#""start":{start},"end":{time}"#),
+                };
                 writeln!(
                     self.out,
-                    r#"{{"client":{process},"op":"{f}","key":{key},"{field}":{value},"status":"{kind}","start":{start},"end":{time}}}"#
+                    r#"{{"client":{process},"op":"{f}","key":{key},"{field}":{value},"status":"{kind}",{times}}}"#
                 )
             }
         }

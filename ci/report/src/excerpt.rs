@@ -47,6 +47,15 @@ pub struct Scope {
 }
 
 impl Scope {
+    /// All operations on these keys. `other_keys` more are known to fail.
+    pub fn of_keys(keys: &[Value], other_keys: usize) -> Scope {
+        Scope {
+            keys: keys.iter().cloned().collect(),
+            other_keys,
+            ..Scope::default()
+        }
+    }
+
     pub(crate) fn is_key_cut(&self) -> bool {
         self.missing_before + self.missing_after > 0
     }

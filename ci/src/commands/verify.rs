@@ -35,6 +35,7 @@
 //! types too. One loop checks all candidate readings, and only one of them is diagnosed.
 
 mod args;
+mod broken_keys;
 mod candidates;
 mod check;
 mod explain;

@@ -16,6 +16,7 @@
 
 pub(crate) mod events;
 mod processes;
+mod proved;
 mod turns;
 
 use std::cmp::Reverse;

@@ -23,7 +23,9 @@ pub fn explain(
     page: Option<&PageTarget>,
 ) -> anyhow::Result<FileReport> {
     let (case, mut report) = (&checked.case, checked.report);
-    report.understood = understood::describe(case);
+    if case.part.is_none() {
+        report.understood = understood::describe(case);
+    }
     if let Judge::History(checker) = case.judge {
         let saved = SavedReport::of_run(case.subject.file()).unwrap_or_default();
         if let Some(judged) = &checked.judged {

@@ -9,7 +9,7 @@ use tribunal_histories::formats::{Log, ReadError, Ties};
 use tribunal_histories::{Answer, Format, History, Kind, Question, ReadOptions, Value};
 use tribunal_judge::streamed::Streamed;
 use tribunal_plan::folder::judge_of;
-use tribunal_report::excerpt::Excerpt;
+use tribunal_report::excerpt::{Excerpt, Scope};
 use tribunal_terminal::exit::{read_error, usage};
 use tribunal_workload::Judge;
 use tribunal_workload::own::OwnPrograms;
@@ -36,6 +36,14 @@ pub struct InputFile {
     pub judge: Judge,
     /// The user's own model and checker.
     pub programs: Option<&'static OwnPrograms>,
+    /// Set if `history` has only some of the broken keys of a long log.
+    pub part: Option<Part>,
+}
+
+pub struct Part {
+    pub keys: Vec<Value>,
+    /// The number of broken keys for which there was no room.
+    pub other_keys: usize,
 }
 
 /// One reading of a history, while it is loaded.
@@ -100,6 +108,7 @@ impl InputFile {
             streamed: None,
             judge,
             programs: None,
+            part: None,
         }
     }
 
@@ -132,7 +141,13 @@ impl InputFile {
         judged.proof()?;
         Some(match &self.streamed {
             Some(streamed) => streamed.excerpt(judged, limits),
-            None => Excerpt::whole(Cow::Borrowed(&self.history)),
+            None => Excerpt {
+                history: Cow::Borrowed(&self.history),
+                scope: self
+                    .part
+                    .as_ref()
+                    .map(|it| Scope::of_keys(&it.keys, it.other_keys)),
+            },
         })
     }
 }

@@ -112,6 +112,11 @@ pub fn compare_with_run(mut report: FileReport, about: &str, reading: &Reading) 
     report
 }
 
+fn is_of_history(check: &RecordedCheck) -> bool {
+    Checker::is_checker(&check.checker)
+        || [detection::NAME, DURABILITY].contains(&check.checker.as_str())
+}
+
 impl RecordedRun {
     fn read(folder: &Path, now: Conclusion) -> Option<RecordedRun> {
         let path = folder.join(VERDICT);
@@ -157,10 +162,7 @@ impl RecordedRun {
     }
 
     fn checks_of_history(&self) -> impl Iterator<Item = &RecordedCheck> {
-        self.checks.iter().filter(|check| {
-            Checker::is_checker(&check.checker)
-                || [detection::NAME, DURABILITY].contains(&check.checker.as_str())
-        })
+        self.checks.iter().filter(|check| is_of_history(check))
     }
 
     fn difference(&self, now: Conclusion) -> Option<String> {
@@ -176,7 +178,7 @@ impl RecordedRun {
             return None;
         }
         let not_valid =
-            |check: &&RecordedCheck| check.verdict != Conclusion::Valid && !of_history(check);
+            |check: &&RecordedCheck| check.verdict != Conclusion::Valid && !is_of_history(check);
         let others = self.checks.iter().filter(not_valid);
         let others = others.map(|check| format!("{} {}", check.checker, check.verdict));
         Some(format!(

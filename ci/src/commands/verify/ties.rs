@@ -18,6 +18,7 @@ use tribunal_terminal::exit::Conclusion::{Invalid, Unknown, Valid};
 use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
 
+use super::broken_keys;
 use super::candidates::Budget;
 use super::check::{Checked, check, check_guessed};
 use super::load::{FilePrompt, InputFile, load};
@@ -104,6 +105,10 @@ impl FurtherReadings<'_> {
             timeout: Some(Time(self.reading.time().min(COUNTEREXAMPLE_TIME))),
             ..self.reading.clone()
         };
+
+        if let Some(proved) = broken_keys::explain(&guessed, blamed_process, &brief)? {
+            return Ok(proved);
+        }
 
         let prompt = FilePrompt::new(&guessed.case.subject, self.reading);
         let case = load(prompt.with_ties(Ties::Proved, client))?;

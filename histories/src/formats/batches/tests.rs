@@ -163,11 +163,20 @@ fn a_late_record_that_does_not_fit_is_noticed() {
     for misfit in EDN_MISFITS {
         assert!(!packs(&format!("{edn}\n{misfit}"), Format::Edn), "{misfit}");
     }
-    for misfit in CALL_MISFITS.into_iter().chain(calls.lines().next()) {
+    for misfit in CALL_MISFITS {
         assert!(
             !packs(&format!("{calls}\n{misfit}"), Format::Json),
             "{misfit}"
         );
+    }
+}
+
+#[test]
+fn a_repeated_line_is_asked_about_as_in_a_whole_file() {
+    let calls = as_calls(&sample(1));
+    for repeated in &calls[..8] {
+        let text = format!("{}\n{repeated}", calls.join("\n"));
+        assert!(packs(&text, Format::Json), "{repeated}");
     }
 }
 

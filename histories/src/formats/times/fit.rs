@@ -17,6 +17,9 @@ const SHARE_OF_SESSION_MAX: f64 = 2.0;
 /// A client whose calls overlap is taken for at most so many threads. Units are a thousand apart.
 const THREADS_MAX: f64 = 30.0;
 
+/// A log without names of clients is taken for that of at most so many, unless its reads show more.
+const CLIENTS_MAX: f64 = 200.0;
+
 /// Calls that take less than this share of the time are far too short for a test of concurrency.
 const SHARE_MIN: f64 = 0.001;
 
@@ -35,6 +38,7 @@ pub(super) struct Fit {
     gaps: Vec<Vec<Gap>>,
     median_duration: f64,
     has_named_unit: bool,
+    count: usize,
     /// From the first time to the last.
     span: f64,
     /// What the last digit of a time counts.
@@ -99,6 +103,7 @@ impl Fit {
             gaps: gaps_of_clients(&calls),
             median_duration: median(calls.iter().map(|it| it.duration)).unwrap_or(0.0),
             has_named_unit: unit.is_some(),
+            count: calls.len(),
             span: calls.last().map_or(0.0, |last| last.time - calls[0].time),
             tick: clock.resolution.finest_tick() as f64 / UNIT as f64,
             threads: if are_sessions {
@@ -112,13 +117,24 @@ impl Fit {
 
     /// Whether most calls would last far beyond their client's next call, or beyond the whole log.
     pub(super) fn is_too_long(&self, ratio: Ratio) -> bool {
-        let outlasts_log =
-            self.median_duration * factor_of(ratio) > THREADS_MAX * (self.span + self.tick);
-        let is_within_one_digit =
-            self.median_duration == 0.0 && factor_of(ratio) > self.span + self.tick;
-        outlasts_log
-            || is_within_one_digit && !self.has_named_unit
-            || self.share(ratio).is_some_and(|it| it > self.threads)
+        let (duration, span) = (
+            self.median_duration * factor_of(ratio),
+            self.span + self.tick,
+        );
+        let is_within_one_digit = duration == 0.0 && factor_of(ratio) > span;
+        if duration > THREADS_MAX * span || is_within_one_digit && !self.has_named_unit {
+            return true;
+        }
+
+        let open_at_once = self.count as f64 * duration / span;
+        match self.share(ratio) {
+            Some(share) => share > self.threads,
+            None => {
+                self.count > GAPS_MIN
+                    && open_at_once > CLIENTS_MAX
+                    && !self.reads_the_future(ratio - 1)
+            }
+        }
     }
 
     /// Whether most calls would overlap their client's next call.

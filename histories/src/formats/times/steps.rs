@@ -15,6 +15,9 @@ use crate::{Choice, History, Kind, Question};
 /// A clock is not set back more often during a test.
 const STEPS_MAX: usize = 2;
 
+/// After so many lines, a client that begins again at its first time is another thread of that name.
+const LINES_OF_THREAD_MIN: usize = 8;
+
 #[derive(Debug, Default)]
 pub(in crate::formats) struct ClockSteps {
     clients: FxHashMap<u64, Client>,
@@ -22,7 +25,9 @@ pub(in crate::formats) struct ClockSteps {
 
 #[derive(Debug)]
 struct Client {
+    first_time: RawTime,
     latest: Line,
+    lines: usize,
     steps: usize,
     first_step: Option<usize>,
     /// How often its key, and its operation, have changed without a step back, or stayed at one.
@@ -52,7 +57,9 @@ impl ClockSteps {
             ];
             let line = Line { begin, end, groups };
             let client = self.clients.entry(client).or_insert(Client {
+                first_time: begin,
                 latest: line,
+                lines: 0,
                 steps: 0,
                 first_step: None,
                 unexplained: [0; 2],
@@ -89,7 +96,12 @@ impl ClockSteps {
 impl Client {
     fn add(&mut self, line: Line, number: usize) {
         let before = std::mem::replace(&mut self.latest, line);
-        let is_step = line.begin < before.begin && line.end < before.end;
+        let is_at_first_time =
+            2 * (line.begin - self.first_time).abs() <= before.begin - self.first_time;
+        let is_joined = self.lines >= LINES_OF_THREAD_MIN && is_at_first_time;
+        self.lines += 1;
+
+        let is_step = line.begin < before.begin && line.end < before.end && !is_joined;
         if is_step {
             self.steps += 1;
             self.first_step.get_or_insert(number);

@@ -205,3 +205,34 @@ fn files_without_clients_that_are_invalid_either_way_name_the_other_way() {
             .contains("--files together")
     );
 }
+
+#[test]
+fn the_broken_keys_of_a_long_log_stand_for_it() {
+    // Two clients take their turns in the same ticks, and read twice in each.
+    let log = |client: u32, has_stale_read: bool| {
+        let mut text = "thread,op,key,value,start,end\n".to_owned();
+        for tick in 1..=17_000 {
+            let key = format!("k{}", 2 * (tick % 20) + client);
+            let seen = if has_stale_read && tick == 9_000 {
+                tick - 20
+            } else {
+                tick
+            };
+            text += &format!("{client},write,{key},{tick},{},{tick}\n", tick - 1);
+            text += &format!("{client},read,{key},{seen},{tick},{tick}\n").repeat(2);
+        }
+        text
+    };
+
+    let reports = verify_files(&[log(0, false), log(1, true)], &["--files", "together"]);
+    let report = &reports[0];
+    assert_eq!(
+        (report.verdict, report.operations, report.keys),
+        (Invalid, 102_000, 40)
+    );
+    assert!(report.says.as_ref().unwrap().starts_with("A stale read"));
+    assert_eq!(report.anomalies.holds, None);
+
+    let last = report.anomalies.examples[0].steps.last().unwrap();
+    assert!(last.origin.as_ref().unwrap().lines().ends_with("2:27000"));
+}

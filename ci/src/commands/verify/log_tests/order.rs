@@ -40,7 +40,11 @@ proptest! {
         let verdict = report.as_ref().ok().map(|it| it.verdict);
         prop_assert_ne!(verdict, Some(Valid), "{}", log);
 
-        if !mixes_events(&style) {
+        // The lines of two threads with one name can look like those of a clock that was set back.
+        let reason = report.as_ref().ok().and_then(|it| it.reason.as_ref());
+        if style.shares_names && reason.is_some_and(|it| it.contains("the clock was set back")) {
+            prop_assert_eq!(verify(&log, &["--order", "time"]).unwrap().verdict, Invalid, "{}", log);
+        } else if !mixes_events(&style) {
             prop_assert_eq!(verdict, Some(Invalid), "{}{:?}", log, report);
         }
     }

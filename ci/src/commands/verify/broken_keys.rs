@@ -1,0 +1,101 @@
+//! Explains a violation in a long log with equal times by its broken keys alone.
+//!
+//! Each further reading of such a log takes as long as its check. But keys that are invalid by themselves make the
+//! whole log invalid, so they can stand for it: in the counterexample, and in questions that cannot excuse them.
+
+use std::collections::BTreeSet;
+
+use tribunal_histories::{History, Nil, PackedHistory, Pair, Value};
+use tribunal_judge::streamed::Streamed;
+use tribunal_terminal::exit::Conclusion::Invalid;
+
+use super::check::{Checked, check};
+use super::load::{InputFile, Part};
+use super::notice::EarlyNotice;
+use super::reading::Reading;
+use super::understood;
+
+/// A shorter log is read again within a second. The part has at most this many calls, too.
+const CALLS_MAX: usize = 100_000;
+
+/// The violation of `guessed` in the order that its log proves. `None` if only the whole log can show it.
+pub fn explain(
+    guessed: &Checked,
+    blamed_process: Option<u64>,
+    reading: &Reading,
+) -> anyhow::Result<Option<Checked>> {
+    let (Some(Streamed::Registers(packed)), Some(judged)) =
+        (&guessed.case.streamed, &guessed.judged)
+    else {
+        return Ok(None);
+    };
+    let may_have_threads = packed.outline.open_order.about_sessions.is_some();
+    if packed.pairs().len() <= CALLS_MAX || may_have_threads {
+        return Ok(None);
+    }
+
+    let (keys, pairs) = calls_on(packed, &judged.broken);
+    let Ok(part) = packed.excerpt(pairs).in_proved_order(blamed_process) else {
+        return Ok(None);
+    };
+    let check_part = |history: History, reading: &Reading| {
+        let case = InputFile::new(&guessed.case.subject, history, guessed.case.judge);
+        check(case, reading, &EarlyNotice::none())
+    };
+    let mut proved = check_part(part, reading)?;
+    if keys.is_empty() || proved.verdict() != Invalid {
+        return Ok(None);
+    }
+
+    // What is invalid if nil says nothing is invalid whatever it says.
+    let lenient = Reading {
+        nil: reading.nil.or(Some(Nil::Unknown)),
+        ..reading.clone()
+    };
+    let history = &mut proved.case.history;
+    if let Some(rest) = history.without_repeated_reads()
+        && check_part(rest, &lenient)?.verdict() == Invalid
+    {
+        history.says_nothing = true;
+        history.settle_repeated_lines();
+    }
+
+    let other_keys = judged.broken.len() - keys.len();
+    proved.case.part = Some(Part { keys, other_keys });
+    proved.report.understood = understood::describe(&guessed.case);
+    (proved.report.operations, proved.report.keys) =
+        (guessed.report.operations, guessed.report.keys);
+    if let Some(of_part) = &mut proved.judged {
+        of_part.broken.clone_from(&judged.broken);
+    }
+    Ok(Some(proved))
+}
+
+/// As many of these keys as there is room for, with their calls.
+fn calls_on(packed: &PackedHistory, broken: &[Value]) -> (Vec<Value>, Vec<Pair>) {
+    let mut counts = vec![0; packed.keys().len()];
+    for pair in packed.pairs() {
+        counts[packed.key_number(pair.invoked)] += 1;
+    }
+
+    let broken = BTreeSet::from_iter(broken);
+    let (mut keys, mut is_taken, mut room) = (Vec::new(), vec![false; counts.len()], CALLS_MAX);
+    for (number, key) in packed.keys().iter().enumerate() {
+        if let Some(key) = key
+            .as_ref()
+            .filter(|it| broken.contains(it) && counts[number] <= room)
+        {
+            keys.push(key.clone());
+            is_taken[number] = true;
+            room -= counts[number];
+        }
+    }
+
+    let pairs = packed.pairs().iter().copied();
+    (
+        keys,
+        pairs
+            .filter(|it| is_taken[packed.key_number(it.invoked)])
+            .collect(),
+    )
+}

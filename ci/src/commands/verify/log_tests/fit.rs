@@ -1,0 +1,210 @@
+//! Readings that do not fit their log, and flags that must be obeyed.
+
+use tribunal_terminal::exit::Conclusion::{self, Invalid, Unknown, Valid};
+
+use super::verify;
+
+/// Calls of one client that follow each other, with the fields of these lines.
+fn calls(lines: &[&str]) -> String {
+    let line = |(fields, at): (&&str, u32)| {
+        format!("{{\"client\":1,\"key\":\"x\",\"start\":{at}0,\"end\":{at}5,{fields}}}\n")
+    };
+    lines.iter().zip(1..).map(line).collect()
+}
+
+fn verdict(text: &str, flags: &[&str]) -> Conclusion {
+    verify(text, flags).unwrap().verdict
+}
+
+/// Asserts that the log gets a question, and that this flag answers it with this verdict.
+#[track_caller]
+fn assert_asks(text: &str, flag: [&str; 2], answered: Conclusion) {
+    let report = verify(text, &[]).unwrap();
+    assert_eq!(report.verdict, Unknown);
+    let reason = report.reason.unwrap();
+    assert!(reason.contains(&flag.join(" ")), "{reason}");
+    assert_eq!(verdict(text, &flag), answered);
+}
+
+const PUT: &str = r#""op":"put","value":7"#;
+const GET: &str = r#""op":"get","result":7"#;
+
+#[test]
+fn the_pauses_of_clients_show_the_unit_of_their_starts() {
+    // Each read returns the value of a write that began just after it.
+    let log = |first: u64, per_milli: u64, is_stale: bool| {
+        let mut text = "client,op,value,start,duration_ms\n".to_owned();
+        let mut time = first;
+        for value in 1..=20 {
+            let took = 3 + value * 7 % 5;
+            let read = if is_stale && value == 20 { 1 } else { value };
+            text += &format!("b,read,{read},{time},{}\n", took - 1);
+            text += &format!("a,write,{value},{},{took}\n", time + 2 * per_milli / 3);
+            time += (took + 1) * per_milli;
+        }
+        text
+    };
+
+    // The last two are nanoseconds since boot that look like a time since 1970.
+    for (first, per_milli) in [
+        (50, 1_000),
+        (1_800_000_000, 1_000_000),
+        (1_800_000_000_000, 1_000_000),
+    ] {
+        assert_eq!(
+            verdict(&log(first, per_milli, false), &[]),
+            Valid,
+            "{first}"
+        );
+        assert_eq!(
+            verdict(&log(first, per_milli, true), &[]),
+            Invalid,
+            "{first}"
+        );
+    }
+}
+
+#[test]
+fn a_false_in_every_write_is_a_question() {
+    let puts = [7, 8].map(|it| format!(r#""op":"put","value":{it},"ok":false"#));
+    let text = calls(&[&puts[0], &puts[1], r#""op":"get","value":8,"ok":true"#]);
+    assert_asks(&text, ["--outcome", "put:false=ok"], Valid);
+}
+
+#[test]
+fn a_false_in_a_read_may_be_a_miss() {
+    let text = calls(&[
+        &format!(r#"{PUT},"ok":true"#),
+        r#""op":"get","value":0,"ok":false"#,
+    ]);
+    assert_asks(&text, ["--outcome", "get:false=ok"], Invalid);
+}
+
+#[test]
+fn failed_writes_that_are_read_throughout_are_a_question() {
+    let log = |word: &str, count: u32| {
+        let round = |value| {
+            [
+                format!(r#""op":"put","value":{value},"status":"{word}""#),
+                format!(r#""op":"get","result":{value}"#),
+            ]
+        };
+        let rounds = Vec::from_iter((1..=count).flat_map(round));
+        calls(
+            &[
+                &[PUT],
+                &Vec::from_iter(rounds.iter().map(String::as_str))[..],
+            ]
+            .concat(),
+        )
+    };
+
+    assert_asks(&log("conflict", 3), ["--outcome", "put:conflict=ok"], Valid);
+    assert_eq!(verdict(&log("conflict", 1), &[]), Invalid);
+    assert_eq!(verdict(&log("fail", 3), &[]), Invalid);
+}
+
+#[test]
+fn a_call_with_an_error_has_found_nothing_out() {
+    let unanswered = r#""op":"get","value":0,"found":false,"error":{}"#;
+    assert_eq!(verdict(&calls(&[PUT, unanswered, GET]), &[]), Valid);
+
+    let miss = unanswered.replace("{}", "null");
+    assert_eq!(verdict(&calls(&[PUT, &miss, GET]), &[]), Invalid);
+}
+
+#[test]
+fn a_cas_that_never_answers_may_never_have_swapped() {
+    let text = calls(&[PUT, r#""op":"cas","old":1,"new":2,"status":"ok""#, GET]);
+    assert_asks(&text, ["--outcome", "without-swapped=fail"], Valid);
+}
+
+#[test]
+fn a_clock_that_steps_back_is_a_question() {
+    let text =
+        "client,op,value,start,end\na,put,1,10,14\na,get,1,15,16\na,put,2,30,34\na,get,2,20,22\n";
+    assert_asks(text, ["--order", "time"], Invalid);
+    assert!(verify(text, &["--order", "file"]).is_err());
+}
+
+#[test]
+fn an_outcome_can_be_given_to_some_calls_only() {
+    let text = calls(&[
+        PUT,
+        r#""op":"SET","value":8,"status":"TIMEOUT","node":"n2""#,
+        GET,
+    ]);
+    assert_eq!(verdict(&text, &[]), Valid);
+    for mark in ["SET:TIMEOUT", "set:*", "status:timeout", "node:n2"] {
+        assert_eq!(
+            verdict(&text, &["--outcome", &format!("{mark}=ok")]),
+            Invalid,
+            "{mark}"
+        );
+    }
+
+    assert_eq!(verdict(&text, &["--outcome", "get:TIMEOUT=ok"]), Valid);
+    let error = verify(&text, &["--outcome", "stat:TIMEOUT=ok"])
+        .err()
+        .unwrap();
+    assert!(
+        error.to_string().contains("in the field `status`"),
+        "{error}"
+    );
+}
+
+#[test]
+fn the_values_that_deletes_and_swaps_return_can_be_checked() {
+    let removed = |value: u32| {
+        calls(&[
+            &PUT.replace('7', "6"),
+            PUT,
+            &format!(r#""op":"delete","result":{value}"#),
+        ])
+    };
+    let flag = ["--field", "delete.answer=result"];
+    assert_eq!(verdict(&removed(7), &flag), Valid);
+    assert_eq!(verdict(&removed(6), &flag), Invalid);
+
+    let swapped = calls(&[PUT, r#""op":"getset","value":8,"result":null"#]);
+    assert_asks(&swapped, ["--field", "swap.answer=result"], Invalid);
+}
+
+#[test]
+fn the_users_field_outranks_one_with_the_usual_name() {
+    let text = calls(&[PUT, r#""op":"get","result":0,"got":7"#]);
+    assert_eq!(verdict(&text, &["--field", "got=result"]), Valid);
+}
+
+#[test]
+fn fractions_are_respelled_only_if_they_were_not_written() {
+    let log = |rows: &str| format!("client,op,value,start,end\n{}\n", rows.replace(' ', "\n"));
+    assert_eq!(verdict(&log("a,write,1.5,1,2 a,read,1.50,3,4"), &[]), Valid);
+    assert_eq!(
+        verdict(
+            &log("a,write,1.10,1,2 a,write,1.1,3,4 a,read,1.10,5,6"),
+            &[]
+        ),
+        Invalid
+    );
+}
+
+#[test]
+fn the_report_shows_each_operation_and_outcome_once() {
+    let text = calls(&[
+        r#""op":"get","result":null"#,
+        PUT,
+        r#""op":"put","value":"\u001b[2J","error":"timeout""#,
+        r#""op":"cas","old":1,"new":2,"result":false"#,
+        GET,
+        GET,
+    ]);
+    let understood = verify(&text, &[]).unwrap().understood;
+    expect_test::expect![[r#"
+        line 1: client 1 read nothing from x, ok
+        line 2: client 1 wrote 7 to x, ok
+        line 3: client 1 tried to write "\u001b[2J" to x, info: its outcome is unknown
+        line 4: client 1 found another value than 1 in x for a cas, ok
+        line 5: client 1 read 7 from x, ok"#]]
+    .assert_eq(&understood.join("\n"));
+}

@@ -1,0 +1,126 @@
+//! Takes back the guessed order of calls with equal times, in a part of a history that is too long to be read again.
+
+use rustc_hash::FxHashSet;
+
+use super::{Evidence, Ties, order_calls, order_events};
+use crate::formats::calls::CallSpan;
+use crate::{Choice, Event, History, HistoryError, Kind, Process};
+
+impl History {
+    /// The same calls as [`Ties::Proved`] orders them, if each process is known to be a session. The `favoured`
+    /// one keeps its order in every tick.
+    ///
+    /// # Errors
+    ///
+    /// If invocations and completions do not match.
+    pub fn in_proved_order(mut self, favoured: Option<u64>) -> Result<History, HistoryError> {
+        let pairs = self.pairs()?;
+        let (events, sources) = (
+            std::mem::take(&mut self.events),
+            std::mem::take(&mut self.sources),
+        );
+        let mut calls = Vec::from_iter(pairs.iter().zip(0..).map(|(pair, place)| {
+            let (begin, end) = (
+                &events[pair.invoked as usize],
+                pair.completed.map(|it| &events[it as usize]),
+            );
+            CallSpan {
+                begin: begin.time,
+                end: end.map(|it| it.time),
+                client: number_of(begin),
+                outcome: end.map_or(Kind::Info, |it| it.kind),
+                takes_turn: false,
+                turn_rank: 0,
+                place,
+            }
+        }));
+
+        // The processes that this adds may have the numbers of some that were left out.
+        let last = calls.iter().filter_map(|it| it.client).max();
+        self.sessions.retain(|process, _| Some(*process) <= last);
+        let evidence = Evidence {
+            ties: Some(Ties::Proved),
+            favoured_client: favoured,
+            ..Evidence::default()
+        };
+        for (added, own) in order_calls(&mut calls, &evidence, &mut self) {
+            let name = self.clients.get(&own).cloned().unwrap_or(own.to_string());
+            self.clients.insert(added, name);
+        }
+
+        for (place, kind) in order_events(&calls) {
+            let call = &calls[place as usize];
+            let pair = pairs[call.place as usize];
+            let at = if kind == Kind::Invoke {
+                Some(pair.invoked)
+            } else {
+                pair.completed
+            };
+            if let Some(at) = at.map(|it| it as usize) {
+                let process = Process::Client(call.process());
+                self.push(
+                    Event {
+                        process,
+                        ..events[at].clone()
+                    },
+                    sources[at],
+                );
+            }
+        }
+        for (fault, source) in events.into_iter().zip(sources) {
+            if fault.process == Process::Nemesis {
+                self.push(fault, source);
+            }
+        }
+        self.order_by_time();
+        Ok(self)
+    }
+
+    /// The history without the reads that may repeat another line, or `None` if another call may repeat one.
+    pub fn without_repeated_reads(&self) -> Option<History> {
+        let (mut seen, mut repeated) = (FxHashSet::default(), FxHashSet::default());
+        for call in self.operations().ok()? {
+            let origin = self.origin(call.invoked, call.completed)?;
+            let client = self
+                .clients
+                .get(&call.process)
+                .cloned()
+                .unwrap_or(call.process.to_string());
+            let answer = format!("{:?}", call.outcome);
+            let is_read = crate::objects::is_query(&call.f);
+            if !seen.insert((
+                client,
+                origin.start,
+                origin.end,
+                call.f,
+                call.key,
+                call.argument,
+                answer,
+            )) {
+                is_read.then_some(())?;
+                repeated.extend(call.completed.into_iter().chain([call.invoked]));
+            }
+        }
+
+        let mut rest = self.clone();
+        rest.retain_events(|it| !repeated.contains(&it.index));
+        rest.order_by_time();
+        Some(rest)
+    }
+
+    /// Takes back the question about repeated lines, once it is known that no answer changes the verdict.
+    pub fn settle_repeated_lines(&mut self) {
+        let keep = Choice::DropsRepeats(false);
+        self.asked
+            .retain(|it| it.answers.first() != Some(&keep.clone().into()));
+        self.questions
+            .retain(|it| it.answers.first() != Some(&keep.to_string()));
+    }
+}
+
+fn number_of(event: &Event) -> Option<u64> {
+    match event.process {
+        Process::Client(number) => Some(number),
+        Process::Nemesis => None,
+    }
+}
