@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use super::fields::{FIRST_NAMED, RecordSet};
+use super::fields::{FIRST_NAMED, RecordPart, RecordSet};
 use super::import::add_next_row;
-use super::outcome::Vocabulary;
+use super::outcome::{Vocabulary, is_zero};
 use super::rows::{RecordReader, RowReader};
 use super::source::ParseResult;
 use super::times::{self, RawTime, UNIT};
 use crate::Value;
+use crate::objects::is_query;
 
 /// The first call of one of Jepsen's runs follows at most a few faults.
 const FIRST_INDEX_MAX: u64 = 16;
+
+const WRITTEN_MAX: usize = 1_000;
 
 /// Who wrote a file, about what, and when.
 #[derive(Clone, Debug)]
@@ -20,6 +23,8 @@ pub struct Survey {
     /// It is empty if no record names its client.
     clients: BTreeSet<String>,
     keys: BTreeSet<Option<Value>>,
+    /// The first values that it writes, with their keys.
+    written: BTreeSet<(Option<Value>, Value)>,
     times: RangeInclusive<RawTime>,
     /// Whether it is of all records. Otherwise the file may have further keys, and later times.
     is_whole: bool,
@@ -57,7 +62,7 @@ impl Survey {
         let (mut numbers, mut keys) = (BTreeSet::new(), BTreeSet::new());
         let (mut first, mut last) = (RawTime::MAX, RawTime::MIN);
         let (mut sum, mut count, mut first_index) = (0, 0, None);
-        let mut is_whole = false;
+        let (mut written, mut is_whole) = (BTreeSet::new(), false);
 
         for _ in 0..records_max {
             is_whole = !add_next_row(&mut rows, &mut parsed, &mut None)?;
@@ -71,6 +76,13 @@ impl Survey {
             if let Some(record) = parsed.records.last().filter(|it| !it.is_nemesis()) {
                 numbers.extend(record.client_number().filter(|it| *it < FIRST_NAMED));
                 keys.insert(record.key.clone());
+                if written.len() < WRITTEN_MAX
+                    && record.part != RecordPart::End
+                    && !is_query(&record.f)
+                {
+                    let value = record.value.clone().filter(|it| !is_zero(Some(it)));
+                    written.extend(value.map(|it| (record.key.clone(), it)));
+                }
                 for time in [record.begin, record.end].into_iter().flatten() {
                     (first, last) = (first.min(time), last.max(time));
                     (sum, count) = (RawTime::saturating_add(sum, time), count + 1);
@@ -84,6 +96,7 @@ impl Survey {
         Ok((first <= last).then(|| Survey {
             clients: numbers.chain(parsed.clients.keys().cloned()).collect(),
             keys,
+            written,
             times: first..=last,
             is_whole,
             has_dates,
@@ -127,8 +140,7 @@ impl Survey {
             (false, false) if are_runs => Kinship::Alike,
             (false, _) => Kinship::InTurn,
             _ if self.precedes(other) || other.precedes(self) => Kinship::InTurn,
-            // Tests that count from their start always overlap, and number their clients alike.
-            (true, true) if self.count_from_start(other) => Kinship::Alike,
+            (true, true) if self.repeats(other) => Kinship::Alike,
             (true, _) => Kinship::Unclear,
         }
     }
@@ -140,10 +152,11 @@ impl Survey {
             && *self.times.end() < other.mean_time
     }
 
-    fn count_from_start(&self, other: &Survey) -> bool {
+    /// Tests that count from their start always overlap, and they number their clients and values alike.
+    fn repeats(&self, other: &Survey) -> bool {
         let [starts, ends] = [RangeInclusive::start, RangeInclusive::end]
             .map(|bound| [*bound(&self.times), *bound(&other.times)]);
         let span = ends[0].max(ends[1]) - starts[0].min(starts[1]);
-        starts.iter().all(|it| it.abs() <= span)
+        starts.iter().all(|it| it.abs() <= span) && !self.written.is_disjoint(&other.written)
     }
 }

@@ -5,7 +5,7 @@
 //! | have different clients that use the same keys at the same time | as one history |
 //! | overlap in time, but name no clients, or have the same clients | both ways; asks if they differ |
 //! | follow each other | as one history if that is valid and they are not; else asks if the verdicts differ |
-//! | have the same clients, and each counts from its own start | one by one; asks if only their union is valid |
+//! | have the same clients and values, and each counts from its own start | one by one; asks if only their union is valid |
 //! | have no key in common, or are runs of Jepsen with the same clients | one by one |
 //!
 //! The first 2,000 records of each file decide, or all of a file that is earlier than another.

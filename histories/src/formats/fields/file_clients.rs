@@ -6,7 +6,7 @@ use std::path::Path;
 use rustc_hash::FxHashMap;
 
 use super::record::RowFields;
-use super::{Field, OpRecord, RecordSet};
+use super::{Field, OpRecord, RecordPart, RecordSet};
 use crate::Process;
 use crate::formats::times::{RawTime, parse_time};
 
@@ -20,7 +20,7 @@ pub(in crate::formats) struct FileClients {
     /// What each client of that file is called in the whole history.
     renamed: FxHashMap<Option<u64>, u64>,
     /// The clients that earlier files have had under each name.
-    namesakes: FxHashMap<u64, Vec<u64>>,
+    namesakes: FxHashMap<Option<u64>, Vec<u64>>,
     /// The latest time of each of those.
     latest: FxHashMap<u64, RawTime>,
 }
@@ -38,7 +38,7 @@ impl FileClients {
     }
 
     /// The client of this name that has stopped last, if it has stopped by this time.
-    fn resumed(&self, own: u64, time: Option<RawTime>) -> Option<u64> {
+    fn resumed(&self, own: Option<u64>, time: Option<RawTime>) -> Option<u64> {
         let namesakes = self.namesakes.get(&own)?.iter();
         let stopped = namesakes.filter_map(|it| Some((*self.latest.get(it)?, *it)));
         let (_, client) = stopped.filter(|(latest, _)| Some(*latest) <= time).max()?;
@@ -72,25 +72,24 @@ impl RecordSet {
 
         let mut times = [Field::Start, Field::End, Field::Time].into_iter();
         let time = times.find_map(|role| parse_time(&fields.get(role)?.value));
-        let resumed = own.and_then(|own| self.file_clients.resumed(own, time));
+        // Without a name, only the end of a call shows that its client has begun it elsewhere.
+        let may_resume = own.is_some() || record.part == RecordPart::End;
+        let resumed = self.file_clients.resumed(own, time).filter(|_| may_resume);
         let name = match own {
+            _ if resumed.is_some() => None,
             None => Some(path.clone()),
-            Some(own) if resumed.is_some() || !self.file_clients.namesakes.contains_key(&own) => {
-                None
-            }
+            Some(_) if !self.file_clients.namesakes.contains_key(&own) => None,
             Some(own) => {
                 let name = self.clients.iter().find(|(_, number)| **number == own);
                 let name = name.map_or(own.to_string(), |(name, _)| name.clone());
                 Some(format!("{name} of {path}"))
             }
         };
+
         let client = name.map(|it| self.number_of_client(it)).or(resumed).or(own);
-        if let Some(own) = own.filter(|_| resumed.is_none()) {
-            self.file_clients
-                .namesakes
-                .entry(own)
-                .or_default()
-                .extend(client);
+        if resumed.is_none() {
+            let namesakes = self.file_clients.namesakes.entry(own).or_default();
+            namesakes.extend(client);
         }
         self.file_clients.renamed.extend(client.map(|it| (own, it)));
         record.client = client.map(Process::Client);

@@ -406,7 +406,10 @@ impl AnswerStyle {
                 return Ok(Kind::Ok);
             };
             // `{"swapped":true}` is the whole answer of a cas, whatever unused fields stand beside it.
-            let has_value = wrapped.name.is_some() && wrapped.value.as_text() != Some("");
+            let has_value = match &wrapped.value {
+                Value::Int(0) => !self.rules.numbers.is_zero_no_answer,
+                other => !is_zero(Some(other)),
+            };
             let is_yes = |it: &StatusField| {
                 it.says_swapped()
                     || !has_value && it.kind == StatusKind::Ok && it.value == Value::Bool(true)

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use super::answer::wrapped_value;
 use super::status_words::is_http;
 use super::{Meanings, PendingAnswer, is_count, is_zero};
-use crate::formats::fields::OpRecord;
 use crate::formats::fields::RecordPart::End;
+use crate::formats::fields::{OpRecord, micro_name};
 use crate::formats::pairs::PairedRecords;
 use crate::objects::{canonical_name, is_query};
 use crate::{Choice, Kind, Question, Value};
@@ -31,6 +31,8 @@ pub(super) struct NumberMeanings {
     has_removal_counts: bool,
     /// They answer the value that they removed.
     has_removed_values: bool,
+    /// Writes answer 0, so that is a status, or a field that they leave unset.
+    pub(super) is_zero_no_answer: bool,
     /// The user has said that their answers mean nothing.
     ignores_removals: bool,
 }
@@ -101,7 +103,9 @@ impl NumberAnswers {
             let answer = bare_answer(answer, &call.f);
             match (&*call.f, &answer) {
                 (_, Value::Null) => {}
-                ("write" | "put" | "set", _) => *writes_answer_zero |= answer == Value::Int(0),
+                (f, _) if micro_name(f) == Some("w") => {
+                    *writes_answer_zero |= answer == Value::Int(0)
+                }
                 (f, _) if is_removal(f) => {
                     if is_zero(call.value.as_ref()) {
                         delete.get_or_insert_with(|| f.to_owned());
@@ -135,6 +139,7 @@ impl NumberAnswers {
             repeats_amounts: !sums.are_new_values(),
             has_removal_counts: removals.are_results || count_keys,
             has_removed_values: may_be_values && pairs.records.iter().any(is_written),
+            is_zero_no_answer: *writes_answer_zero,
             ignores_removals: removals.are_ignored,
         }
     }

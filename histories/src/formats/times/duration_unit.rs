@@ -23,6 +23,9 @@ pub(in crate::formats) type Unit = i32;
 const SECONDS: Unit = 0;
 const NANOSECONDS: Unit = 3;
 
+/// The seconds from 2014 to 2049. A clock that shows another time since 1970 more likely counts from a boot.
+const RECENT: std::ops::Range<f64> = 1.4e9..2.5e9;
+
 /// A duration is multiplied by this power of a thousand to be in the unit of the times.
 pub(super) type Ratio = i32;
 
@@ -151,10 +154,11 @@ pub(super) fn decide(
     let first = with_durations(records).next();
     let (record, duration) = first.expect("only a file with durations needs their unit");
     let time = record.begin.or(record.end).unwrap_or(0) as f64 / UNIT as f64;
+    let ticks_per_second = epoch_ticks_per_second(time).filter(|it| RECENT.contains(&(time / it)));
     let units = Units {
         fields: &duration.fields,
         of_durations: duration.unit(),
-        since_1970: epoch_ticks_per_second(time).map(|it| unit_with(1.0 / it)),
+        since_1970: ticks_per_second.map(|it| unit_with(1.0 / it)),
         has_fractions: clock.resolution.has_fractions(),
     };
     if let (Some(times), Some(_)) = (units.fields.time_unit, units.of_durations) {

@@ -176,7 +176,10 @@ impl Fit {
     /// Whether that is more likely than not.
     pub(super) fn is_favoured(&self, ratio: Ratio) -> bool {
         let Votes { better, worse } = self.votes(ratio);
-        better + worse >= GAPS_MIN && better > worse
+        let is_snug = self
+            .share(ratio)
+            .is_some_and(|it| (0.5..=1.0).contains(&it));
+        better > worse && better + worse >= GAPS_MIN || is_snug && better >= worse
     }
 
     fn is_refuted(&self, ratio: Ratio) -> bool {

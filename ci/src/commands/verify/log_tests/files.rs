@@ -69,10 +69,14 @@ fn a_counterexample_names_files_and_lines() {
 }
 
 #[test]
-fn two_tests_with_the_same_clients_stay_apart() {
-    let texts = logs("a,put,x,1,10,20 a,get,x,1,50,60", "a,put,x,2,30,40");
+fn two_tests_with_the_same_clients_and_values_stay_apart() {
+    let first = "a,put,x,1,10,20 a,get,x,1,50,60";
+    let texts = logs(first, "a,put,x,1,12,22 a,put,x,2,30,40");
     assert_eq!(verdicts(&texts, &[]), [Valid, Valid]);
     assert_eq!(verdicts(&texts, &["--files", "together"]), [Invalid]);
+
+    // These may be two processes whose stores never hear of each other.
+    assert_eq!(verdicts(&logs(first, "a,put,x,2,30,40"), &[]), [Unknown]);
 }
 
 #[test]
