@@ -269,7 +269,11 @@ impl TiedCheck {
 
     fn run_search(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         let mut search = self.search.take().unwrap_or_else(|| {
-            SessionSearch::new(&self.object, &self.proved, self.ticks.likely_positions(&self.proved))
+            SessionSearch::new(
+                &self.object,
+                &self.proved,
+                self.ticks.likely_positions(&self.proved),
+            )
         });
 
         let reached = search.reach();

@@ -362,9 +362,10 @@ impl SessionSearch {
     }
 
     fn find_possible_read(&self) -> Option<u32> {
-        self.ready.iter().copied().find(|&call| {
-            self.effect(call).is_read_only() && self.step(call).is_some()
-        })
+        self.ready
+            .iter()
+            .copied()
+            .find(|&call| self.effect(call).is_read_only() && self.step(call).is_some())
     }
 
     /// If the calls since the last spent state are a finished block, no order needs to begin otherwise.

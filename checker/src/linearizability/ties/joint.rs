@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::{TiedHistory, Ticks};
+use super::{Ticks, TiedHistory};
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::object::{Call, NEVER, Object};
 use crate::linearizability::engines::search::SearchStatus;

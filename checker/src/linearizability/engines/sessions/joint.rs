@@ -125,7 +125,11 @@ impl SessionSearch {
         let key = &mut self.keys[key];
         if let Some(demand) = &mut key.demand {
             let dependents = demand.dependents(key.state, &self.is_placed);
-            calls.extend(dependents.filter(|it| *it != except).take(CALLS_VISITED_MAX));
+            calls.extend(
+                dependents
+                    .filter(|it| *it != except)
+                    .take(CALLS_VISITED_MAX),
+            );
         }
     }
 }
