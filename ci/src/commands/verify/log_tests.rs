@@ -2,10 +2,12 @@
 
 mod damage;
 mod files;
+mod fit;
 mod logging;
 mod order;
 mod recorders;
 mod story;
+mod styles;
 
 use clap::Parser;
 use proptest::test_runner::{Config, RngSeed};
