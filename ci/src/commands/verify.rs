@@ -181,7 +181,7 @@ fn judge_all(
 /// Some formats say what everything means. Among other files, these need not obey what is said about those.
 fn refuse_unused_words(files: &[PathBuf], reading: &Reading) -> anyhow::Result<()> {
     let changes_something = |choice: &&Choice| match choice {
-        Choice::Field(_, meaning) => meaning != "none",
+        Choice::Field(name, _) => name != "*",
         other => *other != &Choice::DropsRepeats(false),
     };
     let Some(choice) = reading.words.choices.iter().find(changes_something) else {

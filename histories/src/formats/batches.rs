@@ -233,10 +233,8 @@ impl Batches {
     fn add_questions(&mut self) -> Option<()> {
         let pairs = std::mem::take(&mut self.sample).into_pairs(&self.parsed.decisions);
         let outline = &mut self.packer.outline;
-        self.parsed
-            .mark_usage
-            .check(&self.parsed.words.meanings)
-            .ok()?;
+        let about_marks = self.parsed.mark_usage.check(&self.parsed.words.meanings);
+        outline.warnings.extend(about_marks.ok()?);
         import::ask_about_fields(&pairs, &self.parsed, outline);
 
         // A single operation that has ignored its condition makes a history invalid.

@@ -132,7 +132,13 @@ impl Field {
             known(name).filter(|it| *it == Field::Duration || *it == Field::Time && scale < 1.0)
         };
         let with_unit = || times::without_unit(&plain).find_map(is_timed);
-        known(&plain).or_else(of_time).or_else(with_unit)
+        // Without its `_`, the unit of `call_s` or `ts_s` would be a plural.
+        let in_seconds = name.strip_suffix("_s").and_then(|it| known(&normalize(it)));
+        let in_seconds = in_seconds.filter(|it| is_end(it) || *it == Field::Time);
+        in_seconds
+            .or_else(|| known(&plain))
+            .or_else(of_time)
+            .or_else(with_unit)
     }
 
     /// The meaning of `--field NAME=WHAT`.
@@ -596,6 +602,23 @@ impl RecordSet {
         place: Position,
         value: Value,
     ) -> ParseResult<()> {
+        // One such field may name the operation, and another its start or its end.
+        if let Value::Text(word) = &value
+            && !row.typed.is_empty()
+        {
+            let mut other = self.parse_type(place, word.clone());
+            if other.part.is_some() && row.typed.word.as_ref().is_some_and(|it| is_known(&it.1)) {
+                std::mem::swap(&mut row.typed, &mut other);
+            }
+            if let Some((_, word)) = other
+                .word
+                .filter(|it| row.typed.part.is_some() && is_known(&it.1))
+            {
+                row.fields.add(Field::Op, name, Value::Text(word));
+                return Ok(());
+            }
+        }
+
         // Only Jepsen's own name replaces a type that the row already has.
         if name != "type" && !row.typed.is_empty() {
             row.fields.add(Field::Unknown, name, value);
@@ -797,6 +820,7 @@ impl RecordSet {
 
     /// Fills in what was asked and answered of which object.
     fn fill_values(&mut self, record: &mut OpRecord, fields: &mut RowFields) {
+        let is_called_cas = is_cas(&record.f);
         if record.part == Whole && fields.take_create_only(&record.f) {
             record.f = "setnx".to_owned();
         }
@@ -875,6 +899,7 @@ impl RecordSet {
         }
         fill_extras(record, fields);
         record::generalize(record);
+        self.omitted_false.has_cas_answer |= !is_called_cas && is_cas(&record.f);
     }
 
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
@@ -1030,7 +1055,7 @@ impl RecordSet {
 
     /// Settles what all records say together.
     pub(super) fn finish(&mut self) -> ParseResult<()> {
-        self.zeros.confirm_times(&self.records)?;
+        self.zeros.confirm_times(&self.records, &self.files)?;
         if let Some(place) = self.first_unclear {
             self.unclear.sort_unstable();
             return ambiguity::ask_operations(place, &self.unclear);

@@ -85,9 +85,12 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
     let meanings = &parsed.words.meanings;
-    parsed.mark_usage.check(meanings)?;
+    history.warnings.extend(parsed.mark_usage.check(meanings)?);
     let has_own_operations = meanings.own_operations.is_some();
     if !meanings.is_literal && !has_own_operations {
+        if !parsed.is_jepsens {
+            outcome::empty_takes::fill_nil(&mut pairs.records, &mut history);
+        }
         outcome::respell(&mut pairs.records);
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
@@ -154,7 +157,7 @@ pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, histor
     history.has_own_layout = !parsed.is_jepsens;
     if !parsed.is_jepsens {
         let about_words = parsed.outcome_fit.questions().into_iter();
-        let about_cas = parsed.omitted_false.ask_about_cas();
+        let about_cas = parsed.omitted_false.ask_about_cas(&parsed.words.meanings);
         let about_cas = about_cas.filter(|_| parsed.outcome_fit.are_swaps_unseen());
         let all = about_words.chain(about_cas).chain(parsed.style.questions());
         all.for_each(|it| history.ask(it));

@@ -13,6 +13,7 @@ use super::outcome::{Meaning, Vocabulary};
 use super::source::{ParseError, ParseResult};
 use super::times::{RawDuration, UNIT};
 use crate::objects::is_query;
+use crate::origin::FileLines;
 use crate::{Choice, Kind, Process, Question, Value};
 
 /// A call within the first tick of a clock is soon followed by others.
@@ -55,21 +56,30 @@ impl OmittedZeros {
         self.error.take().unwrap_or(later)
     }
 
-    /// Accepts the records without times, if they are the first of their clients in a log that counts from 0.
-    pub(super) fn confirm_times(&mut self, records: &[OpRecord]) -> ParseResult<()> {
+    /// Accepts the records without times, if they are the first of their file in a log that counts from 0. A
+    /// call with a duration may have been written later, but before the others of its client.
+    pub(super) fn confirm_times(
+        &mut self,
+        records: &[OpRecord],
+        files: &FileLines,
+    ) -> ParseResult<()> {
         let Some(error) = self.error.take() else {
             return Ok(());
         };
 
-        let (mut timed_clients, mut earliest) = (FxHashSet::default(), None::<i128>);
+        let (mut timed_clients, mut timed_files) = (FxHashSet::default(), FxHashSet::default());
+        let mut earliest = None::<i128>;
         for record in records.iter().filter(|it| !it.is_nemesis()) {
+            let (file, _) = files.locate(record.place.line);
             if self.untimed.binary_search(&record.number).is_ok() {
-                match timed_clients.contains(&record.client) {
+                let is_late = record.extras().duration.is_none() && timed_files.contains(&file);
+                match is_late || timed_clients.contains(&record.client) {
                     true => return Err(error),
                     false => continue,
                 }
             }
             timed_clients.insert(record.client);
+            timed_files.insert(file);
             let times = record.begin.into_iter().chain(record.end);
             earliest = times.chain(earliest).min();
             if record.part != Whole {
@@ -122,32 +132,47 @@ impl OmittedZeros {
         self.are_suspected |= !lacking.is_empty();
         lacking.first()?;
 
-        // A read that has returned a value has ended.
-        let has_ended = |it: &&mut OpRecord| {
-            let is_answered = it.answer.as_ref().is_some_and(|it| *it != Value::Null);
-            it.kind == Some(Kind::Ok) || is_query(&it.f) && is_answered
+        // If some have surely ended, the others probably have too.
+        let has_ended = Vec::from_iter(lacking.iter().map(|it| has_surely_ended(it, words)));
+        let likely = if has_ended.contains(&true) {
+            Kind::Ok
+        } else {
+            Kind::Info
         };
-        let word = format!("without-{}", fields.name_of_duration());
-        let proved = lacking.iter().any(has_ended).then_some(Kind::Ok);
-        let Some(outcome) = words.user_outcome(&word).or(proved) else {
+        let name = fields.name_of_duration();
+        let word = format!("without-{name}");
+        let said = words.user_outcome(&word);
+        let question = (said.is_none() && has_ended.contains(&false)).then(|| {
             let topic = format!(
-                "whether the calls that lack `{}` never ended (info), or took no time (ok), since no \
-                 other call has a duration of 0",
-                fields.name_of_duration()
+                "whether the calls that lack `{name}` never ended (info), or took no time (ok), since no \
+                 other call has a duration of 0"
             );
-            let answers = [Kind::Info, Kind::Ok].map(|it| Choice::Outcome(word.clone(), it));
-            return Some(Question::new(topic, answers).limited_to(true, false));
-        };
+            let other = if likely == Kind::Ok { Kind::Info } else { Kind::Ok };
+            let answers = [likely, other].map(|it| Choice::Outcome(word.clone(), it));
+            Question::new(topic, answers).limited_to(likely == Kind::Info, false)
+        });
 
         let zero = RawDuration::new(&Value::Int(0), fields);
-        for record in &mut lacking {
-            match outcome {
-                Kind::Ok => record.extras_mut().duration.clone_from(&zero),
-                _ => record.kind = Some(outcome),
+        for (record, has_ended) in lacking.iter_mut().zip(has_ended) {
+            match said {
+                _ if has_ended || said.unwrap_or(likely) == Kind::Ok => {
+                    record.extras_mut().duration.clone_from(&zero);
+                }
+                Some(outcome) => record.kind = Some(outcome),
+                None => {}
             }
         }
-        None
+        question
     }
+}
+
+/// Whether a call has an outcome, or is a read that has returned a value.
+fn has_surely_ended(record: &OpRecord, words: &mut Vocabulary) -> bool {
+    let meaning = words.combine(&record.extras().statuses, record.place);
+    let is_answered = record.answer.as_ref().is_some_and(|it| *it != Value::Null);
+    record.kind.is_some()
+        || matches!(meaning, Ok(Meaning::Outcome(_) | Meaning::Absent))
+        || is_query(&record.f) && is_answered
 }
 
 fn lacks_duration(record: &OpRecord, words: &mut Vocabulary) -> bool {

@@ -5,6 +5,7 @@
 //! elsewhere; so is an object where objects are written.
 
 mod answer;
+pub(super) mod empty_takes;
 mod fit;
 mod fractions;
 mod marks;
@@ -35,7 +36,7 @@ use super::own_operations::{self, OwnOperations};
 use super::pairs::PairedRecords;
 use super::remarks::Remark;
 use super::source::{ParseResult, Position};
-use crate::objects::{is_query, signature};
+use crate::objects::{canonical_name, is_query, signature};
 use crate::synonyms::normalize;
 use crate::{Choice, History, Kind, Value};
 
@@ -131,8 +132,19 @@ impl Meanings {
 
     /// The user's word for the meaning of a field.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
-        let name = (!self.fields.is_empty()).then(|| normalize(name))?;
-        self.fields.get(&name).map(String::as_str)
+        let plain = (!self.fields.is_empty()).then(|| normalize(name))?;
+        // `increment.answer` also stands for `incr.answer`.
+        let by_usual_name = || {
+            let usual = canonical_name(
+                &["increment", "decrement", "delete"],
+                name.strip_suffix(".answer")?,
+            )?;
+            self.fields.get(&format!("{usual}answer"))
+        };
+        self.fields
+            .get(&plain)
+            .or_else(by_usual_name)
+            .map(String::as_str)
     }
 
     /// The meaning of a field: the user's, or else the usual one.

@@ -11,7 +11,7 @@ use super::options::{OptionContext, OptionField};
 use super::{Column, CompletedOp, FieldProfile, columns, completed_ops, count_by_name, gather};
 use crate::formats::ambiguity::{field_answer, fields_answer};
 use crate::formats::fields::{Field, RecordSet, micro_name};
-use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count, may_be_results};
+use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count, is_zero, may_be_results};
 use crate::formats::pairs::PairedRecords;
 use crate::formats::times::{UNIT, parse_time};
 use crate::objects::{KV, canonical_name};
@@ -216,12 +216,15 @@ impl<'a> FieldProfile<'a> {
         f.is_some_and(|f| may_be_results(f, self.column.values.iter().copied()))
     }
 
-    /// Whether reads have written values in a field that is named like their answer, but has lost against another.
+    /// Whether reads have written values in this field, which is named like their answer, or beside which that is
+    /// never set.
     fn is_dropped_answer(&self, file: &FileFacts) -> bool {
         let role = Field::named(self.column.name);
-        let mut of_reads = self.cells().filter(|(op, _)| op.is_query);
-        matches!(role, Some(Field::Result | Field::Value | Field::Content))
-            && of_reads.any(|(op, it)| file.written.contains(it) && op.end.result() != Some(it))
+        let of_reads = || self.cells().filter(|(op, _)| op.is_query);
+        let may_be_answer = matches!(role, Some(Field::Result | Field::Value | Field::Content))
+            || of_reads().all(|(op, _)| is_zero(op.end.result()) && !op.is_miss());
+        may_be_answer
+            && of_reads().any(|(op, it)| file.written.contains(it) && op.end.result() != Some(it))
     }
 
     /// A field of writes that holds written values may be the value that they expect, or replaced.

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::notation::{is_update, returned_value};
 use crate::Value;
-use crate::formats::fields::OpRecord;
+use crate::formats::fields::{OpRecord, is_cas};
 
 /// How the fractions of writes and of reads are printed.
 #[derive(Default)]
@@ -57,18 +57,37 @@ pub(in crate::formats) fn respell(records: &mut [OpRecord]) {
         let equal = spellings.entry(fraction.trim_end_matches('0').to_owned());
         equal.or_default().insert(fraction.to_owned());
     }
+    let respelled = |value: &Value| {
+        let equal = spellings.get(as_fraction(value)?.trim_end_matches('0'))?;
+        equal
+            .iter()
+            .next()
+            .filter(|_| equal.len() == 1)
+            .map(|it| Value::from(&**it))
+    };
     for record in records {
-        let answer = returned_value(record).and_then(as_fraction);
-        let equal = answer.and_then(|it| spellings.get(it.trim_end_matches('0')));
-        if let Some(equal) = equal.filter(|it| it.len() == 1) {
-            *record.result_mut() = equal.iter().next().map(|it| Value::from(&**it));
+        if let Some(answer) = returned_value(record).and_then(respelled) {
+            *record.result_mut() = Some(answer);
+        }
+
+        // A cas expects what a read has returned.
+        let both = [&mut record.value, &mut record.answer]
+            .into_iter()
+            .flatten();
+        for value in both.filter(|_| is_cas(&record.f)) {
+            if let Value::List(pair) = value
+                && let Some(old) = pair.first().and_then(respelled)
+            {
+                pair[0] = old;
+            }
         }
     }
 }
 
+/// Of a cas, that is its new value.
 fn written_fractions(records: &[OpRecord]) -> impl Iterator<Item = &str> {
     let values = records.iter().filter(is_update).flat_map(|it| &it.value);
-    let values = values.flat_map(|it| it.as_list().unwrap_or(std::slice::from_ref(it)));
+    let values = values.map(|it| it.as_list().and_then(<[_]>::last).unwrap_or(it));
     values.filter_map(as_fraction)
 }
 

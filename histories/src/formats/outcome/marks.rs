@@ -81,8 +81,14 @@ impl Marked {
         if role == Some(Field::Op) {
             self.operation.get_or_insert_with(|| word.clone());
         }
+        // A field with a value may be left over on some calls, and then stands for those alone.
+        let takes_any = says_outcome
+            || matches!(
+                role,
+                Some(Field::Client | Field::Node | Field::Key | Field::Op)
+            );
         let is_meant = |mark: &String| {
-            let is_any = says_outcome && !is_nothing(&word) && *mark == format!("{field}:{ANY}");
+            let is_any = takes_any && !is_nothing(&word) && *mark == format!("{field}:{ANY}");
             is_any || mark.strip_suffix(&word).is_some_and(|it| it.ends_with(':'))
         };
         if meanings.marks.keys().any(is_meant) {
@@ -142,10 +148,7 @@ impl Meanings {
             let mut operations = operations.iter().filter(|_| written.is_outcome);
             let of_operation = operations.find_map(|it| self.mark(it, &written.word));
             let of_field = || self.mark(&written.field, &written.word);
-            let of_any = || {
-                self.mark(&written.field, ANY)
-                    .filter(|_| written.is_outcome)
-            };
+            let of_any = || self.mark(&written.field, ANY);
             Some((written, of_operation.or_else(of_field).or_else(of_any)?))
         })
     }
@@ -177,21 +180,27 @@ impl MarkUsage {
         }
     }
 
-    /// Refuses a mark whose VALUE is an outcome in this file, but whose NAME is nothing. Other marks may be
-    /// meant for calls that only other files have.
-    pub(in crate::formats) fn check(&self, meanings: &Meanings) -> ParseResult<()> {
+    /// Refuses a mark whose NAME is nothing in this file, if its VALUE is an outcome there. Returns warnings about
+    /// other such marks, which may be meant for other files.
+    pub(in crate::formats) fn check(&self, meanings: &Meanings) -> ParseResult<Vec<String>> {
+        let mut warnings = Vec::new();
         for (name, word) in meanings.marks.keys().filter_map(|it| it.split_once(':')) {
+            let is_sentence = name.contains(' ') || word.starts_with(' ');
             let may_exist = is_known(name) || meanings.role(name).is_some() || name.contains('.');
-            if let Some((place, field)) = self.outcomes.get(word)
-                && !may_exist
-                && !self.names.contains(name)
-            {
+            if is_sentence || may_exist || self.names.contains(name) {
+                continue;
+            }
+
+            if let Some((place, field)) = self.outcomes.get(word) {
                 return Err(place.expected(format!(
                     "a field or an operation `{name}` for --outcome {name}:{word}; here, `{word}` is in \
                      the field `{field}`"
                 )));
             }
+            warnings.push(format!(
+                "no record has a field or an operation `{name}`, so --outcome says nothing of it"
+            ));
         }
-        Ok(())
+        Ok(warnings)
     }
 }

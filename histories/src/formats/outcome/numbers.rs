@@ -4,7 +4,7 @@
 //! All answers of a file together show it. If they do not, they count as a field `F.answer`, and the
 //! user can have them checked with `--field F.answer=result`.
 //!
-//! If all responses of additions repeat the amount, or all are 200, they only acknowledge the operation.
+//! If all responses of additions repeat the amount, or all are 0 or 200, they only acknowledge the operation.
 //! So do those of deletes, if all are `true` or HTTP status codes.
 
 use std::collections::BTreeSet;
@@ -69,7 +69,8 @@ impl Answers {
     }
 
     fn are_new_values(&self) -> bool {
-        self.are_results || !self.values.is_empty() && !self.may_be_statuses()
+        let may_be_unset = self.all(|it| *it == Value::Int(0));
+        self.are_results || !may_be_unset && !self.may_be_statuses()
     }
 
     /// Whether they are 1 and 0, or true and false. `true` alone only acknowledges.
@@ -147,9 +148,9 @@ impl NumberAnswers {
     /// If no delete has ever found its key, its answer may be a field that only other operations set.
     pub(super) fn question(&self) -> Option<Question> {
         let (delete, removals) = (self.delete.as_ref()?, &self.removals);
-        let is_unset = removals.all(|it| *it == Value::Bool(false))
-            || removals.count > 1 && removals.all(|it| *it == Value::Int(0));
-        if removals.are_results || removals.values.is_empty() || !is_unset {
+        let is_no = |it: &Value| matches!(it, Value::Bool(false) | Value::Int(0));
+        let is_unset = removals.count > 1 && removals.all(is_no);
+        if removals.are_results || !is_unset {
             return None;
         }
 

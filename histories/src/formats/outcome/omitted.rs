@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Meanings;
 use super::answer::wrapped_value;
 use super::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_nothing, is_of_some_operations,
@@ -13,8 +14,8 @@ use crate::formats::fields::{Field, OpRecord, RecordPart, is_cas};
 use crate::formats::pairs::PairedRecords;
 use crate::{Choice, Kind, Question, Value};
 
-/// The field by which a cas would say that it has swapped.
-const SWAPPED: &str = "swapped";
+/// In flags, the answers of cas calls.
+const CAS_ANSWER: &str = "cas.answer";
 
 #[derive(Default)]
 pub(in crate::formats) struct OmittedFalse {
@@ -26,9 +27,8 @@ pub(in crate::formats) struct OmittedFalse {
     lacking_own: BTreeSet<String>,
     /// The fields that were false somewhere.
     printed: BTreeSet<String>,
-    /// Whether some cas has an answer of its own, and the user's word on those that have none.
-    has_cas_answer: bool,
-    is_swapped_said: bool,
+    /// Whether some cas has an answer of its own, or is a write with a condition, which needs none.
+    pub(in crate::formats) has_cas_answer: bool,
 }
 
 /// The end of a call, with the fields that say how it ended, in the record or in its answer.
@@ -39,7 +39,6 @@ struct End<'a> {
 
 impl OmittedFalse {
     pub(super) fn observe(&mut self, pairs: &PairedRecords, words: &mut Vocabulary) {
-        self.is_swapped_said = words.user_outcome(&word_for(SWAPPED)).is_some();
         for end in (0..pairs.records.len()).filter_map(|at| End::at(pairs, at)) {
             let mut has_own = false;
             for (field, truth) in end.confirmations() {
@@ -81,21 +80,21 @@ impl OmittedFalse {
     }
 
     fn own_field(&self, f: &str) -> Option<&str> {
-        let said = (self.is_swapped_said && is_cas(f)).then_some(SWAPPED);
         let confirmed = self
             .confirmed_by_own
             .get(f)
             .filter(|it| !self.printed.contains(*it));
-        confirmed.map(String::as_str).or(said)
+        confirmed.map(String::as_str)
     }
 
     /// If no cas has ever swapped, no record shows that `swapped` is left out. Call this if no read shows it either.
-    pub(in crate::formats) fn ask_about_cas(&self) -> Option<Question> {
-        let topic = "whether a cas without a response has swapped (ok), although no read returned its value, \
-                     or its recorder leaves out `false` (fail)";
-        let answers = [Kind::Ok, Kind::Fail].map(|it| Choice::Outcome(word_for(SWAPPED), it));
-        let is_open = !self.has_cas_answer && !self.is_swapped_said && self.printed.is_empty();
-        is_open.then(|| Question::new(topic, answers).limited_to(false, false))
+    pub(in crate::formats) fn ask_about_cas(&self, meanings: &Meanings) -> Option<Question> {
+        let topic = "whether a cas without a response has swapped (none), although no read returned its \
+                     value, or its response is a `false` that was left out (result)";
+        let answers = ["none", "result"].map(|it| Choice::field(CAS_ANSWER, it));
+        let is_open = !self.has_cas_answer && self.printed.is_empty();
+        (is_open && meanings.field(CAS_ANSWER).is_none())
+            .then(|| Question::new(topic, answers).limited_to(false, false))
     }
 
     /// Gives the calls that lack it the outcome that the user has named, or else asks for that.
@@ -104,6 +103,9 @@ impl OmittedFalse {
         pairs: &mut PairedRecords,
         words: &mut Vocabulary,
     ) -> Option<Question> {
+        if words.meanings.field(CAS_ANSWER) == Some("result") {
+            fill_cas_answers(pairs, words);
+        }
         if !self.is_suspected() {
             return None;
         }
@@ -128,7 +130,7 @@ impl OmittedFalse {
 
     fn outcome_of(&self, end: &End<'_>, words: &mut Vocabulary) -> Option<Kind> {
         if let Some(own) = self.own_field(end.f)
-            && end.confirmations().all(|(field, _)| field != own)
+            && end.statuses().all(|(_, field, _)| field != own)
             && end.seems_successful(words)
         {
             return words.user_outcome(&word_for(own)).or(Some(Kind::Fail));
@@ -136,6 +138,21 @@ impl OmittedFalse {
 
         let is_meant = self.confirmed.contains_key(end.f) && end.is_silent(words);
         words.user_outcome(&word_for(self.field().filter(|_| is_meant)?))
+    }
+}
+
+/// Gives each cas without an answer the answer `false`.
+fn fill_cas_answers(pairs: &mut PairedRecords, words: &mut Vocabulary) {
+    for at in 0..pairs.records.len() {
+        let lacks_answer = |end: End<'_>| {
+            let has_own = end
+                .statuses()
+                .any(|(_, field, _)| is_of_some_operations(field));
+            is_cas(end.f) && !has_own && !end.has_answer() && end.seems_successful(words)
+        };
+        if End::at(pairs, at).is_some_and(lacks_answer) {
+            pairs.records[at].answer = Some(Value::Bool(false));
+        }
     }
 }
 
@@ -214,6 +231,7 @@ impl<'a> End<'a> {
         let statuses =
             statuses.map(|(kind, name, value)| StatusField::new(kind, name, value.clone()));
         let meaning = words.combine(&Vec::from_iter(statuses), self.record.place);
-        matches!(meaning, Ok(Meaning::Nothing | Meaning::Outcome(Kind::Ok)))
+        let has_ended = self.record.part == RecordPart::End || self.record.end.is_some();
+        has_ended && matches!(meaning, Ok(Meaning::Nothing | Meaning::Outcome(Kind::Ok)))
     }
 }

@@ -20,7 +20,7 @@ use crate::{Answer, Value};
 /// Seconds, milliseconds, microseconds or nanoseconds: how often a second is divided by a thousand.
 pub(in crate::formats) type Unit = i32;
 
-const SECONDS: Unit = 0;
+pub(super) const SECONDS: Unit = 0;
 const NANOSECONDS: Unit = 3;
 
 /// The seconds from 2014 to 2049. A clock that shows another time since 1970 more likely counts from a boot.
@@ -261,13 +261,17 @@ impl Units<'_> {
     fn usual_ratio(&self, fitting: &[Ratio], fit: &Fit) -> Option<Ratio> {
         let usual = self.expected_ratio().filter(|it| fitting.contains(it))?;
         let mut larger = fitting.iter().copied().filter(|it| *it > usual);
+
+        // Who names one unit may well use another, unless the log is a few lines with made-up numbers.
+        let may_be_smaller = self.of_durations.is_some()
+            && fitting.iter().any(|it| *it < usual)
+            && (self.has_fractions || fit.has_many_gaps());
         let has_rival = match self.is_by_epoch() {
             true => larger.any(|it| {
                 let is_far = it > usual + 1 && fit.fills_gaps(it);
                 is_far || fit.is_favoured(it) || fit.reads_the_future(it - 1)
             }),
-            // Smaller units are rivals too, if the calls of a client overlap in this one.
-            false => larger.next().is_some() || fit.has_overlaps(usual),
+            false => larger.next().is_some() || fit.has_overlaps(usual) || may_be_smaller,
         };
         (!has_rival).then_some(usual)
     }

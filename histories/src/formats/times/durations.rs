@@ -111,9 +111,14 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
         return duration_unit::ask_for_missing_unit(records);
     }
 
-    let have_one_unit = scale.ratio_for(first.unit()) == Some(0);
+    // Whole milliseconds are common beside times with fractions, but whole seconds are not.
+    let may_be_whole = first.unit().is_some_and(|it| it != duration_unit::SECONDS);
+    let have_same_digits = scale.ratio_for(first.unit()) == Some(0) && !may_be_whole;
     let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));
-    let ticks = parsed.clock.resolution.infer_ticks(&calls, have_one_unit);
+    let ticks = parsed
+        .clock
+        .resolution
+        .infer_ticks(&calls, have_same_digits);
 
     let mut are_from_ends = false;
     for record in records {

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use super::duration_unit::{Ratio, Unit, factor_of};
+use super::duration_unit::{Ratio, SECONDS, Unit, factor_of};
 use super::durations::with_durations;
 use super::{Clock, UNIT};
 use crate::formats::fields::{OpRecord, micro_name};
@@ -37,7 +37,8 @@ pub(super) struct Fit {
     /// For each client, the gaps between its calls in their order.
     gaps: Vec<Vec<Gap>>,
     median_duration: f64,
-    has_named_unit: bool,
+    /// Whether a duration of 0 has probably lost its fraction. One in seconds, or without a unit, had decimals.
+    may_be_cut: bool,
     count: usize,
     /// From the first time to the last.
     span: f64,
@@ -102,7 +103,7 @@ impl Fit {
         Fit {
             gaps: gaps_of_clients(&calls),
             median_duration: median(calls.iter().map(|it| it.duration)).unwrap_or(0.0),
-            has_named_unit: unit.is_some(),
+            may_be_cut: unit.is_some_and(|it| it != SECONDS),
             count: calls.len(),
             span: calls.last().map_or(0.0, |last| last.time - calls[0].time),
             tick: clock.resolution.finest_tick() as f64 / UNIT as f64,
@@ -122,7 +123,7 @@ impl Fit {
             self.span + self.tick,
         );
         let is_within_one_digit = duration == 0.0 && factor_of(ratio) > span;
-        if duration > THREADS_MAX * span || is_within_one_digit && !self.has_named_unit {
+        if duration > THREADS_MAX * span || is_within_one_digit && !self.may_be_cut {
             return true;
         }
 
@@ -137,6 +138,10 @@ impl Fit {
         }
     }
 
+    pub(super) fn has_many_gaps(&self) -> bool {
+        self.gaps.iter().map(Vec::len).sum::<usize>() >= GAPS_MIN
+    }
+
     /// Whether most calls would overlap their client's next call.
     pub(super) fn has_overlaps(&self, ratio: Ratio) -> bool {
         self.share(ratio)
@@ -146,7 +151,7 @@ impl Fit {
     /// Whether the calls would take a noticeable part of their clients' time.
     pub(super) fn fills_gaps(&self, ratio: Ratio) -> bool {
         // Durations that are all 0 have been rounded.
-        let duration = if self.median_duration == 0.0 {
+        let duration = if self.median_duration == 0.0 && self.may_be_cut {
             0.5
         } else {
             self.median_duration

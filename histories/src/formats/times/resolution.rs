@@ -94,8 +94,8 @@ impl Resolution {
         tick_of(self.finest)
     }
 
-    /// `have_one_unit` says that durations are written in the unit of the times.
-    pub(super) fn infer_ticks(&self, calls: &[TimedCall], have_one_unit: bool) -> Ticks {
+    /// `have_same_digits` says that durations are probably written like the times.
+    pub(super) fn infer_ticks(&self, calls: &[TimedCall], have_same_digits: bool) -> Ticks {
         let digit = self.finest_tick();
         let mut times = Vec::from_iter(calls.iter().map(|it| it.time));
         times.sort_unstable();
@@ -140,7 +140,7 @@ impl Resolution {
         let has_spans = FxHashSet::from_iter(lasting.map(|it| it.client));
         for call in calls {
             // Zeros have lost their decimals by now. Those of the times in their unit stand in.
-            let last_digit = match have_one_unit && !has_spans.contains(&call.client) {
+            let last_digit = match have_same_digits && !has_spans.contains(&call.client) {
                 true => ticks.clock,
                 false => call.last_digit,
             };

@@ -116,7 +116,13 @@ fn a_call_with_an_error_has_found_nothing_out() {
 #[test]
 fn a_cas_that_never_answers_may_never_have_swapped() {
     let text = calls(&[PUT, r#""op":"cas","old":1,"new":2,"status":"ok""#, GET]);
-    assert_asks(&text, ["--outcome", "without-swapped=fail"], Valid);
+    assert_asks(&text, ["--field", "cas.answer=result"], Valid);
+
+    // This one cannot have found another value.
+    assert_eq!(
+        verdict(&text.replace(r#""old":1"#, r#""old":7"#), &[]),
+        Invalid
+    );
 }
 
 #[test]
@@ -207,4 +213,62 @@ fn the_report_shows_each_operation_and_outcome_once() {
         line 4: client 1 found another value than 1 in x for a cas, ok
         line 5: client 1 read 7 from x, ok"#]]
     .assert_eq(&understood.join("\n"));
+}
+
+#[test]
+fn a_call_without_an_end_has_left_out_nothing() {
+    let swapped = r#""op":"cas","old":7,"new":8,"swapped":true"#;
+    let open = r#"{"client":2,"key":"x","op":"cas","old":8,"new":9,"start":26}"#;
+    let text = calls(&[PUT, swapped, r#""op":"get","result":9"#]) + open;
+    assert_eq!(verdict(&text, &[]), Valid);
+}
+
+#[test]
+fn only_the_first_lines_can_have_left_out_their_times() {
+    let untimed = "{\"client\":2,\"key\":\"x\",\"op\":\"get\",\"result\":null}\n";
+    assert_eq!(verdict(&(untimed.to_owned() + &calls(&[PUT])), &[]), Valid);
+    assert!(verify(&(calls(&[PUT]) + untimed), &[]).is_err());
+}
+
+#[test]
+fn slow_clients_leave_the_unit_of_their_starts_open() {
+    // Each call takes 0.9 ms, and would last nearly until the next one if the starts were milliseconds.
+    let text = "client,op,value,start,duration_ms\na,write,1,1.25,0.9\na,write,2,2.25,0.9\nb,read,1,2.75,0.9\n";
+    assert_asks(text, ["--field", "start=start_s"], Invalid);
+}
+
+#[test]
+fn a_duration_of_zero_may_be_nearly_a_whole_unit() {
+    let text = "client,op,value,start_ms,duration_ms\na,write,1,1.25,0\na,write,2,5.25,0\nb,read,1,5.5,0\n";
+    assert_eq!(verdict(text, &[]), Valid);
+}
+
+#[test]
+fn zeros_of_counters_and_queues_may_be_unset() {
+    let increment = r#""op":"incr","value":1,"result":0"#;
+    let counter = calls(&[increment, increment, r#""op":"get","result":2"#]);
+    assert_eq!(verdict(&counter, &[]), Valid);
+    assert_eq!(
+        verdict(&counter, &["--field", "increment.answer=result"]),
+        Invalid
+    );
+
+    let (add, empty) = (r#""op":"enqueue","value":7"#, r#""op":"dequeue","value":0"#);
+    assert_eq!(
+        verdict(&calls(&[add, r#""op":"dequeue","value":7"#, empty]), &[]),
+        Valid
+    );
+    assert_eq!(verdict(&calls(&[add, empty]), &[]), Invalid);
+}
+
+#[test]
+fn a_type_may_name_the_operation_beside_an_event() {
+    let text = "client,type,event,value,ts_s
+        a,write,start,1,1
+        a,write,end,1,2
+        b,read,start,,3
+        b,read,end,1,4\n";
+    let report = verify(text, &[]).unwrap();
+    assert_eq!((report.verdict, report.operations), (Valid, 2));
+    assert_eq!(report.left_out, [""; 0]);
 }

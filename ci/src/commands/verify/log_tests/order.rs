@@ -42,7 +42,7 @@ proptest! {
 
         // The lines of two threads with one name can look like those of a clock that was set back.
         let reason = report.as_ref().ok().and_then(|it| it.reason.as_ref());
-        if style.shares_names && reason.is_some_and(|it| it.contains("the clock was set back")) {
+        if style.shares_names && reason.is_some_and(|it| it.contains("--order time")) {
             prop_assert_eq!(verify(&log, &["--order", "time"]).unwrap().verdict, Invalid, "{}", log);
         } else if !mixes_events(&style) {
             prop_assert_eq!(verdict, Some(Invalid), "{}{:?}", log, report);
