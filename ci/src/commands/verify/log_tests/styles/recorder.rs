@@ -500,11 +500,12 @@ impl Recorder {
     /// `start_ms` as the language spells it.
     fn name(&self, name: &str) -> String {
         let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
-        let words = name.split('_').enumerate();
+        let words = name.split('_');
         match self.language {
             _ if self.follows_guide => name.to_owned(),
-            Language::Go if self.unset == Unset::Zero => words.map(|(_, it)| capital(it)).collect(),
+            Language::Go if self.unset == Unset::Zero => words.map(capital).collect(),
             Language::JavaScript | Language::Java => words
+                .enumerate()
                 .map(|(at, it)| if at == 0 { it.to_owned() } else { capital(it) })
                 .collect(),
             _ => name.to_owned(),
