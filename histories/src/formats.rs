@@ -32,7 +32,11 @@
 //! `own_operations` replaces the last pass. A long file of registers goes through the same passes
 //! in `batches`, so that `stream` can pack it.
 //!
+//! A guess must fit what is true of every recording, or it becomes a [`Question`](crate::Question). `times::fit`
+//! holds the units against the log, `times::steps` its clock, and `outcome::fit` its words for outcomes.
+//!
 //! A [`Log`] may have several such files, whose rows `joined` reads in turn. `survey` tells which belong together.
+//! `joined_events` merges files in Tribunal's own format.
 //!
 //! Two rules hold for every format: no byte is dropped in silence (`remarks`), and no order is invented
 //! (`order`).

@@ -180,6 +180,14 @@ impl Recorder {
         while 4 * recorder.coarsest_tick() > length {
             recorder.clock = Clock::random(language, random);
         }
+        // Nor has a log whose durations are all 0 and left out any ends.
+        let has_durations = matches!(recorder.shape, StartAndDuration | EndAndDuration);
+        let lasts = |it: &Call| it.end - it.start >= recorder.clock.duration.tick();
+        if has_durations && recorder.unset == Unset::OmitEmpty && !execution.calls.iter().any(lasts)
+        {
+            recorder.unset = Unset::Zero;
+        }
+
         if random.random_bool(0.2) && 10 * recorder.coarsest_tick() <= execution.latency {
             recorder.follow_guide();
         }
