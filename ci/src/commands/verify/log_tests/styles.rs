@@ -1,7 +1,8 @@
 //! Takes an execution whose verdict is known, and writes it as the recorders of five languages do, with all
 //! their habits mixed. The result must be that verdict or a question.
 //!
-//! `PROPTEST_CASES=1000000 cargo test --release -p tribunal --lib styles -- --nocapture` tries more.
+//! `PROPTEST_CASES=1000000 cargo test --release -p tribunal --lib styles -- --nocapture` tries more. If
+//! `KEEP_FAILED_TESTS_IN` names a folder, the files of each mistake are kept there.
 
 mod clocks;
 mod execution;
@@ -53,6 +54,18 @@ fn verify_all(texts: &[String], flags: &[&str]) -> (Option<Conclusion>, String) 
     )
 }
 
+fn keep_files(seed: u64, mistake: &str, texts: &[String]) {
+    let Some(root) = std::env::var_os("KEEP_FAILED_TESTS_IN") else {
+        return;
+    };
+    let folder = PathBuf::from(root).join(format!("styles-{seed}"));
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("mistake"), mistake).unwrap();
+    for (number, text) in texts.iter().enumerate() {
+        std::fs::write(folder.join(format!("log-{number}")), text).unwrap();
+    }
+}
+
 impl Tally {
     fn add(&mut self, seed: u64) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
@@ -77,9 +90,11 @@ impl Tally {
 
         if verdict != Some(wanted) && (!is_question || recorder.follows_guide) {
             let beginning = Vec::from_iter(texts[0].lines().take(4)).join("\n");
-            self.mistakes.push(format!(
+            let mistake = format!(
                 "seed {seed}: {verdict:?} in place of {wanted}: {reason}\n{recorder:?}\n{beginning}\n"
-            ));
+            );
+            keep_files(seed, &mistake, &texts);
+            self.mistakes.push(mistake);
         }
     }
 }
