@@ -16,8 +16,8 @@ use crate::objects::is_query;
 use crate::origin::FileLines;
 use crate::{Choice, Kind, Process, Question, Value};
 
-/// A call within the first tick of a clock is soon followed by others.
-const FIRST_TIME_MAX: i128 = 1_000;
+/// The calls within the first tick of a clock are followed by others within a pause of so many ticks.
+const FIRST_TIME_MAX: i128 = 100_000;
 
 /// Nobody has so many clients, each of which ends its calls within that tick.
 const UNTIMED_MAX: usize = 10_000;

@@ -110,9 +110,9 @@ impl Survey {
         !self.is_whole && self.times.end() < other.times.start()
     }
 
-    /// Its earliest time. Only those of files with one clock can be compared.
+    /// Its earliest time, and then its latest. Only those of files with one clock can be compared.
     pub fn beginning(&self) -> impl Ord + use<> {
-        *self.times.start()
+        (*self.times.start(), *self.times.end())
     }
 
     /// Whether a client of this name writes both files.

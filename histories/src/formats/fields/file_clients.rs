@@ -47,8 +47,10 @@ impl FileClients {
 
     pub(super) fn note_time(&mut self, record: &OpRecord) {
         if self.has_several_files()
-            && let Some((client, time)) = record.client_number().zip(record.begin.or(record.end))
+            && let Some(client) = record.client_number()
         {
+            // Go's `omitempty` leaves out the times of a log's first tick.
+            let time = record.begin.or(record.end).unwrap_or(0);
             let latest = self.latest.entry(client).or_insert(time);
             *latest = time.max(*latest);
         }

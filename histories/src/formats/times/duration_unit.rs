@@ -266,10 +266,12 @@ impl Units<'_> {
         let may_be_smaller = self.of_durations.is_some()
             && fitting.iter().any(|it| *it < usual)
             && (self.has_fractions || fit.has_many_gaps());
+
+        // A time since 1970 is doubted if it leaves the clients idle, and a time since boot would not.
         let has_rival = match self.is_by_epoch() {
             true => larger.any(|it| {
-                let is_far = it > usual + 1 && fit.fills_gaps(it);
-                is_far || fit.is_favoured(it) || fit.reads_the_future(it - 1)
+                let is_odd = it > usual + 1 || !fit.fills_gaps(usual);
+                is_odd && fit.fills_gaps(it) || fit.is_favoured(it) || fit.reads_the_future(it - 1)
             }),
             false => larger.next().is_some() || fit.has_overlaps(usual) || may_be_smaller,
         };

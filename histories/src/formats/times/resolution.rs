@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{DECIMALS, RawTime, decimals};
+use super::{DECIMALS, RawTime, UNIT, decimals};
 use crate::{Process, Value};
 
 /// Programs leave out the zeros at the end of a number. It is no chance if this many times lack a digit.
@@ -25,6 +25,9 @@ const TIMES_FOR_ODD_STEP_MIN: usize = 6;
 
 /// Rounded times fit any grid whose step is less than so many of their last digits.
 const ODD_STEP_MIN: RawTime = 3;
+
+/// A grid that random times would fit more often than this is no reason for a doubt.
+const CHANCE_MAX: f64 = 0.01;
 
 #[derive(Debug, Default)]
 pub(in crate::formats) struct Resolution {
@@ -109,15 +112,21 @@ impl Resolution {
         let has_evidence = calls.len() >= CALLS_FOR_STEP_MIN && !are_made_up;
         let whole_step = gaps.iter().copied().fold(0, greatest_common_divisor);
         let durations = calls.iter().map(|it| it.duration);
-        let shared_step = match has_evidence {
-            true => durations.fold(whole_step, greatest_common_divisor),
-            false => 0,
+        let common_step = durations.fold(whole_step, greatest_common_divisor);
+
+        // Many calls within a few ticks are no better evidence than a few calls. One gap proposes the step.
+        let chance = (digit as f64 / common_step as f64).powi(gaps.len() as i32 - 1);
+        let is_certain = times.len() >= TIMES_FOR_ODD_STEP_MIN || chance <= CHANCE_MAX;
+        let (shared_step, suspected_step) = match has_evidence {
+            true if is_certain => (common_step, 0),
+            true if common_step > digit => (0, common_step),
+            _ => (0, 0),
         };
         let mut ticks = Ticks {
             clock: digit.max(shared_step),
             lost_digit: 0,
             roundings: FxHashMap::default(),
-            suspected_step: 0,
+            suspected_step,
         };
 
         // A paced client never begins twice at one time. Nor are calls paced to a thousandth of their gaps.
@@ -138,6 +147,14 @@ impl Resolution {
 
         let lasting = calls.iter().filter(|it| it.duration > 0);
         let has_spans = FxHashSet::from_iter(lasting.map(|it| it.client));
+
+        // Beside times with fractions, a 0 may also be a whole unit that was cut, unless their clock stands still.
+        let has_only_zeros = calls.iter().any(|it| !has_spans.contains(&it.client));
+        let are_whole = digit < UNIT && calls.iter().all(|it| it.last_digit >= UNIT);
+        if have_same_digits && has_only_zeros && are_whole && !has_repeated_time(calls) {
+            ticks.suspected_step = ticks.suspected_step.max(2 * UNIT);
+        }
+
         for call in calls {
             // Zeros have lost their decimals by now. Those of the times in their unit stand in.
             let last_digit = match have_same_digits && !has_spans.contains(&call.client) {
@@ -212,6 +229,7 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
         .filter(|it| **it >= ODD_STEP_MIN * digit)?;
     let (mut least, mut most) = (shortest - digit, shortest + digit);
     let (mut distance, mut steps) = (0, 0);
+    let mut chance = 1.0;
     for &gap in gaps {
         // A long pause fits several numbers of steps, and shows nothing.
         let (fewest, more) = ((gap - digit) / most + 1, (gap + digit - 1) / least);
@@ -222,6 +240,9 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
             continue;
         }
 
+        let fitting_lengths = fewest * (most - least) + digit;
+        chance *= (fitting_lengths as f64 / most as f64).min(1.0);
+
         (distance, steps) = (distance + gap, steps + fewest);
         least = least.max((distance - digit) / steps);
         most = most.min((distance + digit) / steps);
@@ -229,7 +250,10 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
             return None;
         }
     }
-    Some(most)
+
+    // The shortest gap has proposed the step, so its own fit is no evidence.
+    let of_shortest = (3 * digit) as f64 / (shortest + digit) as f64;
+    (drift == Drift::Allowed || chance <= CHANCE_MAX * of_shortest).then_some(most)
 }
 
 fn greatest_common_divisor(mut one: RawTime, mut other: RawTime) -> RawTime {
@@ -268,6 +292,12 @@ mod tests {
     fn without_that_only_an_odd_step_is_suspected() {
         assert_eq!(steps((0..6).map(|it| it * 125 / 8)), (1, 15));
         assert_eq!(steps((0..60).map(|it| it * 10)), (1, 0));
+
+        // Five times are too few for a grid, however many calls share them.
+        assert_eq!(steps((0..60).map(|it| it / 12 * 4)).0, 1);
+
+        // Pauses that fit any short step do not confirm it.
+        assert_eq!(steps([0, 326, 336, 963, 1_267, 1_638, 4_490]), (1, 0));
 
         // A client that sleeps between its calls leaves any grid.
         assert_eq!(steps([0, 10, 20, 30, 40, 51, 62, 73, 84]), (1, 0));

@@ -244,6 +244,28 @@ fn a_duration_of_zero_may_be_nearly_a_whole_unit() {
 }
 
 #[test]
+fn zeros_beside_times_with_fractions_may_be_whole_units() {
+    let log = |stale_at: &str| {
+        format!(
+            "client,op,value,start,duration\na,write,1,1.25,0\na,write,2,5.25,0\nb,read,1,{stale_at},0\n"
+        )
+    };
+    assert_asks(&log("5.75"), ["--order", "time"], Invalid);
+    assert_eq!(verdict(&log("9.75"), &[]), Invalid);
+}
+
+#[test]
+fn a_time_since_1970_that_leaves_clients_idle_may_count_from_boot() {
+    // The starts are nanoseconds. As microseconds since 1970, they would be minutes apart.
+    let text = "client,op,value,start,duration_us\n\
+        a,write,1,2108987904695636,4125\n\
+        a,write,2,2108988083224778,11451\n\
+        b,read,1,2108988085224712,5000\n";
+    assert_asks(text, ["--field", "start=start_us"], Invalid);
+    assert_eq!(verdict(text, &["--field", "start=start_ns"]), Valid);
+}
+
+#[test]
 fn zeros_of_counters_and_queues_may_be_unset() {
     let increment = r#""op":"incr","value":1,"result":0"#;
     let counter = calls(&[increment, increment, r#""op":"get","result":2"#]);

@@ -253,7 +253,18 @@ impl Recorder {
         let mut lines = Vec::from_iter(execution.calls.iter().flat_map(|it| self.lines_of(it)));
         lines.sort_by_key(|it| it.written_at);
 
-        let file_of = |at: usize, line: &Line| match self.split {
+        // Nobody rotates a log twice within one tick, and nothing would tell the order of its parts.
+        let tick_of = |line: &Line| self.clock.time_at(line.written_at, self.language);
+        let is_too_quick = |parts: usize| {
+            let mut files = lines.windows((lines.len() / parts).max(1));
+            files.any(|it| tick_of(&it[0]) == tick_of(&it[it.len() - 1]))
+        };
+        let split = match self.split {
+            Split::Rotated(parts) if is_too_quick(parts) => Split::None,
+            split => split,
+        };
+
+        let file_of = |at: usize, line: &Line| match split {
             Split::None => 0,
             Split::ByClient | Split::ByProcess => line.call.client,
             Split::ByPhase => usize::from(Some(line.call.start) >= execution.second_phase),
