@@ -29,6 +29,7 @@ struct Client {
     latest: Line,
     lines: usize,
     steps: usize,
+    has_advanced: bool,
     first_step: Option<usize>,
     /// How often its key, and its operation, have changed without a step back, or stayed at one.
     unexplained: [usize; 2],
@@ -61,6 +62,7 @@ impl ClockSteps {
                 latest: line,
                 lines: 0,
                 steps: 0,
+                has_advanced: false,
                 first_step: None,
                 unexplained: [0; 2],
             });
@@ -75,6 +77,13 @@ impl ClockSteps {
         if clients().any(|it| it.steps > STEPS_MAX) || is_sorted_by(0) || is_sorted_by(1) {
             return;
         }
+
+        // A log with its newest line first only goes back.
+        let steps: usize = clients().map(|it| it.steps).sum();
+        if steps > STEPS_MAX && !self.clients.values().any(|it| it.has_advanced) {
+            return;
+        }
+
         let Some(line) = clients().filter_map(|it| it.first_step).min() else {
             return;
         };
@@ -100,6 +109,7 @@ impl Client {
             2 * (line.begin - self.first_time).abs() <= before.begin - self.first_time;
         let is_joined = self.lines >= LINES_OF_THREAD_MIN && is_at_first_time;
         self.lines += 1;
+        self.has_advanced |= line.begin > before.begin && line.end > before.end;
 
         let is_step = line.begin < before.begin && line.end < before.end && !is_joined;
         if is_step {

@@ -134,6 +134,14 @@ fn a_clock_that_steps_back_is_a_question() {
 }
 
 #[test]
+fn a_log_with_its_newest_line_first_has_no_clock_step() {
+    let text = "client,op,value,start,end\n\
+        a,read,1,9,9\nb,write,4,8,8\nc,write,3,7,7\n\
+        a,read,1,3,3\nb,write,2,2,4\nb,write,5,0,0\nc,write,1,1,1\n";
+    assert_eq!(verdict(text, &[]), Invalid);
+}
+
+#[test]
 fn an_outcome_can_be_given_to_some_calls_only() {
     let text = calls(&[
         PUT,
