@@ -85,10 +85,10 @@ struct CallsLeft {
 }
 
 impl CallsLeft {
-    fn count(traces: &BTreeMap<NodeId, PathBuf>) -> Result<Self, TraceError> {
+    fn count(traces: &[NodeTrace<'_>]) -> Result<Self, TraceError> {
         let mut left = CallsLeft::default();
-        for path in traces.values() {
-            let mut reader = TraceReader::open(path)?;
+        for trace in traces {
+            let mut reader = trace.reader.reopen()?;
             while let Some(next) = reader.next()? {
                 left.all += usize::from(is_call(&next.line));
                 left.from_outside += usize::from(is_from_outside(&next.line));
@@ -97,7 +97,7 @@ impl CallsLeft {
         Ok(left)
     }
 
-    /// Counts a line. Returns whether it is part of the end. The trace of a running node may have grown.
+    /// Counts a line. Returns whether it is part of the end.
     fn take(&mut self, line: &TraceLine) -> bool {
         self.all = self.all.saturating_sub(is_call(line).into());
         if is_from_outside(line) {
@@ -138,7 +138,7 @@ pub(crate) fn replay_merged(
         });
     }
 
-    let mut left = CallsLeft::count(traces)?;
+    let mut left = CallsLeft::count(&nodes)?;
     let mut in_flight: HashMap<MessageName, usize> = HashMap::new();
     loop {
         let mut has_moved = false;

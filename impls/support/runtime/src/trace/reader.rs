@@ -1,7 +1,8 @@
-//! Reads the lines of a trace.
+//! Reads the lines of a trace, up to the length that it had when it was opened. A running node may write
+//! faster than its steps can be replayed, and the reader would then never come to an end.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Take};
 use std::path::Path;
 
 use super::judge::TraceError;
@@ -9,7 +10,8 @@ use super::line::{ChoiceLine, TraceLine};
 
 pub(super) struct TraceReader<'a> {
     path: &'a Path,
-    lines: BufReader<File>,
+    length: u64,
+    lines: BufReader<Take<File>>,
     text: Vec<u8>,
     number: usize,
     /// The cases of the next start or step.
@@ -26,10 +28,26 @@ pub(super) struct NumberedLine {
 
 impl<'a> TraceReader<'a> {
     pub(super) fn open(path: &'a Path) -> Result<Self, TraceError> {
+        let metadata = path.metadata().map_err(|source| io_error(path, source))?;
+        let length = if metadata.is_file() {
+            metadata.len()
+        } else {
+            u64::MAX
+        };
+        TraceReader::open_up_to(path, length)
+    }
+
+    /// A second reader of the same lines, from the first one.
+    pub(super) fn reopen(&self) -> Result<Self, TraceError> {
+        TraceReader::open_up_to(self.path, self.length)
+    }
+
+    fn open_up_to(path: &'a Path, length: u64) -> Result<Self, TraceError> {
         let file = File::open(path).map_err(|source| io_error(path, source))?;
         Ok(TraceReader {
             path,
-            lines: BufReader::new(file),
+            length,
+            lines: BufReader::new(file.take(length)),
             text: Vec::new(),
             number: 0,
             chosen: Vec::new(),
@@ -97,4 +115,24 @@ pub(crate) fn first_machine(path: &Path) -> Option<String> {
 fn io_error(path: &Path, source: std::io::Error) -> TraceError {
     let path = path.to_owned();
     TraceError::Io { path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_that_are_written_later_are_not_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("trace");
+        let write = |lines| std::fs::write(&path, "{\"handed\":1}\n".repeat(lines)).unwrap();
+        let count =
+            |mut reader: TraceReader<'_>| std::iter::from_fn(|| reader.next().unwrap()).count();
+
+        write(2);
+        let reader = TraceReader::open(&path).unwrap();
+        write(5);
+        assert_eq!(count(reader.reopen().unwrap()), 2);
+        assert_eq!(count(reader), 2);
+    }
 }
