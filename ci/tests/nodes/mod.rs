@@ -3,6 +3,7 @@
 
 mod administration;
 mod cluster;
+mod folders;
 mod large_state;
 mod members;
 mod traces;

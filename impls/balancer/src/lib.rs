@@ -360,6 +360,7 @@ impl Protocol for Balancer {
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
     const SETTINGS: &'static [Setting] = &[POLICY, WEIGHT, PATIENCE, LOG, COMPACT];
+    const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn profiles() -> Vec<Profile> {
         let bounds = |nodes, policy, operations, timers| {

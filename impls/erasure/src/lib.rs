@@ -707,6 +707,7 @@ impl Protocol for Erasure {
     const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] =
         &[(PATIENCE.name, &[PATIENCE.default, 2, 3])];
     const SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, PATIENCE, LOG, COMPACT];
+    const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
 
     fn profiles() -> Vec<Profile> {
         let bounds = |nodes, parity, operations, reads| {

@@ -428,6 +428,7 @@ impl Protocol for Files {
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
     const SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, PATIENCE, LOG, COMPACT];
+    const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
 
     /// The log and the chunks are on a single node, because both have checks of their own.
     fn profiles() -> Vec<Profile> {

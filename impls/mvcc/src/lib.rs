@@ -274,8 +274,10 @@ impl Protocol for Mvcc {
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
     const NOTES_WHO_ANSWERS: bool = true;
+    const SERVES_ALONE: bool = true;
     const SPANS_REQUESTS: bool = true;
     const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT];
+    const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn profiles() -> Vec<Profile> {
         let bounds = |nodes, operations| {

@@ -110,6 +110,12 @@ impl ServerMachine for Paxos {
         }
     }
 
+    /// A value that one quorum has chosen may be missing from every quorum of another kind.
+    fn stored_settings(role: &NodeConfig, _: &Config) -> Vec<(&'static str, String)> {
+        let quorums = role.settings.get(QUORUMS).unwrap_or("majority");
+        vec![(QUORUMS, quorums.to_owned())]
+    }
+
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let settings = &role.settings;
         let members: BTreeSet<NodeId> = all_nodes(role).collect();

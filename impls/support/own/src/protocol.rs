@@ -358,6 +358,14 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     #[doc(hidden)] // for the built-in systems
     const FIXES: &'static [Fix] = &[];
 
+    /// The settings that saved data depends on. A node with data refuses to start with other values.
+    #[doc(hidden)] // for the built-in systems
+    const STORED_SETTINGS: &'static [Setting] = &[];
+
+    /// Whether a node answers some requests from its own data alone: see `ServerMachine::SERVES_ALONE`.
+    #[doc(hidden)] // for the built-in systems
+    const SERVES_ALONE: bool = false;
+
     /// Whether a transaction can span requests: see [`crate::objects::spanning`].
     #[doc(hidden)] // for the built-in systems
     const SPANS_REQUESTS: bool = false;

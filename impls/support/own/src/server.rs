@@ -14,6 +14,7 @@ use tribunal_runtime::systems::{
     BuiltIn, ConfigError, ServerMachine, all_nodes, client_ports, wrong_version,
 };
 use tribunal_runtime::trace::{Fix, NodeConfig};
+use tribunal_search::bounds::Setting as SearchSetting;
 
 use crate::host::ABORTED;
 use crate::instances::Instances;
@@ -113,6 +114,13 @@ impl<P: Protocol> ServerMachine for Node<P> {
 
     fn restore_bug(setup: &mut Setup, bug: LaterBug) {
         setup.earlier_bugs.push(bug);
+    }
+
+    const SERVES_ALONE: bool = P::SERVES_ALONE;
+
+    fn stored_settings(_: &NodeConfig, setup: &Setup) -> Vec<(&'static str, String)> {
+        let with_value = |it: &SearchSetting| (it.name, setup.setting(it.name).to_string());
+        P::STORED_SETTINGS.iter().map(with_value).collect()
     }
 
     fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {

@@ -505,6 +505,7 @@ where
     }
 
     const SETTINGS: &'static [Setting] = &[LOG, COMPACT];
+    const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn profiles() -> Vec<Profile> {
         let bounds = Bounds::of(3).with_setting(Self::SETTINGS, LOG.name, 0);

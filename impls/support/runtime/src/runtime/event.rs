@@ -13,6 +13,8 @@ pub(super) enum HostEvent {
     Packet { from: NodeId, packet: Vec<u8> },
     /// A session with a peer began, with this node's number for it, or broke.
     Link { peer: NodeId, session: Option<u64> },
+    /// A peer knows this node with another data folder.
+    FolderLost { peer: NodeId },
     /// A client's call, and the destination of its answer.
     Client { origin: ReplyTo, call: ClientCall },
 }

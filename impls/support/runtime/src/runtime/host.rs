@@ -36,6 +36,7 @@ use super::client_server::ReplyTo;
 use super::clock::NodeClock;
 use super::crash::{CrashAfter, CrashPoint};
 use super::event::{ClientCall, HostEvent};
+use super::folders::lost_folder_error;
 use super::gate::{GateMark, OutputGate};
 use super::journal::DynJournal;
 use super::peers::PeerLinks;
@@ -72,6 +73,8 @@ pub(super) struct Recovered {
     pub memory: Box<dyn DynDurable>,
     pub role: NodeConfig,
     pub config: DynConfig,
+    /// Whether the machine answers some requests from its own data alone.
+    pub serves_alone: bool,
     /// The cases of the free choices at the start, if a harness leads the node.
     pub chosen: Option<Vec<u8>>,
 }
@@ -81,6 +84,7 @@ pub(super) struct MachineHost {
     served: &'static ServiceType,
     incarnation: u64,
     machine: Box<dyn DynMachine>,
+    serves_alone: bool,
     gate: OutputGate<BoxValue, Outgoing>,
     backlog: Backlog,
     timers: TimerQueue<Box<dyn DynTimer>>,
@@ -128,6 +132,7 @@ impl MachineHost {
             memory,
             role,
             config,
+            serves_alone,
             chosen,
         } = recovered;
         let incarnation = journal.recovery.incarnation;
@@ -142,6 +147,7 @@ impl MachineHost {
             served,
             incarnation,
             machine,
+            serves_alone,
             gate: OutputGate::new(options.mutant),
             backlog: Backlog::default(),
             timers: TimerQueue::new(options.spans, seed),
@@ -224,7 +230,7 @@ impl MachineHost {
                 () = &mut alarm, if deadline.is_some() => {}
             }
             for event in batch.drain(..) {
-                self.on_event(event);
+                self.on_event(event)?;
             }
             // After a stall, the messages that have waited come first: they may restart the timers.
             while takes_inputs && let Some(timer) = self.timers.pop(Instant::now()) {
@@ -236,7 +242,7 @@ impl MachineHost {
         Ok(self.recorder.stop()?)
     }
 
-    fn on_event(&mut self, event: HostEvent) {
+    fn on_event(&mut self, event: HostEvent) -> Result<(), NodeError> {
         match event {
             HostEvent::Message { from, message } => self.step(DynInput::Message { from, message }),
             HostEvent::Packet { from, packet } => self.on_packet(from, &packet),
@@ -248,8 +254,13 @@ impl MachineHost {
                 let up = session.is_some();
                 self.step(DynInput::Link { peer, up });
             }
+            HostEvent::FolderLost { peer } => {
+                let can_be_replaced = self.peers.can_add_nodes();
+                return Err(lost_folder_error(self.node, peer, can_be_replaced));
+            }
             HostEvent::Client { origin, call } => self.on_call(origin, call),
         }
+        Ok(())
     }
 
     fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
@@ -296,6 +307,10 @@ impl MachineHost {
     fn on_request(&mut self, origin: ReplyTo, request: BoxValue) {
         if self.backlog.refuses_clients() {
             let why = "too much is waiting for the disk";
+            return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
+        }
+        if self.serves_alone && self.peers.may_have_lost_folder() {
+            let why = "this node began with an empty folder, and has not heard from a peer yet";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }
 

@@ -13,11 +13,13 @@ use tribunal_machine::{Clock, NodeId};
 use super::client_server::{self, ClientServer};
 use super::clock::NodeClock;
 use super::event::HostEvent;
+use super::folders::KnownFolders;
 use super::host::scripted::{ScriptedInput, ScriptedOrder};
 use super::host::{MachineHost, Recovered};
 use super::journal::{DynJournal, FileSystem, Identity, JournalSettings};
 use super::peers::{LinkSettings, PeerLinks};
 use super::roster::{Claimed, Roster};
+use super::stored_settings::StoredSettings;
 use super::wire::PeerIdentity;
 use super::{NodeError, Options, ReadyNode};
 use crate::trace::{NodeConfig, Recorder};
@@ -36,6 +38,9 @@ pub(crate) enum Setup {
 
 pub(crate) struct Founding {
     pub claimed: Claimed,
+    pub settings: StoredSettings,
+    /// Whether the machine answers some requests from its own data alone.
+    pub serves_alone: bool,
     pub configure: Box<Configure>,
 }
 
@@ -43,21 +48,32 @@ pub(crate) struct Founding {
 type Configure = dyn FnOnce(&BTreeSet<NodeId>) -> Result<(NodeConfig, DynConfig), String> + Send;
 
 impl Setup {
-    /// The role, the configuration, and the roster if the members can change.
+    /// The role, the configuration, and what the links must know of the cluster.
     fn resolve(
         self,
         options: &Options,
         journal: &DynJournal,
-    ) -> Result<(NodeConfig, DynConfig, Option<Roster>), NodeError> {
-        let Founding { claimed, configure } = match self {
-            Setup::Fixed(config) => return Ok((options.node_config(), config, None)),
+    ) -> Result<(NodeConfig, DynConfig, LinkSettings), NodeError> {
+        let founding = match self {
+            Setup::Fixed(config) => {
+                let links = LinkSettings::new(options, None, None);
+                return Ok((options.node_config(), config, links));
+            }
             Setup::Founded(founding) => founding,
         };
 
-        let (node, roster) = (options.node, Roster::open(journal, &claimed)?);
-        let configured = configure(&roster.members().founders);
+        let (node, roster) = (options.node, Roster::open(journal, &founding.claimed)?);
+        let configured = (founding.configure)(&roster.members().founders);
         let (role, config) = configured.map_err(|why| NodeError::Options { node, why })?;
-        Ok((role, config, claimed.can_change.then_some(roster)))
+
+        founding.settings.settle(journal, node)?;
+        let folders = KnownFolders::open(journal, founding.settings)?;
+        let roster = founding.claimed.can_change.then_some(roster);
+        Ok((
+            role,
+            config,
+            LinkSettings::new(options, roster, Some(folders)),
+        ))
     }
 }
 
@@ -92,7 +108,8 @@ impl ServerNode {
         let disk = Arc::new(FileSystem);
         let opened = DynJournal::open(disk, &options.data, &identity, settings, machine);
         let (journal, memory) = opened.map_err(NodeError::Recover)?;
-        let (role, config, roster) = setup.resolve(&options, &journal)?;
+        let serves_alone = matches!(&setup, Setup::Founded(it) if it.serves_alone);
+        let (role, config, links) = setup.resolve(&options, &journal)?;
         let ready = ReadyNode {
             peers: peer_listener.local_addr()?,
             clients: client_listener.local_addr()?,
@@ -115,13 +132,13 @@ impl ServerNode {
         }
         let (events, inbox) = mpsc::channel(EVENTS_MAX);
         let own = PeerIdentity::new(machine, &options.cluster, node, ready.recovery.incarnation);
-        let links = LinkSettings::new(&options, roster);
         let peers = PeerLinks::start(machine, own, links, peer_listener, events.clone());
         let recovered = Recovered {
             journal,
             memory,
             role,
             config,
+            serves_alone,
             chosen: script.map(|script| script.chosen.clone()),
         };
         let host = MachineHost::start(&options, served, recovered, clock, peers, recorder.clone())?;

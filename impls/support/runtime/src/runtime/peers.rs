@@ -32,6 +32,7 @@ use super::Options;
 use super::accept::{self, BoxTask};
 use super::directory::{Directory, PeerQueues};
 use super::event::HostEvent;
+use super::folders::{KnownFolders, Mismatch};
 use super::framing::{self, FrameError};
 use super::incarnations::PeerIncarnations;
 use super::outbox::{Outbox, WhenFull};
@@ -55,18 +56,26 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const SILENT_ELECTIONS: u32 = 4;
 const SILENCE_MIN: Duration = Duration::from_secs(2);
 
+const LOST_FOLDER: &str = "it has lost its data folder";
+
 pub(super) struct LinkSettings {
     addresses: BTreeMap<NodeId, SocketAddr>,
     roster: Option<Roster>,
+    folders: Option<KnownFolders>,
     silence_max: Duration,
 }
 
 impl LinkSettings {
-    pub(super) fn new(options: &Options, roster: Option<Roster>) -> Self {
+    pub(super) fn new(
+        options: &Options,
+        roster: Option<Roster>,
+        folders: Option<KnownFolders>,
+    ) -> Self {
         let silence = options.spans.election.saturating_mul(SILENT_ELECTIONS);
         LinkSettings {
             addresses: options.peers.clone(),
             roster,
+            folders,
             silence_max: silence.max(SILENCE_MIN),
         }
     }
@@ -80,6 +89,8 @@ pub(super) struct PeerHub {
     directory: Directory,
     silence_max: Duration,
     incarnations: PeerIncarnations,
+    /// `None` if the caller of the library answers for the members.
+    folders: Option<Mutex<KnownFolders>>,
     /// The queue for the tasks of links that have not been started yet.
     new_links: mpsc::UnboundedSender<BoxTask>,
 }
@@ -110,6 +121,12 @@ impl PeerHub {
             let _ = self.new_links.send(task);
         }
     }
+
+    /// Makes the node end, because `peer` knows it with another data folder.
+    async fn report_lost_folder(&self, peer: NodeId) {
+        // An error means that the node is ending anyway.
+        let _ = self.events.send(HostEvent::FolderLost { peer }).await;
+    }
 }
 
 /// The links of a node, which end when this is dropped.
@@ -137,6 +154,7 @@ impl PeerLinks {
             links: (machine.assumptions)().links,
             silence_max: settings.silence_max,
             incarnations: PeerIncarnations::default(),
+            folders: settings.folders.map(Mutex::new),
             new_links,
         });
         hub.link_new_peers();
@@ -170,6 +188,16 @@ impl PeerLinks {
         self.hub.directory.introduce(node, address)?;
         self.hub.link_new_peers();
         Ok(())
+    }
+
+    pub(super) fn can_add_nodes(&self) -> bool {
+        self.hub.directory.members().is_some()
+    }
+
+    /// Whether the node began with an empty folder, and none of its peers has greeted it since.
+    pub(super) fn may_have_lost_folder(&self) -> bool {
+        let folders = self.hub.folders.as_ref();
+        folders.is_some_and(|it| it.lock().is_new()) && !self.hub.directory.addresses().is_empty()
     }
 
     /// Waits until the kernel has all messages to all peers.
@@ -276,12 +304,17 @@ pub(super) async fn dial(
     let greeting = Greeting {
         hello: hub.identity.hello(peer, session),
         members: hub.directory.members(),
+        folder: hub.folders.as_ref().map(|it| it.lock().card_for(peer)),
     };
     let (mut reader, mut writer) = stream.into_split();
     writer.write_all(&greeting.encode()?).await?;
     match framing::read(&mut reader).await? {
         Some(HelloReply::Welcome) => Ok(OutLink { writer, reader }),
         Some(HelloReply::Refused(why)) => Err(DialError::Refused(why)),
+        Some(HelloReply::FolderLost) => {
+            hub.report_lost_folder(peer).await;
+            Err(DialError::Refused(LOST_FOLDER.to_owned()))
+        }
         None => Err(DialError::Io(io::ErrorKind::UnexpectedEof.into())),
     }
 }
@@ -355,7 +388,15 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
     let from = greeting.hello.from;
     let peer = match admit(hub, &greeting) {
         Ok(peer) => peer,
-        Err(why) => {
+        Err(Mismatch::PeerHasLostFolder) => {
+            tracing::error!(%from, why = LOST_FOLDER, "refused a peer");
+            return incoming.reply(&HelloReply::FolderLost).await;
+        }
+        Err(Mismatch::HasLostFolder) => {
+            hub.report_lost_folder(from).await;
+            return Ok(());
+        }
+        Err(Mismatch::Other(why)) => {
             tracing::error!(%from, why, "refused a peer");
             return incoming.reply(&HelloReply::Refused(why)).await;
         }
@@ -376,9 +417,13 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
 }
 
 /// The queues of the peer that has sent this greeting, or the reason to refuse it.
-fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, String> {
+fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch> {
     // The card is checked first, so that a stranger changes neither addresses nor incarnations.
-    let Greeting { hello, members } = greeting;
+    let Greeting {
+        hello,
+        members,
+        folder,
+    } = greeting;
     hub.identity.refusal(hello).map_or(Ok(()), Err)?;
 
     // A node that was added while this one was down brings its own address.
@@ -391,9 +436,13 @@ fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, String> 
     let peer = hub.directory.queues(from);
     let peer =
         peer.ok_or_else(|| format!("{from} is not a peer of {own}, or has not been added yet"))?;
-    hub.incarnations
-        .refusal(from, hello.incarnation)
-        .map_or(Ok(peer), Err)
+
+    // A new folder also counts its incarnations anew, so the folder is the better reason.
+    if let Some(folders) = &hub.folders {
+        folders.lock().meet(from, folder.as_ref())?;
+    }
+    let refusal = hub.incarnations.refusal(from, hello.incarnation);
+    refusal.map_or(Ok(peer), |why| Err(why.into()))
 }
 
 #[cfg(test)]
@@ -417,6 +466,7 @@ mod tests {
             let settings = LinkSettings {
                 addresses: peers.iter().map(unreachable).collect(),
                 roster: None,
+                folders: None,
                 silence_max: SILENCE_MIN,
             };
             let card = PeerIdentity::new(machine, "blue", node, incarnation);

@@ -10,9 +10,11 @@
 //! A connection carries messages in one direction, from the node that opened it, so that each
 //! direction of a link can fail separately.
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
 
+use super::folders::FolderCard;
 use super::framing::{self, FrameError};
 use super::roster::Members;
 use crate::untyped::MachineType;
@@ -41,22 +43,40 @@ pub(super) struct Greeting {
     pub(super) hello: PeerHello,
     /// Only if they can change. They follow the hello, where earlier releases read no further.
     pub(super) members: Option<Members>,
+    /// It comes last for the same reason, behind empty members if there are none.
+    pub(super) folder: Option<FolderCard>,
 }
 
 impl Greeting {
     pub(super) fn encode(&self) -> Result<Vec<u8>, FrameError> {
-        match &self.members {
-            Some(members) => framing::encode(&(&self.hello, members)),
-            None => framing::encode(&self.hello),
+        match (&self.members, &self.folder) {
+            (members, Some(folder)) => {
+                let members = members.clone().unwrap_or_default();
+                framing::encode(&(&self.hello, members, folder))
+            }
+            (Some(members), None) => framing::encode(&(&self.hello, members)),
+            (None, None) => framing::encode(&self.hello),
         }
     }
 
     pub(super) fn decode(payload: &[u8]) -> Result<Greeting, FrameError> {
-        let (hello, rest) = postcard::take_from_bytes(payload)?;
-        let members = (!rest.is_empty()).then(|| postcard::from_bytes(rest));
-        let members = members.transpose()?;
-        Ok(Greeting { hello, members })
+        let (hello, mut rest) = postcard::take_from_bytes(payload)?;
+        Ok(Greeting {
+            hello,
+            members: take_if_any(&mut rest)?,
+            folder: take_if_any(&mut rest)?,
+        })
     }
+}
+
+/// Reads the next value, unless no bytes are left.
+fn take_if_any<T: DeserializeOwned>(rest: &mut &[u8]) -> postcard::Result<Option<T>> {
+    if rest.is_empty() {
+        return Ok(None);
+    }
+    let value;
+    (value, *rest) = postcard::take_from_bytes(rest)?;
+    Ok(Some(value))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +91,8 @@ pub(super) struct SessionName {
 pub(super) enum HelloReply {
     Welcome,
     Refused(String),
+    /// The dialler is known with another data folder.
+    FolderLost,
 }
 
 #[derive(Clone, Debug)]
@@ -160,7 +182,11 @@ mod tests {
     fn the_members_in_a_greeting_do_not_disturb_an_earlier_version() {
         for members in [None, Some(Members::default())] {
             let hello = card().hello(NodeId(2), None);
-            let greeting = Greeting { hello, members };
+            let greeting = Greeting {
+                hello,
+                members,
+                folder: None,
+            };
             let payload = &greeting.encode().unwrap()[8..];
             assert_eq!(Greeting::decode(payload).unwrap(), greeting);
             assert_eq!(postcard::from_bytes(payload), Ok(greeting.hello));

@@ -58,6 +58,8 @@ pub struct BuiltIn {
     client: MakeClient,
     machine: &'static ServiceType,
     configure: fn(&NodeConfig) -> Result<MachineSetup, ConfigError>,
+    #[cfg_attr(windows, allow(dead_code))]
+    serves_alone: bool,
     fixes: &'static [Fix],
     restore_bug: fn(&mut DynConfig, LaterBug),
 }
@@ -87,10 +89,12 @@ impl BuiltIn {
                 Ok(MachineSetup {
                     silence: M::silence(&config),
                     observers: M::observers(&config),
+                    stored_settings: M::stored_settings(role, &config),
                     has_wall_clock: M::is_misled(&config),
                     config: Box::new(config),
                 })
             },
+            serves_alone: M::SERVES_ALONE,
             fixes: M::FIXES,
             restore_bug: |config, bug| {
                 let config = config.downcast_mut().expect("`configure` has made it");
@@ -199,7 +203,7 @@ impl BuiltIn {
             founders: all_nodes(&role).filter(founds).collect(),
             can_change: self.capabilities.contains(&Capability::Membership),
         };
-        let setup = self.founded_setup(role, claimed);
+        let setup = self.founded_setup(role, claimed, configured.stored_settings);
         Ok(runtime::run_node(
             options,
             self.machine,
@@ -210,7 +214,12 @@ impl BuiltIn {
 
     /// If the members can change, the peers of the command line need not be the founders.
     #[cfg(unix)]
-    fn founded_setup(&self, mut role: NodeConfig, claimed: Claimed) -> Setup {
+    fn founded_setup(
+        &self,
+        mut role: NodeConfig,
+        claimed: Claimed,
+        settings: Vec<(&'static str, String)>,
+    ) -> Setup {
         let (configure, can_change) = (self.configure, claimed.can_change);
         let configure = Box::new(move |founders: &BTreeSet<NodeId>| {
             if can_change {
@@ -219,7 +228,12 @@ impl BuiltIn {
             let configured = configure(&role).map_err(|error| error.to_string())?;
             Ok((role, configured.config))
         });
-        Setup::Founded(Founding { claimed, configure })
+        Setup::Founded(Founding {
+            claimed,
+            settings: settings.into_iter().collect(),
+            serves_alone: self.serves_alone,
+            configure,
+        })
     }
 
     /// Adds fixes that traces of earlier releases lack.
@@ -248,6 +262,8 @@ struct MachineSetup {
     silence: Option<SuspicionTimeout>,
     #[cfg_attr(windows, allow(dead_code))]
     observers: BTreeSet<NodeId>,
+    #[cfg_attr(windows, allow(dead_code))]
+    stored_settings: Vec<(&'static str, String)>,
     /// Whether its clock can be set, as in a wrong version.
     #[cfg_attr(windows, allow(dead_code))]
     has_wall_clock: bool,
@@ -313,6 +329,18 @@ pub trait ServerMachine: Service {
 
     /// The configuration; an error for an unknown wrong version.
     fn config(role: &NodeConfig) -> Result<Self::Config, ConfigError>;
+
+    /// Whether a node answers some requests from its own data alone. With an empty folder, it then waits for a
+    /// peer, which would know if an earlier folder was lost.
+    #[doc(hidden)] // for the built-in systems
+    const SERVES_ALONE: bool = false;
+
+    /// The settings that stored data depends on, with their values. A node refuses to start with other ones.
+    #[doc(hidden)] // for the built-in systems
+    fn stored_settings(role: &NodeConfig, config: &Self::Config) -> Vec<(&'static str, String)> {
+        let _ = (role, config);
+        Vec::new()
+    }
 
     /// The nodes that count in no quorum, so that a later command line may add or drop them.
     fn observers(config: &Self::Config) -> BTreeSet<NodeId> {

@@ -129,7 +129,7 @@ impl MachineHost {
             Event::Link { peer, up } => {
                 self.request_next += 1;
                 let session = up.then_some(self.request_next);
-                self.on_event(super::HostEvent::Link { peer, session });
+                self.on_event(super::HostEvent::Link { peer, session })?;
             }
             Event::Timer(timer) => {
                 let set = self.timers.take(|set| hash_of(set) == timer);

@@ -6,6 +6,8 @@
 //!   bulk-0007, -0008  bytes that the file with this number leaves out, since they may be damaged
 //!   incarnation       how often the node was started
 //!   members           the nodes that founded the cluster, and the addresses of later ones
+//!   folders           the random id of this folder, and those of the peers' folders
+//!   settings          the settings that the data depends on
 //! ```
 //!
 //! A frame contains the persists of one group commit, in order, under one checksum and one sequence
@@ -138,6 +140,8 @@ pub struct JournalSettings {
 
 const INCARNATION: &str = "incarnation";
 pub(super) const MEMBERS: &str = "members";
+pub(super) const FOLDERS: &str = "folders";
+pub(super) const SETTINGS: &str = "settings";
 const JOURNAL: &str = "journal";
 const CHECKPOINT: &str = "checkpoint";
 

@@ -5,7 +5,9 @@ use std::path::Path;
 use super::folder::{DataFolder, TEMPORARY};
 use super::frames::{self, FrameRead};
 use super::side_file::SideFile;
-use super::{BULK, CHECKPOINT, INCARNATION, JOURNAL, JournalError, MEMBERS, file_name};
+use super::{
+    BULK, CHECKPOINT, FOLDERS, INCARNATION, JOURNAL, JournalError, MEMBERS, SETTINGS, file_name,
+};
 use crate::side_file::{bulk_position, read_bulk};
 use crate::untyped::DynDurable;
 
@@ -157,7 +159,7 @@ impl FolderListing {
                 Some((kind, number.parse().ok()?))
             });
             match numbered {
-                None if whole != INCARNATION && whole != MEMBERS => {
+                None if ![INCARNATION, MEMBERS, FOLDERS, SETTINGS].contains(&whole) => {
                     let file = folder.path(&name);
                     let found = format!("`{}`, which is not a file of a node", file.display());
                     return Err(JournalError::foreign(path, found));
