@@ -85,12 +85,18 @@ impl Directory {
             return Ok(());
         };
         let mut roster = roster.lock();
-        roster.members().mismatch(theirs).map_or(Ok(()), Err)?;
-        self.announce(roster.learn(theirs))
+        let refusal = roster.members().refusal_of_peer(self.own, theirs);
+        refusal.map_or(Ok(()), Err)?;
+
+        let is_new = roster.learn(theirs);
+        if is_new.map_err(|error| format!("failed to {error}"))? {
+            self.news.send_replace(());
+        }
+        Ok(())
     }
 
-    /// Makes sure that this node has an address for one that is to be added.
-    pub(super) fn introduce(
+    /// Checks that this node would have an address for one that is to be added.
+    pub(super) fn check_address(
         &self,
         node: NodeId,
         address: Option<SocketAddr>,
@@ -108,17 +114,20 @@ impl Directory {
                 "{} was started with --peer {}={given}; a node at {address} needs a new number",
                 self.own, node.0
             ))),
-            (Some(roster), _) => {
-                let stored = self.announce(roster.lock().add(node, address));
-                stored.map_err(|why| Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why))
-            }
-            (None, Some(_)) => Ok(()),
+            (Some(_), _) | (None, Some(_)) => Ok(()),
             (None, None) => Err(refused(format!("{node} is not a peer of {}", self.own))),
         }
     }
 
-    fn announce(&self, is_new: Result<bool, JournalError>) -> Result<(), String> {
-        if is_new.map_err(|error| format!("failed to {error}"))? {
+    /// Stores the address of a node that this one adds as the leader of `epoch`.
+    pub(super) fn add(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        epoch: u64,
+    ) -> Result<(), JournalError> {
+        if let Some(roster) = &self.roster {
+            roster.lock().add(node, address, epoch)?;
             self.news.send_replace(());
         }
         Ok(())

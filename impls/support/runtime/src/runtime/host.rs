@@ -258,7 +258,7 @@ impl MachineHost {
                 let can_be_replaced = self.peers.can_add_nodes();
                 return Err(lost_folder_error(self.node, peer, can_be_replaced));
             }
-            HostEvent::Client { origin, call } => self.on_call(origin, call),
+            HostEvent::Client { origin, call } => self.on_call(origin, call)?,
         }
         Ok(())
     }
@@ -276,17 +276,14 @@ impl MachineHost {
         }
     }
 
-    fn on_call(&mut self, origin: ReplyTo, call: ClientCall) {
+    fn on_call(&mut self, origin: ReplyTo, call: ClientCall) -> Result<(), NodeError> {
         match call {
             ClientCall::Request(request) => self.on_request(origin, request),
             ClientCall::Add {
                 request,
                 node,
                 address,
-            } => match self.introduce(node, address) {
-                Ok(()) => self.on_request(origin, request),
-                Err(refusal) => origin.reply(Err(refusal)),
-            },
+            } => self.on_addition(origin, request, node, address)?,
             ClientCall::Status => self.status_queue.push_back(StatusRequest {
                 after: self.gate.mark(),
                 origin,
@@ -302,6 +299,7 @@ impl MachineHost {
                 origin.reply(Ok(Body::new()));
             }
         }
+        Ok(())
     }
 
     fn on_request(&mut self, origin: ReplyTo, request: BoxValue) {
@@ -320,18 +318,38 @@ impl MachineHost {
         self.step(DynInput::Request { id, request });
     }
 
-    /// Makes sure that a node can be reached, if the machine is about to add it. Otherwise the
-    /// machine will refuse, and no address of a member may change.
-    fn introduce(&self, node: NodeId, address: Option<SocketAddr>) -> Result<(), Refusal> {
-        let view = self.machine.view();
-        let is_new = view.members.is_some_and(|members| {
+    /// Passes on a request to add a node. Its address is stored only if the machine accepts that, and before
+    /// any output of this step leaves.
+    fn on_addition(
+        &mut self,
+        origin: ReplyTo,
+        request: BoxValue,
+        node: NodeId,
+        address: Option<SocketAddr>,
+    ) -> Result<(), NodeError> {
+        let View { leads, members, .. } = self.machine.view();
+        let is_new = members.is_some_and(|members| {
             let is_member = members.voters.contains(&node) || members.learners.contains(&node);
             !is_member && !members.is_changing
         });
-        if !view.leads || !is_new {
+
+        // In any other case, the machine has the better reason to refuse.
+        let may_be_accepted = leads && is_new;
+        if may_be_accepted && let Err(refusal) = self.peers.check_address(node, address) {
+            origin.reply(Err(refusal));
             return Ok(());
         }
-        self.peers.introduce(node, address)
+        self.on_request(origin, request);
+
+        let View { epoch, members, .. } = self.machine.view();
+        let is_accepted = may_be_accepted && members.is_some_and(|it| it.is_changing);
+        match address.filter(|_| is_accepted) {
+            Some(address) => self
+                .peers
+                .add(node, address, epoch)
+                .map_err(NodeError::Disk),
+            None => Ok(()),
+        }
     }
 
     fn step(&mut self, input: DynInput) {

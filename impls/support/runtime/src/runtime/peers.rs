@@ -35,6 +35,7 @@ use super::event::HostEvent;
 use super::folders::{KnownFolders, Mismatch};
 use super::framing::{self, FrameError};
 use super::incarnations::PeerIncarnations;
+use super::journal::JournalError;
 use super::outbox::{Outbox, WhenFull};
 use super::roster::Roster;
 use super::sessions::{self, SessionOffer};
@@ -179,13 +180,23 @@ impl PeerLinks {
         }
     }
 
-    /// Makes sure that there is a link to a node that is to be added.
-    pub(super) fn introduce(
+    /// Checks that there could be a link to a node that is to be added.
+    pub(super) fn check_address(
         &self,
         node: NodeId,
         address: Option<SocketAddr>,
     ) -> Result<(), Refusal> {
-        self.hub.directory.introduce(node, address)?;
+        self.hub.directory.check_address(node, address)
+    }
+
+    /// Stores the address of a node that this one adds as the leader of `epoch`, and links to it.
+    pub(super) fn add(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        epoch: u64,
+    ) -> Result<(), JournalError> {
+        self.hub.directory.add(node, address, epoch)?;
         self.hub.link_new_peers();
         Ok(())
     }

@@ -6,6 +6,10 @@
 //! If the members can change, a new node starts without founders, and a leader adds it with its
 //! address. Nodes pass such addresses on in their greetings, and greet again when they learn one. So
 //! whoever receives the entry that adds a node has stored its address before.
+//!
+//! Only a change that a leader has put into its log brings an address, and that of the latest epoch
+//! counts. A leader accepts a change only after it has committed an entry of its own epoch, and only for
+//! a node that is no member. So no earlier entry that adds this node can take effect any more.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,6 +20,9 @@ use tribunal_machine::NodeId;
 
 use super::NodeError;
 use super::journal::{DataFolder, DynJournal, JournalError, MEMBERS};
+
+/// The ranks that each epoch has for the addresses of one node.
+const RANKS_PER_EPOCH: u64 = 1 << 16;
 
 /// What a command line says about the members.
 #[derive(Clone, Debug)]
@@ -33,10 +40,10 @@ pub(super) struct Members {
     /// None for a node that has joined.
     pub founders: BTreeSet<NodeId>,
     /// The founders of the node's cluster, by which other clusters are told from it. A node that joins
-    /// learns them from its first peer. A folder of release 0.5.0 has none: it gets its founders from the
+    /// learns them from the first peer that has added it. A folder of release 0.5.0 has none: it gets its founders from the
     /// next command line, which may differ from that of other nodes.
     origin: BTreeSet<NodeId>,
-    /// Each address with the number of times that the node was added. The highest counts.
+    /// Each address with its rank, which grows with the epoch in which the node was added. The highest counts.
     added: BTreeMap<NodeId, (u64, SocketAddr)>,
 }
 
@@ -94,8 +101,24 @@ impl Members {
         ))
     }
 
+    /// Whether the node has joined, and does not know its cluster yet.
+    fn is_waiting(&self) -> bool {
+        self.founders.is_empty() && self.origin.is_empty()
+    }
+
+    /// The reason why the node `own` refuses one with these members, if it does.
+    pub(super) fn refusal_of_peer(&self, own: NodeId, other: &Members) -> Option<String> {
+        // Any other founders may be those of a new node whose --join was forgotten.
+        if self.is_waiting() && !other.origin.is_empty() && !other.added.contains_key(&own) {
+            return Some(format!(
+                "{own} waits to join, and this cluster has not added it"
+            ));
+        }
+        self.mismatch(other)
+    }
+
     /// The reason why a node with these members is of another cluster, if it is.
-    pub(super) fn mismatch(&self, other: &Members) -> Option<String> {
+    fn mismatch(&self, other: &Members) -> Option<String> {
         let are_known = !self.origin.is_empty() && !other.origin.is_empty();
         (are_known && self.origin != other.origin).then(|| {
             let (theirs, ours) = (names(&other.origin), names(&self.origin));
@@ -106,13 +129,23 @@ impl Members {
     /// The same members, with what a peer knows of them.
     fn joined_with(&self, other: &Members) -> Members {
         let mut members = self.clone();
-        if members.founders.is_empty() && members.origin.is_empty() {
+        if members.is_waiting() {
             members.origin.clone_from(&other.origin);
         }
         for (node, entry) in &other.added {
             let known = members.added.entry(*node).or_insert(*entry);
             *known = *entry.max(known);
         }
+        members
+    }
+
+    /// The same members after the leader of `epoch` has added a node.
+    fn with_added(&self, node: NodeId, address: SocketAddr, epoch: u64) -> Members {
+        let known = self.added.get(&node).map_or(0, |(rank, _)| *rank);
+        let rank = epoch.saturating_mul(RANKS_PER_EPOCH).max(known + 1);
+
+        let mut members = self.clone();
+        members.added.insert(node, (rank, address));
         members
     }
 }
@@ -148,16 +181,15 @@ impl Roster {
         added.map(|(node, (_, address))| (*node, *address))
     }
 
-    /// Stores the address of a node that is about to be added. Returns whether it is new.
-    pub(super) fn add(&mut self, node: NodeId, address: SocketAddr) -> Result<bool, JournalError> {
-        let times = match self.members.added.get(&node) {
-            Some((_, known)) if *known == address => return Ok(false),
-            Some((times, _)) => times + 1,
-            None => 1,
-        };
-        let mut members = self.members.clone();
-        members.added.insert(node, (times, address));
-        self.store(members)
+    /// Stores the address of a node that the leader of `epoch` adds.
+    pub(super) fn add(
+        &mut self,
+        node: NodeId,
+        address: SocketAddr,
+        epoch: u64,
+    ) -> Result<(), JournalError> {
+        self.store(self.members.with_added(node, address, epoch))
+            .map(drop)
     }
 
     /// Stores what a peer knows. Returns whether any of it is new.
@@ -240,6 +272,28 @@ mod tests {
         let later = founded(&[]).joined_with(&joined);
         assert_eq!(later.mismatch(&founded(&[1])), None);
         assert!(later.mismatch(&founded(&[3])).is_some());
+    }
+
+    #[test]
+    fn a_node_that_waits_takes_only_a_cluster_that_has_added_it() {
+        let (own, waiting) = (NodeId(2), founded(&[]));
+        assert!(waiting.refusal_of_peer(own, &founded(&[1, 2, 3])).is_some());
+
+        let cluster = founded(&[1]).with_added(own, "127.0.0.1:2".parse().unwrap(), 1);
+        assert_eq!(waiting.refusal_of_peer(own, &cluster), None);
+    }
+
+    #[test]
+    fn the_address_from_the_latest_epoch_counts() {
+        let [mistyped, right] = ["127.0.0.1:9", "127.0.0.1:4"].map(|it| it.parse().unwrap());
+        let add = |members: Members, address, epoch| members.with_added(NodeId(4), address, epoch);
+        let deposed = add(add(founded(&[1, 2, 3]), right, 1), mistyped, 1);
+        assert_eq!(deposed.added[&NodeId(4)].1, mistyped);
+
+        let leader = add(founded(&[1, 2, 3]), right, 2);
+        for joined in [leader.joined_with(&deposed), deposed.joined_with(&leader)] {
+            assert_eq!(joined.added[&NodeId(4)].1, right);
+        }
     }
 
     #[test]
