@@ -79,8 +79,11 @@ impl OmittedZeros {
                 }
             }
             timed_clients.insert(record.client);
-            timed_files.insert(file);
             let times = record.begin.into_iter().chain(record.end);
+            // A call of no whole tick may begin in the first one, and end among the calls of the second.
+            if times.clone().any(|it| it > UNIT) {
+                timed_files.insert(file);
+            }
             earliest = times.chain(earliest).min();
             if record.part != Whole {
                 return Err(error);

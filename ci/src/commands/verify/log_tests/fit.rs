@@ -236,6 +236,9 @@ fn only_the_first_lines_can_have_left_out_their_times() {
     let untimed = "{\"client\":2,\"key\":\"x\",\"op\":\"get\",\"result\":null}\n";
     assert_eq!(verdict(&(untimed.to_owned() + &calls(&[PUT])), &[]), Valid);
     assert!(verify(&(calls(&[PUT]) + untimed), &[]).is_err());
+
+    let of_second_tick = format!("{{\"client\":1,\"key\":\"x\",\"start\":1,\"end\":1,{PUT}}}\n");
+    assert_eq!(verdict(&(of_second_tick + untimed), &[]), Valid);
 }
 
 #[test]
