@@ -156,8 +156,12 @@ impl Fit {
         } else {
             self.median_duration
         };
-        let of_log = duration * factor_of(ratio) / (self.span + self.tick);
-        self.share(ratio).unwrap_or(of_log) >= SHARE_MIN
+
+        // One long pause, as between the phases of a test, says nothing about the pace of the clients.
+        let usual_gap =
+            || median(self.gaps.iter().flatten().map(|it| it.length)).unwrap_or(self.span);
+        let estimate = || duration * factor_of(ratio) / (usual_gap() + self.tick);
+        self.share(ratio).unwrap_or_else(estimate) >= SHARE_MIN
     }
 
     /// The part of its gap that the median call takes. A gap may be a tick longer than it looks.

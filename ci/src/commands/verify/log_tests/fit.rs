@@ -277,6 +277,18 @@ fn a_time_since_1970_that_leaves_clients_idle_may_count_from_boot() {
 }
 
 #[test]
+fn a_long_pause_does_not_hide_that_calls_of_zero_length_may_fill_their_gaps() {
+    // The ends are nanoseconds since boot, so the read may have begun before the second write.
+    let text = "client,op,value,end,duration_ms\n\
+        a,write,1,1967059178651778,0\n\
+        a,write,2,1967059179297234,0\n\
+        b,read,1,1967059179565061,0\n\
+        b,read,2,1967059179965061,0\n\
+        b,read,2,1967061979565061,0\n";
+    assert_asks(text, ["--field", "end=end_us"], Invalid);
+}
+
+#[test]
 fn zeros_of_counters_and_queues_may_be_unset() {
     let increment = r#""op":"incr","value":1,"result":0"#;
     let counter = calls(&[increment, increment, r#""op":"get","result":2"#]);
