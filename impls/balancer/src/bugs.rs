@@ -6,12 +6,20 @@ use tribunal_own::{Bug, Fix};
 const LINEARIZABILITY: &str = "Linearizability";
 
 pub(super) const RETRY_MOVES_KEY: LaterBug = LaterBug::new(10, "retry-moves-the-key");
+pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(11, "requests-wait-without-limit");
 
-pub(super) const FIXES: &[Fix] = &[Fix {
-    bug: RETRY_MOVES_KEY,
-    since: 3,
-    about: "with consistent hashing, a retry went to another back end than its key's",
-}];
+pub(super) const FIXES: &[Fix] = &[
+    Fix {
+        bug: RETRY_MOVES_KEY,
+        since: 3,
+        about: "with consistent hashing, a retry went to another back end than its key's",
+    },
+    Fix {
+        bug: NEVER_REFUSES,
+        since: 4,
+        about: "a front end kept and repeated any number of requests",
+    },
+];
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(

@@ -59,6 +59,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tribunal_own::failure_detector::FailureDetector;
+use tribunal_own::limits::{BATCH_LIMIT, QUEUE_IS_FULL, QUEUE_LIMIT, batch_length, is_queue_full};
 use tribunal_own::objects::{Counter, CounterCall, Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
@@ -67,7 +68,7 @@ use tribunal_own::{
     RequestId, Setting, Setup, Span, Subprotocol, settings,
 };
 
-use self::bugs::RETRY_MOVES_KEY;
+use self::bugs::{NEVER_REFUSES, RETRY_MOVES_KEY};
 use self::exactly_once::{ExactlyOnce, Ticket, Ticketed};
 pub use self::policy::{Policy, Turns, by_key};
 pub use tribunal_own::failure_detector;
@@ -86,6 +87,10 @@ settings! {
     PATIENCE = "patience", 10 in 1..=255:
         "number of missed heartbeats after which a back end is suspected";
 }
+
+/// The most requests that are sent again at one expiry of the timer. Each retry is one more entry in the log,
+/// so a slow store would get slower still if all were repeated.
+const RETRIES_MAX: usize = 32;
 
 /// The messages between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -260,6 +265,18 @@ impl Balancer {
         self.dispatch(number, host);
     }
 
+    fn retry_oldest(&mut self, host: &mut Host<'_, Self>) {
+        let most = match host.setup().has_bug(NEVER_REFUSES) {
+            true => usize::MAX,
+            false => batch_length(RETRIES_MAX, host.setup()),
+        };
+        let numbers: Vec<u64> = self.waiting.keys().copied().take(most).collect();
+        for number in numbers {
+            host.set_timer(Timer::Again, Span::Retry);
+            self.retry(number, host);
+        }
+    }
+
     fn drain_suspects(&mut self, host: &mut Host<'_, Self>) {
         let waits = self.waiting.iter();
         let left = waits.filter(|(_, waiting)| self.is_suspected(waiting.at, host));
@@ -298,6 +315,11 @@ impl Protocol for Balancer {
     }
 
     fn on_request(&mut self, request: RequestId, call: KeyCall, host: &mut Host<'_, Self>) {
+        let sizes = self.waiting.values().map(|_| size_of::<KeyCall>() as u64);
+        if is_queue_full::<Self>(sizes, host.setup()) && !host.setup().has_bug(NEVER_REFUSES) {
+            return host.refuse(request, QUEUE_IS_FULL);
+        }
+
         if self.tickets == 0 && !host.is("tickets-used-again") {
             self.starts += 1;
             host.save(Saved::Started);
@@ -339,13 +361,7 @@ impl Protocol for Balancer {
                     self.drain_suspects(host);
                 }
             }
-            Timer::Again => {
-                let numbers: Vec<u64> = self.waiting.keys().copied().collect();
-                for number in numbers {
-                    host.set_timer(Timer::Again, Span::Retry);
-                    self.retry(number, host);
-                }
-            }
+            Timer::Again => self.retry_oldest(host),
             Timer::Store(timer) => {
                 let outcomes = self.store.on_timer(timer, host);
                 self.on_store_outcomes(outcomes, host);
@@ -359,7 +375,15 @@ impl Protocol for Balancer {
 
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
-    const SETTINGS: &'static [Setting] = &[POLICY, WEIGHT, PATIENCE, LOG, COMPACT];
+    const SETTINGS: &'static [Setting] = &[
+        POLICY,
+        WEIGHT,
+        PATIENCE,
+        LOG,
+        COMPACT,
+        QUEUE_LIMIT,
+        BATCH_LIMIT,
+    ];
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn profiles() -> Vec<Profile> {

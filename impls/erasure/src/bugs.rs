@@ -8,6 +8,8 @@ const ENOUGH_PIECES: &str = "Enough Pieces";
 
 pub(super) const RETURNS_AFTER_REPAIRS: LaterBug = LaterBug::new(10, "returns-after-repairs");
 pub(super) const NEVER_COMPARES: LaterBug = LaterBug::new(11, "never-compares-versions");
+pub(super) const KEEPS_ABSENT_KEYS: LaterBug = LaterBug::new(13, "keeps-absent-keys");
+pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(14, "requests-wait-without-limit");
 
 pub(super) const FIXES: &[Fix] = &[
     Fix {
@@ -19,6 +21,16 @@ pub(super) const FIXES: &[Fix] = &[
         bug: NEVER_COMPARES,
         since: 3,
         about: "a node that had missed a whole write never learned of it",
+    },
+    Fix {
+        bug: KEEPS_ABSENT_KEYS,
+        since: 4,
+        about: "every node kept an entry for each key that was read, even if it was never written",
+    },
+    Fix {
+        bug: NEVER_REFUSES,
+        since: 4,
+        about: "a node kept and repeated any number of requests",
     },
 ];
 

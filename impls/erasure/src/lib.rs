@@ -74,6 +74,7 @@ use std::ops::RangeBounds;
 
 use serde::{Deserialize, Serialize};
 use tribunal_own::later_bugs::HashedIfSet;
+use tribunal_own::limits::{BATCH_LIMIT, QUEUE_IS_FULL, QUEUE_LIMIT, batch_length, is_queue_full};
 use tribunal_own::objects::{Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
@@ -82,7 +83,7 @@ use tribunal_own::{
     RequestId, Setting, Setup, Span, Subprotocol, settings,
 };
 
-use self::bugs::{NEVER_COMPARES, RETURNS_AFTER_REPAIRS};
+use self::bugs::{KEEPS_ABSENT_KEYS, NEVER_COMPARES, NEVER_REFUSES, RETURNS_AFTER_REPAIRS};
 use self::code::Code;
 use self::members::{Change, Members};
 use self::operation::{Answer, Operation, Question};
@@ -310,6 +311,12 @@ impl Erasure {
     }
 
     fn answer(&mut self, key: u64, question: Question, host: &mut Host<'_, Self>) -> Answer {
+        // A read of a key that was never written must leave nothing behind.
+        let is_absent = question == Question::Newest && !self.shelves.contains_key(&key);
+        if is_absent && !host.setup().has_bug(KEEPS_ABSENT_KEYS) {
+            return Answer::Newest(Tag::default());
+        }
+
         let shelf = self.shelves.entry(key).or_default();
         match question {
             Question::Newest => match host.bug() {
@@ -364,7 +371,9 @@ impl Erasure {
         }
 
         let mut shelves = self.shelves.range(self.next_listed.0..);
-        let page = shelves.by_ref().take(VERSIONS_MAX);
+        let page = shelves
+            .by_ref()
+            .take(batch_length(VERSIONS_MAX, host.setup()));
         let page = page.filter(|(_, shelf)| shelf.has_version());
         let page = Vec::from_iter(page.map(|(key, shelf)| (*key, shelf.finished)));
         self.next_listed.0 = shelves.next().map_or(0, |(key, _)| *key);
@@ -496,10 +505,11 @@ impl Erasure {
         let running: BTreeSet<u64> = running.collect();
 
         // A large store is searched page by page, as its heartbeats list it.
-        let (mut page, mut room) = (usize::MAX, self.pace.0.repairs_max());
+        let (mut page, mut room) = (usize::MAX, self.pace.0.repairs_max(host.setup()));
         if !host.setup().has_bug(NEVER_COMPARES) {
             let repairs = self.operations.values().filter(|one| one.request.is_none());
-            (page, room) = (VERSIONS_MAX, room.saturating_sub(repairs.count()));
+            page = batch_length(VERSIONS_MAX, host.setup());
+            room = room.saturating_sub(repairs.count());
         }
 
         let shelves = self.shelves.range(self.next_listed.0..).take(page);
@@ -537,7 +547,7 @@ impl Erasure {
         if running.is_empty() && self.repairs.1.is_empty() {
             return self.propose_change(Change::Repaired(changes, host.id()), host);
         }
-        for _ in running.len()..self.pace.0.repairs_max() {
+        for _ in running.len()..self.pace.0.repairs_max(host.setup()) {
             if let Some(key) = self.repairs.1.pop_first() {
                 self.start_operation(Operation::new(None, key, TextCall::Read), host);
             }
@@ -624,6 +634,12 @@ impl Protocol for Erasure {
     }
 
     fn on_request(&mut self, id: RequestId, call: KeyedCall<TextCall>, host: &mut Host<'_, Self>) {
+        let of_clients = self.operations.values().filter(|it| it.request.is_some());
+        let is_full = is_queue_full::<Self>(of_clients.map(Operation::size), host.setup());
+        if is_full && !host.setup().has_bug(NEVER_REFUSES) {
+            return host.refuse(id, QUEUE_IS_FULL);
+        }
+
         self.start_operation(Operation::new(Some(id), call.key, call.call), host);
     }
 
@@ -706,7 +722,15 @@ impl Protocol for Erasure {
     /// With the default, no seed is long enough to exclude a node.
     const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] =
         &[(PATIENCE.name, &[PATIENCE.default, 2, 3])];
-    const SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, PATIENCE, LOG, COMPACT];
+    const SETTINGS: &'static [Setting] = &[
+        PARITY,
+        KEEPERS,
+        PATIENCE,
+        LOG,
+        COMPACT,
+        QUEUE_LIMIT,
+        BATCH_LIMIT,
+    ];
     const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
 
     fn profiles() -> Vec<Profile> {

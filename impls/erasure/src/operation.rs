@@ -82,6 +82,14 @@ impl Operation {
         }
     }
 
+    /// The bytes of the text that it writes.
+    pub(super) fn size(&self) -> u64 {
+        match &self.call {
+            TextCall::Write(text) => text.len() as u64,
+            TextCall::Read => 0,
+        }
+    }
+
     fn enter(&self, step: Phase) -> NextPhase {
         NextPhase::Step(Operation {
             step,

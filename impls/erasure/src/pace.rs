@@ -5,6 +5,7 @@
 //! largest piece that it has had.
 
 use tribunal_own::Setup;
+use tribunal_own::limits::batch_length;
 
 use super::bugs::NEVER_COMPARES;
 
@@ -30,12 +31,14 @@ impl Pace {
     pub(super) fn note_piece(&mut self, piece: &[u8], setup: &Setup) {
         // The releases that compared no versions had no pace either.
         if !setup.has_bug(NEVER_COMPARES) {
-            self.units = self.units.max(piece.len() / UNIT_BYTES);
+            self.units = self
+                .units
+                .max(piece.len() / batch_length(UNIT_BYTES, setup));
         }
     }
 
-    pub(super) fn repairs_max(&self) -> usize {
-        (REPAIRS_MAX / (self.units + 1)).max(1)
+    pub(super) fn repairs_max(&self, setup: &Setup) -> usize {
+        (batch_length(REPAIRS_MAX, setup) / (self.units + 1)).max(1)
     }
 
     /// Counts an expiry of the timer, and returns whether questions are repeated now.

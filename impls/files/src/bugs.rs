@@ -8,9 +8,14 @@ const LINEARIZABILITY: &str = "Linearizability";
 
 pub(super) const KEEPS_ORPHANS: LaterBug = LaterBug::new(12, "keeps-orphans");
 
+/// It is the same mistake as that of the store for the chunks.
+pub(super) const NEVER_REFUSES: LaterBug = Erasure::FIXES[3].bug;
+
 pub(super) const FIXES: &[Fix] = &[
     Erasure::FIXES[0],
     Erasure::FIXES[1],
+    Erasure::FIXES[2],
+    Erasure::FIXES[3],
     Fix {
         bug: KEEPS_ORPHANS,
         since: 3,

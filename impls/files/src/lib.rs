@@ -68,6 +68,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tribunal_own::later_bugs::HashedIfSet;
+use tribunal_own::limits::{BATCH_LIMIT, QUEUE_IS_FULL, QUEUE_LIMIT, is_queue_full, size_of_call};
 use tribunal_own::objects::{Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
@@ -76,7 +77,7 @@ use tribunal_own::{
     Setup, Subprotocol, beginning_with,
 };
 
-use self::bugs::KEEPS_ORPHANS;
+use self::bugs::{KEEPS_ORPHANS, NEVER_REFUSES};
 use self::namespace::{Chunk, NameCall, NameReturn, Namespace};
 use self::orphans::Sweep;
 use self::tree::{DELETED, FOLDERS, REMOVED, Tree, TreeCall, TreeReturn};
@@ -155,6 +156,21 @@ enum FileTask {
     CatchingUp,
 }
 
+impl FileTask {
+    /// The bytes that a client's request holds, or is fetching. The names limit the bytes of their own calls.
+    fn size_of_request(&self) -> Option<u64> {
+        match self {
+            FileTask::Writing(_, keyed) => match &keyed.call {
+                NameCall::Append(path, chunk) => Some(path.len() as u64 + chunk.length),
+                other => Some(size_of_call(other)),
+            },
+            FileTask::Reading(_, texts) => Some(texts.iter().map(|(length, _)| length).sum()),
+            FileTask::Naming(_) => Some(0),
+            FileTask::CatchingUp => None,
+        }
+    }
+}
+
 /// In place of a job and a place, for calls to the chunks whose outcome nobody needs.
 const NO_JOB: (u64, usize) = (0, 0);
 
@@ -180,6 +196,11 @@ impl Files {
         self.asked += 1;
         self.jobs.insert(self.asked, job);
         self.asked
+    }
+
+    fn is_full(&self, setup: &Setup) -> bool {
+        let sizes = self.jobs.values().filter_map(FileTask::size_of_request);
+        is_queue_full::<Self>(sizes, setup) && !setup.has_bug(NEVER_REFUSES)
     }
 
     /// The name of a chunk consists of the node, the number of its start, and a number.
@@ -242,6 +263,11 @@ impl Files {
         if chunks.is_empty() {
             return host.answer(request, TreeReturn::Text(String::new()));
         }
+        // Only now is the size of the file known, and other reads may have been accepted meanwhile.
+        if self.is_full(host.setup()) {
+            return host.refuse(request, QUEUE_IS_FULL);
+        }
+
         let missing = chunks.iter().map(|chunk| (chunk.length, None));
         let job = self.add_task(FileTask::Reading(request, missing.collect()));
         for (place, chunk) in chunks.into_iter().enumerate() {
@@ -336,6 +362,10 @@ impl Protocol for Files {
     }
 
     fn on_request(&mut self, request: RequestId, keyed: CallOf<Self>, host: &mut Host<'_, Self>) {
+        if self.is_full(host.setup()) {
+            return host.refuse(request, QUEUE_IS_FULL);
+        }
+
         let key = keyed.key;
         let call = match keyed.call {
             TreeCall::Append { path, text } => {
@@ -427,7 +457,15 @@ impl Protocol for Files {
 
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
-    const SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, PATIENCE, LOG, COMPACT];
+    const SETTINGS: &'static [Setting] = &[
+        PARITY,
+        KEEPERS,
+        PATIENCE,
+        LOG,
+        COMPACT,
+        QUEUE_LIMIT,
+        BATCH_LIMIT,
+    ];
     const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
 
     /// The log and the chunks are on a single node, because both have checks of their own.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_erasure::KEEPERS;
 use tribunal_erasure::texts::TextCall;
+use tribunal_own::limits::batch_length;
 use tribunal_own::objects::KeyedCall;
 use tribunal_own::{Cluster, Host, Judgement, Model, NodeId, Outcome, RequestId};
 
@@ -70,10 +71,11 @@ impl Files {
         let first = u64::from(host.id().0) << OWNER_SHIFT;
         let own = first..=first + ((1 << OWNER_SHIFT) - 1);
         let written = self.chunks.texts_not_overwritten(own);
-        let orphans = Vec::from_iter(written.filter(|it| !in_use.contains(it)).take(FREED_MAX));
+        let freed_max = batch_length(FREED_MAX, host.setup());
+        let orphans = Vec::from_iter(written.filter(|it| !in_use.contains(it)).take(freed_max));
 
         let looked_at = in_use.len().max(self.written as usize);
-        self.sweep.0.beats_to_wait = looked_at / CHUNKS_PER_BEAT;
+        self.sweep.0.beats_to_wait = looked_at / batch_length(CHUNKS_PER_BEAT, host.setup());
         if !orphans.is_empty() && !self.names.shows_earlier_calls(host.id()) {
             return self.catch_up(host);
         }

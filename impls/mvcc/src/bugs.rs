@@ -6,12 +6,20 @@ use tribunal_own::{Bug, Fix};
 const ISOLATION: &str = "Snapshot Isolation";
 
 pub(super) const FORGETS_COMMITS: LaterBug = LaterBug::new(10, "reads-right-after-a-restart");
+pub(super) const FORGETS_READS: LaterBug = LaterBug::new(11, "reader-starts-afresh");
 
-pub(super) const FIXES: &[Fix] = &[Fix {
-    bug: FORGETS_COMMITS,
-    since: 3,
-    about: "a restarted node answered from a copy that lacked its own commits",
-}];
+pub(super) const FIXES: &[Fix] = &[
+    Fix {
+        bug: FORGETS_COMMITS,
+        since: 3,
+        about: "a restarted node answered from a copy that lacked its own commits",
+    },
+    Fix {
+        bug: FORGETS_READS,
+        since: 4,
+        about: "a node that had only served reads trusted its empty copy after a restart",
+    },
+];
 
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
@@ -59,6 +67,11 @@ pub(super) const BUGS: &[Bug] = &[
             "a restarted node answers from its copy before that has caught up with its own commits",
             "Own Commits Are Seen",
         ).with_source("own: Tribunal's own store did this up to 0.5.0"),
+    Bug::new(
+            "reader-starts-afresh",
+            "a node that has only served reads answers from its copy right after a restart",
+            "Reads Never Go Back",
+        ).with_source("own: Tribunal's own store did this up to 0.6.0"),
     Bug::new(
             "never-catches-up",
             "a node that missed a commit waits for it forever, and answers from its old copy",

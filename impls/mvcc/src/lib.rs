@@ -37,7 +37,7 @@
 //! The store is not serializable: it allows write skew.
 //!
 //! A read-only transaction does not wait for other nodes, so it may miss a recent commit on another
-//! node. It never misses one that its own node has reported.
+//! node. It never misses one that its own node has reported, or has shown to a reader.
 //!
 //! A transaction is aborted if its snapshot has been vacuumed. By default, that takes 100 to 200 later
 //! commits; see the setting `keep`.
@@ -76,6 +76,7 @@ mod properties;
 mod versions;
 
 use tribunal_own::later_bugs::HashedIfSet;
+use tribunal_own::limits::{BATCH_LIMIT, QUEUE_LIMIT};
 use tribunal_own::objects::Transactions;
 use tribunal_own::objects::spanning::Step;
 use tribunal_own::objects::transactions::{Committed, NUMBERS, OpResult, Operation, Transaction};
@@ -86,7 +87,7 @@ use tribunal_own::{
     Setup, Subprotocol, beginning_with, settings,
 };
 
-use self::bugs::FORGETS_COMMITS;
+use self::bugs::{FORGETS_COMMITS, FORGETS_READS};
 use self::open::OpenTransactions;
 use self::versions::NEWEST;
 pub use self::versions::{StoreCommand, StoreResult, Versions};
@@ -113,13 +114,17 @@ pub struct Mvcc {
     /// Only in a wrong version: the rest of each transaction, and its results so far.
     halves: Vec<(RequestId, Vec<Operation>, Vec<OpResult>)>,
     open: HashedIfSet<OpenTransactions>,
+    /// Whether the node has saved a start only because it has shown its copy.
+    has_noted_reader: HashedIfSet<bool>,
 }
 
 impl Mvcc {
     fn answer_clients(&mut self, outcomes: Outcomes<StoreResult>, host: &mut Host<'_, Self>) {
+        let mut is_vacuum_refused = false;
         for (request, outcome) in outcomes {
             if request == VACUUM_ID {
                 self.is_vacuuming = false;
+                is_vacuum_refused = matches!(outcome, Outcome::Never(_));
                 continue;
             }
             let is_begin = self.open.0.awaiting_log.remove(&request);
@@ -132,7 +137,11 @@ impl Mvcc {
                 Outcome::Unknown(why) => host.doubt(request, &why),
             }
         }
-        self.vacuum_if_full(host);
+
+        // The queue for the log stays full until another step, so asking again now would never end.
+        if !is_vacuum_refused {
+            self.vacuum_if_full(host);
+        }
     }
 
     fn on_committed(&mut self, request: RequestId, seen: Vec<OpResult>, host: &mut Host<'_, Self>) {
@@ -156,6 +165,17 @@ impl Mvcc {
     /// Whether the copy has all commits that this node has ever reported.
     fn has_own_commits(&self, host: &Host<'_, Self>) -> bool {
         self.store.shows_earlier_calls(host.id()) || host.setup().has_bug(FORGETS_COMMITS)
+    }
+
+    /// Makes sure that the node distrusts its copy after a restart, even if it has never written. Otherwise a
+    /// later reader could see less than this one.
+    fn note_reader(&mut self, host: &mut Host<'_, Self>) {
+        let is_noted = self.store.has_ever_called() || self.has_noted_reader.0;
+        let has_commits = self.store.held().now() > 0;
+        if has_commits && !is_noted && !host.setup().has_bug(FORGETS_READS) {
+            self.has_noted_reader.0 = true;
+            host.save(replicated::Saved::Started);
+        }
     }
 
     /// Sends a transaction that begins now to the log.
@@ -203,6 +223,7 @@ impl Protocol for Mvcc {
             is_vacuuming: false,
             halves: Vec::new(),
             open: HashedIfSet::default(),
+            has_noted_reader: HashedIfSet(false),
         }
     }
 
@@ -217,6 +238,7 @@ impl Protocol for Mvcc {
         }
 
         if operations.iter().all(Operation::is_read) && self.has_own_commits(host) {
+            self.note_reader(host);
             let versions = self.store.held();
             let behind = u64::from(host.is("reads-what-has-settled"));
             let begun = versions.now().saturating_sub(behind);
@@ -276,7 +298,7 @@ impl Protocol for Mvcc {
     const NOTES_WHO_ANSWERS: bool = true;
     const SERVES_ALONE: bool = true;
     const SPANS_REQUESTS: bool = true;
-    const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT];
+    const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT, QUEUE_LIMIT, BATCH_LIMIT];
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn profiles() -> Vec<Profile> {
@@ -290,6 +312,7 @@ impl Protocol for Mvcc {
         };
         let three = bounds(3, 2);
         let vacuum = bounds(2, 3).with_setting(Self::SETTINGS, KEEP.name, 0);
+        let reader = bounds(2, 1).with(Limit::Crashes, 1).with(Limit::Reads, 2);
         let raft = bounds(3, 1).with_setting(Self::SETTINGS, LOG.name, 1);
         let raft = raft.with(Limit::Reads, 1).with(Limit::Timers, 1);
         vec![
@@ -298,6 +321,7 @@ impl Protocol for Mvcc {
             Profile::new("crash", crash(3)).finds("a restarted node has lost part of a commit"),
             Profile::new("numbers", beginning_with::<Self>(NUMBERS, bounds(2, 3)))
                 .finds("concurrent changes of a number overwrite each other"),
+            Profile::new("reader", reader).finds("a restarted node shows less than before"),
             Profile::new("reads", three.with(Limit::Reads, 2)).finds("a read misses a commit"),
             Profile::new("raft", raft).finds("as in `run`, Raft replicates the log"),
             Profile::new("skew", bounds(2, 3).with(Limit::Reads, 1)).finds("reads mix snapshots"),

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use tribunal_own::limits::queue_length;
 use tribunal_own::objects::spanning::Step;
 use tribunal_own::objects::transactions::{Committed, Operation};
 use tribunal_own::{Host, Outcome, RequestId};
@@ -83,8 +84,9 @@ impl Mvcc {
             return self.submit(request, Vec::new(), host);
         }
 
+        self.note_reader(host);
         let all = &mut self.open.0.all;
-        if all.len() == OPEN_MAX {
+        if all.len() == queue_length(OPEN_MAX, host.setup()) {
             all.pop_front();
         }
         all.push_back(OpenTransaction {
@@ -109,10 +111,11 @@ impl Mvcc {
         let writes = operations.into_iter().filter(|it| !it.is_read());
         open.writes.extend(writes);
 
+        let writes_max = queue_length(WRITES_MAX, host.setup());
         let ran = if open.begun < versions.vacuumed() {
             Err(TOO_OLD.to_owned())
-        } else if open.writes.len() > WRITES_MAX {
-            Err(format!("a transaction has at most {WRITES_MAX} writes"))
+        } else if open.writes.len() > writes_max {
+            Err(format!("a transaction has at most {writes_max} writes"))
         } else {
             versions.run(&all, open.begun, None)
         };

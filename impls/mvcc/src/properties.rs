@@ -2,7 +2,7 @@
 
 use tribunal_own::objects::transactions::{Committed, OpResult, Operation, Transaction, Value};
 use tribunal_own::replicated::LOG;
-use tribunal_own::{Check, Cluster, Judgement, Limit, Model, Property, Protocol, Recovery};
+use tribunal_own::{Check, Cluster, Judgement, Limit, Model, NodeId, Property, Protocol, Recovery};
 
 use super::Mvcc;
 
@@ -13,6 +13,12 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
             "Own Commits Are Seen",
             "once a node has reported a commit to a client, all later reads on that node see it",
             own_commits_are_seen,
+        ),
+        // Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994, §3.2.
+        Property::always(
+            "Reads Never Go Back",
+            "once a node has shown a commit to a reader, all later reads on that node see it",
+            reads_never_go_back,
         ),
         Property::of_steps(
             "No Way Back",
@@ -47,48 +53,83 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
     ]
 }
 
+/// An appended value, with the key of its list.
+type Append = (u64, i64);
+
 /// Judged by the clients' history alone: a list only grows, so a read shows which appends it follows.
 fn own_commits_are_seen(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgement {
+    let appends = |Transaction(writer): &Transaction, _: &Committed| {
+        let append = |operation: &Operation| match *operation {
+            Operation::Append { key, value } => Some((key, value)),
+            _ => None,
+        };
+        writer.iter().filter_map(append).collect()
+    };
+    match find_missed_append(model, cluster, appends) {
+        Some((node, (key, value))) => Err(format!(
+            "{node} has reported the append of {value} to key {key}, and a later read there lacks it"
+        )),
+        None => Ok(()),
+    }
+}
+
+fn reads_never_go_back(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgement {
+    let shown = |Transaction(reader): &Transaction, Committed(seen): &Committed| {
+        let mut appends = Vec::new();
+        for read in reader.iter().zip(seen) {
+            if let (Operation::Read { key }, OpResult::Value(Some(Value::List(list)))) = read {
+                appends.extend(list.iter().map(|value| (*key, *value)));
+            }
+        }
+        appends
+    };
+    match find_missed_append(model, cluster, shown) {
+        Some((node, (key, value))) => Err(format!(
+            "{node} has shown the append of {value} to key {key}, and a later read there lacks it"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// An append that a transaction lacks, although it is among the `known` ones of an earlier transaction that
+/// the same node has answered.
+fn find_missed_append(
+    model: &Model<Mvcc>,
+    cluster: &Cluster<Mvcc>,
+    known: impl Fn(&Transaction, &Committed) -> Vec<Append>,
+) -> Option<(NodeId, Append)> {
     let operations = cluster.operations();
+    let with_result = |place: usize| model.call(place).zip(cluster.result(place));
     for (later, progress) in operations.iter().enumerate() {
-        let (Some(node), Some(seen)) = (progress.answered_by(), cluster.result(later)) else {
+        let (Some(node), Some((reader, seen))) = (progress.answered_by(), with_result(later))
+        else {
             continue;
         };
 
-        let is_own_commit = |earlier: &usize| {
+        let is_of_same_node = |earlier: &usize| {
             progress.before >> earlier & 1 == 1 && operations[*earlier].answered_by() == Some(node)
         };
         let places = 0..operations.len().min(u32::BITS as usize);
-        for earlier in places.filter(is_own_commit) {
-            let calls = model.call(earlier).zip(model.call(later));
-            let missed = calls.and_then(|(writer, reader)| missed_append(&writer, &reader, seen));
-            if let Some((key, value)) = missed {
-                return Err(format!(
-                    "{node} has reported the append of {value} to key {key}, and a later read there lacks it"
-                ));
-            }
+        let earlier = places.filter(is_of_same_node).filter_map(with_result);
+        let mut appends = earlier.flat_map(|(call, result)| known(&call, result));
+        if let Some(missed) = appends.find(|it| is_missed(*it, &reader, seen)) {
+            return Some((node, missed));
         }
     }
-    Ok(())
+    None
 }
 
-/// The key and the value of an append by one transaction that the reads of another do not show.
-fn missed_append(
-    Transaction(writer): &Transaction,
+/// Whether a read of the transaction does not show this append.
+fn is_missed(
+    (key, value): Append,
     Transaction(reader): &Transaction,
     Committed(seen): &Committed,
-) -> Option<(u64, i64)> {
-    let is_missed = |key, value| {
-        let mut results = reader.iter().zip(seen);
-        results.any(|(operation, result)| match result {
-            _ if *operation != (Operation::Read { key }) => false,
-            OpResult::Value(Some(Value::List(list))) => !list.contains(&value),
-            result => *result == OpResult::Value(None),
-        })
-    };
-    writer.iter().find_map(|operation| match *operation {
-        Operation::Append { key, value } if is_missed(key, value) => Some((key, value)),
-        _ => None,
+) -> bool {
+    let mut results = reader.iter().zip(seen);
+    results.any(|(operation, result)| match result {
+        _ if *operation != (Operation::Read { key }) => false,
+        OpResult::Value(Some(Value::List(list))) => !list.contains(&value),
+        result => *result == OpResult::Value(None),
     })
 }
 

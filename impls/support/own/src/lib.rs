@@ -132,6 +132,8 @@ pub mod failure_detector;
 mod host;
 mod instances;
 mod library;
+#[doc(hidden)] // for the built-in systems
+pub mod limits;
 mod machine;
 mod model;
 mod object;

@@ -439,6 +439,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
             bug,
             settings: P::SETTINGS.iter().map(chosen).collect(),
             is_process: false,
+            outermost: P::NAME,
             earlier_bugs: Vec::new(),
         };
         Model {

@@ -489,6 +489,8 @@ pub struct Setup {
     pub settings: Vec<(&'static str, u8)>,
     /// Whether the node is a process, not part of a model.
     pub is_process: bool,
+    /// The name of the protocol that clients talk to. Its subprotocols have the same setup.
+    pub(crate) outermost: &'static str,
     /// The bugs of the release whose trace is being checked.
     pub(crate) earlier_bugs: Vec<LaterBug>,
 }

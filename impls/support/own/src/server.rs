@@ -144,6 +144,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
             bug: wrong_version(role, P::BUGS, named)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,
+            outermost: P::NAME,
             earlier_bugs: Vec::new(),
         })
     }

@@ -51,6 +51,10 @@ impl<P: Protocol> ServerMachine for Instances<P> {
         Node::<P>::restore_bug(setup, bug);
     }
 
+    fn stored_settings(role: &NodeConfig, setup: &Setup) -> Vec<(&'static str, String)> {
+        Node::<P>::stored_settings(role, setup)
+    }
+
     fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
         Node::<P>::config(role)
     }

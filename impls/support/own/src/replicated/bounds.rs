@@ -9,6 +9,7 @@ use tribunal_raft::Raft;
 use tribunal_runtime::trace::Fix;
 
 use super::COMPACT;
+use crate::limits::{batch_bytes, queue_bytes, queue_length, size_of_call};
 use crate::protocol::Setup;
 
 const UNBOUNDED: LaterBug = LaterBug::new(9, "replicated-without-byte-limits");
@@ -18,9 +19,6 @@ pub(crate) const FIXES: &[Fix] = &[Fix {
     since: 3,
     about: "a replicated object counted its calls and entries, but not their bytes",
 }];
-
-/// The most bytes of a node's calls that wait for the log. Further ones are refused.
-const PENDING_BYTES_MAX: u64 = 16 << 20;
 
 /// On average, so many bytes of calls are sent again for each expiry of the timer.
 const REPEATED_BYTES: u64 = 64 << 10;
@@ -51,11 +49,6 @@ impl Hash for Load {
     }
 }
 
-pub(super) fn size_of_call(call: &impl Serialize) -> u64 {
-    let counted = postcard::serialize_with_flavor(call, postcard::ser_flavors::Size::default());
-    counted.expect("what travels can be written") as u64
-}
-
 /// How many of the first values have at most `most` bytes, or else the very first.
 fn count_within(sizes: impl Iterator<Item = u64>, most: u64) -> usize {
     let mut bytes = 0;
@@ -72,12 +65,14 @@ pub(super) fn one_message<'a, T: Serialize>(entries: &'a [T], setup: &Setup) -> 
     if setup.has_bug(UNBOUNDED) {
         return entries;
     }
-    &entries[..count_within(entries.iter().map(size_of_call), MESSAGE_WEIGHT_MAX)]
+    let most = batch_bytes(MESSAGE_WEIGHT_MAX, setup);
+    &entries[..count_within(entries.iter().map(size_of_call), most)]
 }
 
 impl Load {
     pub(super) fn is_full(&self, calls: usize, setup: &Setup) -> bool {
-        let is_full = self.pending >= PENDING_BYTES_MAX || calls >= OPEN_REQUESTS_MAX;
+        let is_full =
+            self.pending >= queue_bytes(setup) || calls >= queue_length(OPEN_REQUESTS_MAX, setup);
         is_full && !setup.has_bug(UNBOUNDED)
     }
 
@@ -88,15 +83,16 @@ impl Load {
             return sizes.count();
         }
 
+        let allowed = batch_bytes(REPEATED_BYTES, setup);
         let (mut count, mut spent) = (0, self.overdrawn);
         for size in sizes {
-            if spent >= REPEATED_BYTES {
+            if spent >= allowed {
                 break;
             }
             count += 1;
             spent += size;
         }
-        self.overdrawn = spent.saturating_sub(REPEATED_BYTES);
+        self.overdrawn = spent.saturating_sub(allowed);
         count
     }
 
@@ -107,7 +103,8 @@ impl Load {
         if setup.has_bug(UNBOUNDED) {
             return is_long.then_some(most / KEEP_ONE_IN);
         }
-        if !is_long && self.logged < LOG_BYTES_MAX {
+        let bytes_max = batch_bytes(LOG_BYTES_MAX, setup);
+        if !is_long && self.logged < bytes_max {
             return None;
         }
 
@@ -115,7 +112,7 @@ impl Load {
         // §5.1.2). All parts but the last have the same size.
         let parts = &raft.snapshot().parts;
         let previous = parts.first().map_or(0, Weigh::weight) * parts.len() as u64;
-        if previous > MESSAGE_WEIGHT_MAX && self.logged < previous {
+        if previous > batch_bytes(MESSAGE_WEIGHT_MAX, setup) && self.logged < previous {
             return None;
         }
 
@@ -124,7 +121,7 @@ impl Load {
             .log()
             .slice(applied.saturating_sub(keep) + 1, keep.min(applied) as usize);
         let sizes = latest.iter().rev().map(Weigh::weight);
-        let fitting = count_within(sizes, LOG_BYTES_MAX / KEEP_ONE_IN);
+        let fitting = count_within(sizes, bytes_max / KEEP_ONE_IN);
         Some(if fitting < latest.len() {
             fitting as u64
         } else {
@@ -146,6 +143,7 @@ mod tests {
             bug: None,
             settings: Vec::new(),
             is_process: true,
+            outermost: "replicated",
             earlier_bugs: Vec::new(),
         }
     }

@@ -27,9 +27,10 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::system::Growth;
 
 pub(crate) use self::bounds::FIXES;
-use self::bounds::{Load, one_message, size_of_call};
+use self::bounds::{Load, one_message};
 use self::replica::ObjectReplica;
 use crate::host::Host;
+use crate::limits::{batch_bytes, size_of_call};
 use crate::model::Cluster;
 use crate::object::Object;
 use crate::protocol::{Disk, Protocol, Setup};
@@ -48,7 +49,7 @@ settings! {
 const LOG_NODE: NodeId = NodeId(1);
 
 /// The size in bytes of the pieces in which a copy is stored and sent.
-const PART_BYTES: usize = 1 << 10;
+const PART_BYTES: u64 = 1 << 10;
 
 /// The largest [`COMPACT`] with which a simulation sees the log shrink several times.
 const OFTEN_COMPACTED: u8 = 4;
@@ -201,6 +202,12 @@ impl<O: Object> Replicated<O> {
         earlier_starts == 0 || self.0.copy.latest_start(id) > earlier_starts
     }
 
+    /// Whether the node has saved [`Saved::Started`] for a call, in this start or an earlier one.
+    #[doc(hidden)] // for the built-in systems
+    pub fn has_ever_called(&self) -> bool {
+        self.0.starts > 0
+    }
+
     /// Whether the node's log has calls that the copy does not show yet, as after a restart.
     pub fn has_unapplied_calls(&self) -> bool {
         let Some(raft) = &self.0.raft else {
@@ -351,7 +358,7 @@ where
 
         self.0.load.logged = 0;
         let written = postcard::to_allocvec(&self.0.copy).expect("what travels can be written");
-        let pieces = written.chunks(PART_BYTES);
+        let pieces = written.chunks(batch_bytes(PART_BYTES, host.setup) as usize);
         let request = raft::Request::CompactInto {
             parts: pieces.map(|piece| Part::Other(piece.to_vec())).collect(),
             keep,

@@ -16,8 +16,8 @@ pub(crate) use tribunal_machine::fingerprint::{answer_to, message_to};
 
 /// The version of these lines, and of the built-in protocols' rules. Later versions are refused.
 ///
-/// Releases up to 0.4.0 wrote version 1, and 0.5.0 wrote version 2. All have the same lines.
-pub const VERSION: u32 = 3;
+/// Releases up to 0.4.0 wrote version 1, 0.5.0 wrote version 2, and 0.6.0 version 3. All have the same lines.
+pub const VERSION: u32 = 4;
 
 /// The role of a node, which determines the configuration of its machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

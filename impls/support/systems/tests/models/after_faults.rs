@@ -261,10 +261,10 @@ fn a_compacted_log_that_is_longer_at_each_measurement_is_no_leak() {
 
 #[test]
 fn an_erasure_store_with_the_least_patience_answers() {
-    let report = with_settings("erasure", &[("patience", 1)], 8..=8);
+    let report = with_settings("erasure", &[("patience", 1)], 50..=50);
     assert_eq!(violated(&report).map(|property| property.name), None);
     let [answered, ..] = report.counts.operations;
-    assert_eq!(answered, 13);
+    assert_eq!(answered, 15);
 }
 
 fn tally(report: &Report, name: &str) -> JudgedSeeds {

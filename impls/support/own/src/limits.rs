@@ -1,0 +1,73 @@
+//! The thresholds of size and number in the built-in protocols, and the two settings that turn them down.
+//!
+//! No search and no seed has a thousand waiting requests, or a message of 128 KiB. So each such threshold goes
+//! through a function here, and with the least settings, a full queue or a second page takes two items.
+
+use serde::Serialize;
+use tribunal_machine::weight::ENTRY_WEIGHT;
+use tribunal_search::bounds::{Setting, settings};
+
+use crate::protocol::{Protocol, Setup};
+
+settings! {
+    /// The setting that shortens every queue.
+    pub QUEUE_LIMIT = "queue-limit", 14 in 0..=14:
+        "most requests or open transactions in any queue of a node, as a power of two; it only lowers the \
+         usual limits";
+    /// The setting that shortens every message, page and step.
+    pub BATCH_LIMIT = "batch-limit", 21 in 0..=21:
+        "most items in any message, page or step of background work, as a power of two; it only lowers the \
+         usual limits";
+}
+
+/// The most requests of clients that a node works on. Each is repeated until it is done, so many more would
+/// fill the links with copies.
+const REQUESTS_MAX: usize = 1024;
+
+/// From so many bytes of waiting requests on, further ones are refused.
+const QUEUE_BYTES_MAX: u64 = 16 << 20;
+
+/// The reason for the refusal of a request that finds its queue full.
+pub const QUEUE_IS_FULL: &str = "too many requests are waiting";
+
+/// A user's protocol may have a setting of the same name, with any value.
+fn exponent(setting: &Setting, setup: &Setup) -> u8 {
+    setup.setting_or_default(setting).min(setting.most)
+}
+
+/// The length of a queue that has room for `usual` items in a server.
+pub fn queue_length(usual: usize, setup: &Setup) -> usize {
+    usual.min(1 << exponent(&QUEUE_LIMIT, setup))
+}
+
+/// The bytes from which a queue is full. The first request always has room.
+pub(crate) fn queue_bytes(setup: &Setup) -> u64 {
+    QUEUE_BYTES_MAX >> (QUEUE_LIMIT.default - exponent(&QUEUE_LIMIT, setup))
+}
+
+/// The size of a batch that has `usual` items in a server.
+pub fn batch_length(usual: usize, setup: &Setup) -> usize {
+    usual.min(1 << exponent(&BATCH_LIMIT, setup))
+}
+
+/// The same for a batch of `usual` bytes, whose items count as small entries of a log.
+pub(crate) fn batch_bytes(usual: u64, setup: &Setup) -> u64 {
+    usual.min(batch_length(usize::MAX, setup) as u64 * ENTRY_WEIGHT)
+}
+
+/// Whether a node of `P` must refuse a request, because requests with these sizes in bytes are waiting.
+///
+/// A subprotocol refuses none: its requests serve those that the outer protocol has accepted.
+pub fn is_queue_full<P: Protocol>(sizes: impl Iterator<Item = u64>, setup: &Setup) -> bool {
+    if setup.outermost != P::NAME {
+        return false;
+    }
+    let (count, bytes) = sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size));
+    count >= queue_length(REQUESTS_MAX, setup) || bytes >= queue_bytes(setup)
+}
+
+/// The bytes of a call in a message.
+pub fn size_of_call(call: &impl Serialize) -> u64 {
+    let counted = postcard::serialize_with_flavor(call, postcard::ser_flavors::Size::default());
+    counted.expect("what travels can be written") as u64
+}
