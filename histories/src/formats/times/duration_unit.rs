@@ -270,7 +270,7 @@ impl Units<'_> {
         // A time since 1970 is doubted if it leaves the clients idle, and a time since boot would not.
         let has_rival = match self.is_by_epoch() {
             true => larger.any(|it| {
-                let is_odd = it > usual + 1 || !fit.fills_gaps(usual);
+                let is_odd = it > usual + 1 || fit.may_be_idle(usual);
                 is_odd && fit.fills_gaps(it) || fit.is_favoured(it) || fit.reads_the_future(it - 1)
             }),
             false => larger.next().is_some() || fit.has_overlaps(usual) || may_be_smaller,

@@ -23,6 +23,9 @@ const CLIENTS_MAX: f64 = 200.0;
 /// Calls that take less than this share of the time are far too short for a test of concurrency.
 const SHARE_MIN: f64 = 0.001;
 
+/// A client whose calls all last less than a unit is busy if it makes one within so many units.
+const BUSY_GAP_MAX: f64 = 4.0;
+
 /// Fewer gaps between calls may look like anything.
 const GAPS_MIN: usize = 8;
 
@@ -156,12 +159,25 @@ impl Fit {
         } else {
             self.median_duration
         };
-
-        // One long pause, as between the phases of a test, says nothing about the pace of the clients.
-        let usual_gap =
-            || median(self.gaps.iter().flatten().map(|it| it.length)).unwrap_or(self.span);
-        let estimate = || duration * factor_of(ratio) / (usual_gap() + self.tick);
+        let estimate = || duration * factor_of(ratio) / self.usual_gap();
         self.share(ratio).unwrap_or_else(estimate) >= SHARE_MIN
+    }
+
+    /// Whether the clients may have spent next to no time in calls. Durations of 0 can be any fraction of a unit.
+    pub(super) fn may_be_idle(&self, ratio: Ratio) -> bool {
+        match self.share(ratio) {
+            Some(share) => share < SHARE_MIN,
+            None if self.median_duration == 0.0 => {
+                self.usual_gap() > BUSY_GAP_MAX * factor_of(ratio)
+            }
+            None => !self.fills_gaps(ratio),
+        }
+    }
+
+    /// The median gap, since a long pause between the phases of a test says nothing about the clients' pace.
+    fn usual_gap(&self) -> f64 {
+        let lengths = self.gaps.iter().flatten().map(|it| it.length);
+        median(lengths).unwrap_or(self.span) + self.tick
     }
 
     /// The part of its gap that the median call takes. A gap may be a tick longer than it looks.

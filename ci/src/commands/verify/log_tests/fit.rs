@@ -280,10 +280,10 @@ fn a_time_since_1970_that_leaves_clients_idle_may_count_from_boot() {
 fn a_long_pause_does_not_hide_that_calls_of_zero_length_may_fill_their_gaps() {
     // The ends are nanoseconds since boot, so the read may have begun before the second write.
     let text = "client,op,value,end,duration_ms\n\
-        a,write,1,1967059178651778,0\n\
+        a,write,1,1967059179151778,0\n\
         a,write,2,1967059179297234,0\n\
         b,read,1,1967059179565061,0\n\
-        b,read,2,1967059179965061,0\n\
+        b,read,2,1967059179765061,0\n\
         b,read,2,1967061979565061,0\n";
     assert_asks(text, ["--field", "end=end_us"], Invalid);
 }
