@@ -413,7 +413,7 @@ fn long_history(seen: u64) -> String {
         .iter()
         .flat_map(|call| [("invoke", call), ("ok", call)]);
     for (index, (kind, (f, value))) in events.enumerate() {
-        let value = Some(value).filter(|_| (kind, *f) != ("invoke", "read"));
+        let value = ((kind, *f) != ("invoke", "read")).then_some(value);
         let event = serde_json::json!({
             "index": index, "time": index, "process": 0, "type": kind, "f": f, "value": value,
             "node": "n2",

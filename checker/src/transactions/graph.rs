@@ -211,8 +211,8 @@ impl WalkRule {
             next: [[CLOSED; 8]; 2],
         };
         for state in 0..states as u8 {
-            for number in 0..8 {
-                walk.next[state as usize][number] = next(state, 1 << number).unwrap_or(CLOSED);
+            for (number, after) in walk.next[state as usize].iter_mut().enumerate() {
+                *after = next(state, 1 << number).unwrap_or(CLOSED);
             }
         }
         walk

@@ -162,12 +162,12 @@ impl Quorum {
         }
 
         if let RegisterCall::Write(value) = operation.call {
-            let writer = Some(request).filter(|_| !host.is("no-writer"));
+            let writer = (!host.is("no-writer")).then_some(request);
             let is_skipped = host.is("skipped-field");
             operation.best = Version {
                 stamp: (operation.best.stamp.0 + 1, writer),
-                value: Some(value).filter(|_| !is_skipped),
-                skipped: Some(value).filter(|_| is_skipped),
+                value: (!is_skipped).then_some(value),
+                skipped: is_skipped.then_some(value),
             };
         }
         operation.is_storing = true;

@@ -32,7 +32,7 @@ pub fn actions(page: &str) -> Vec<Action<'_>> {
     let parts: Vec<&str> = page.split("```").collect();
     let mut actions = Vec::new();
     let mut previous_kind = "";
-    for pair in parts.chunks_exact(2) {
+    for pair in parts.as_chunks::<2>().0 {
         let (kind, code) = pair[1].split_once('\n').expect("a block has lines");
         if let Some(name) = file_name(pair[0]) {
             actions.push(Action::Write { name, text: code });

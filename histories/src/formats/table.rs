@@ -18,7 +18,7 @@ use crate::Value;
 use crate::limits::LimitReached;
 use crate::objects::is_known;
 
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 
 /// Limits on the search for the line of names: lines above it, and bytes in each line.
 const ABOVE_MAX: usize = 20;

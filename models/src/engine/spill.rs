@@ -149,9 +149,7 @@ impl SortedRun {
         let (from, to) = (self.starts[bucket], self.starts[bucket + 1]);
         let mut bytes = vec![0; (to - from) as usize * 8];
         read_at(&self.file, &mut bytes, from * 8)?;
-        Ok(bytes
-            .chunks_exact(8)
-            .any(|other| other == hash.to_le_bytes()))
+        Ok(bytes.as_chunks().0.contains(&hash.to_le_bytes()))
     }
 
     fn reader(&self) -> io::Result<impl Iterator<Item = io::Result<u64>>> {

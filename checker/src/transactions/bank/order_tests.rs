@@ -97,7 +97,7 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<TimedOp> {
                     balances[transfer.from as usize] -= transfer.amount;
                     balances[transfer.to as usize] += transfer.amount;
                 }
-                open[client] = Some((place, true)).filter(|_| !is_info);
+                open[client] = (!is_info).then_some((place, true));
             }
         }
     }

@@ -99,7 +99,7 @@ impl ServiceSource<'_> {
 
         // Its users may be unable to look into the image, so it need not exist.
         let is_seeded = !options.nocopy && part.as_os_str().is_empty();
-        let seed = Some(self.image.file(target)).filter(|_| is_seeded);
+        let seed = is_seeded.then(|| self.image.file(target));
         Ok(MountSource::Volume { name, part, seed })
     }
 

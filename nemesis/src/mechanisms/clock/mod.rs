@@ -155,7 +155,7 @@ impl FakeClock {
         self.page.read_exact_at(&mut bytes, 0)?;
         let words = bytes.as_chunks().0.iter();
         let words: Vec<u64> = words.map(|word| u64::from_ne_bytes(*word)).collect();
-        let readers = words[page::READERS..].chunks_exact(3);
+        let readers = words[page::READERS..].as_chunks::<3>().0.iter();
         let mut seen = ClockReads::default();
         for reader in readers.take(page::READERS_MAX) {
             let moved = reader[page::SKEWED];

@@ -55,11 +55,11 @@ fn read_table(table: &[u8]) -> Vec<ContainerMount> {
     let paths = table.split(|byte| *byte == 0).map(OsStr::from_bytes);
     let paths: Vec<&OsStr> = paths.collect();
 
-    let read_mount = |pair: &[&OsStr]| ContainerMount {
-        inside: pair[0].into(),
-        outside: Some(pair[1].into()).filter(|_| !pair[1].is_empty()),
+    let read_mount = |&[inside, outside]: &[&OsStr; 2]| ContainerMount {
+        inside: inside.into(),
+        outside: (!outside.is_empty()).then(|| outside.into()),
     };
-    paths.chunks_exact(2).map(read_mount).collect()
+    paths.as_chunks().0.iter().map(read_mount).collect()
 }
 
 /// Whether a path is in the upper layer of an overlay.

@@ -54,7 +54,7 @@ pub(super) async fn keep_sessions(
         offers,
         next: None,
     };
-    for number in 1.. {
+    for number in 1..u64::MAX {
         let ended = match manager.hub.identity.node < peer {
             true => manager.begin(number).await,
             false => manager.join(number).await,

@@ -200,5 +200,5 @@ fn ends_a_line(file: &mut File) -> io::Result<bool> {
     let mut last = [0];
     file.seek(SeekFrom::End(-1))?;
     file.read_exact(&mut last)?;
-    Ok(last == [b'\n'])
+    Ok(last == *b"\n")
 }

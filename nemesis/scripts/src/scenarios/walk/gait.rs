@@ -131,7 +131,7 @@ impl Gait {
             moves: (ROUND_TIME.div_duration_f64(failover) as u32).clamp(MOVES_MIN, MOVES_MAX),
             shares: MoveShares::draw(theme, rng),
             holds,
-            contention: Some(gap).filter(|_| has_contention),
+            contention: has_contention.then_some(gap),
         }
     }
 }

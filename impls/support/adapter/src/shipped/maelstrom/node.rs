@@ -331,7 +331,7 @@ impl NodeBridge {
     /// Delivers each line when its latency is over.
     fn delay(&self, lines: &Receiver<(String, String)>, latency: &mut impl FnMut() -> Duration) {
         let mut waiting = BTreeMap::<(Instant, u64), (String, String)>::new();
-        for number in 0.. {
+        for number in 0..u64::MAX {
             let due = waiting.first_key_value().map(|((due, _), _)| *due);
             let wait = due.map_or(Duration::MAX, |due| {
                 due.saturating_duration_since(Instant::now())
