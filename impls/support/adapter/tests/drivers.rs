@@ -11,15 +11,12 @@ use tribunal_adapter::skeleton::{self, Language};
 use tribunal_adapter::{Client, CommandLine, Completion, Invocation};
 use tribunal_histories::Value;
 
-/// Where cargo puts examples, beside the tests.
+/// Cargo puts examples in the folder of the profile, and does not promise how far below it a test lies.
 fn built() -> PathBuf {
     let own = std::env::current_exe().unwrap();
-    let program = own.ancestors().nth(2).unwrap().join("examples/driver");
-    assert!(
-        program.exists(),
-        "`cargo test` builds it, or: cargo build --example driver"
-    );
-    program
+    let mut programs = own.ancestors().map(|it| it.join("examples/driver"));
+    let program = programs.find(|it| it.is_file());
+    program.expect("`cargo test` builds it, or: cargo build --example driver")
 }
 
 /// Answers over one connection until an answer leaves a doubt. The port is the drivers' own, so it
