@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::calls::{self, CallSpan};
-use super::fields::{FIRST_NAMED, OpRecord, RecordSet, micro_name};
+use super::fields::{FIRST_NAMED, OpRecord, RecordSet, is_cas, micro_name};
 use super::order::events::{EventLog, Mark};
 use super::order::{self, Evidence, SessionMap, Sessions, Slack, Ties};
 use super::outcome::{self, Vocabulary};
@@ -201,6 +201,7 @@ pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
     match micro_name(f) {
         Some("r") => true,
         Some("w") => slack.hides(call),
+        _ if is_cas(f) => slack.hides(call),
         _ => call.end == Some(call.begin),
     }
 }

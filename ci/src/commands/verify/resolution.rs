@@ -173,6 +173,13 @@ impl Settled {
     fn improve(&mut self, question: &Question, answers: &[Answered<'_>]) {
         // A proof is not better because it doubts some operations.
         let sure = answers.iter().filter(|it| !it.answer.casts_doubt());
+
+        // Nor because it drops equal lines that a coarse clock explains, which leaves gaps all over the log.
+        let are_repeats_common = question.if_valid == Some(false);
+        let drops_repeats =
+            |it: &Answered<'_>| it.answer.choices.contains(&Choice::DropsRepeats(true));
+        let sure = sure.filter(|it| !(are_repeats_common && drops_repeats(it)));
+
         let best = sure.filter_map(Answered::settled);
         match best.min_by_key(|it| Reverse(it.reach)) {
             Some(best) if best.reach > self.reach => {

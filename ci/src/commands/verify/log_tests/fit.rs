@@ -289,6 +289,19 @@ fn a_long_pause_does_not_hide_that_calls_of_zero_length_may_fill_their_gaps() {
 }
 
 #[test]
+fn equal_updates_within_a_tick_are_calls_of_their_own() {
+    let repeats = "thread,op,value,start_ms,duration_ms\n\
+        a,write,0,1,0\n\
+        a,cas,\"[0,1]\",5,0\na,write,0,5,0\na,cas,\"[0,1]\",5,0\n\
+        a,cas,\"[1,2]\",11,0\na,write,3,18,0\n";
+    assert_eq!(verdict(repeats, &[]), Valid);
+
+    // Without the second cas, the third would be the first wrong call.
+    let report = verify(&format!("{repeats}b,read,2,27,0\n"), &[]).unwrap();
+    assert_eq!((report.verdict, report.operations), (Invalid, 7));
+}
+
+#[test]
 fn zeros_of_counters_and_queues_may_be_unset() {
     let increment = r#""op":"incr","value":1,"result":0"#;
     let counter = calls(&[increment, increment, r#""op":"get","result":2"#]);
