@@ -8,8 +8,10 @@ use std::collections::BTreeSet;
 use tribunal_histories::{History, Nil, PackedHistory, Pair, Value};
 use tribunal_judge::streamed::Streamed;
 use tribunal_terminal::exit::Conclusion::Invalid;
+use tribunal_workload::Judge;
 
 use super::check::{Checked, check};
+use super::initial_values;
 use super::load::{InputFile, Part};
 use super::notice::EarlyNotice;
 use super::reading::Reading;
@@ -53,7 +55,7 @@ pub fn explain(
         ..reading.clone()
     };
     let history = &mut proved.case.history;
-    if let Some(rest) = history.without_repeated_reads()
+    if let Some(rest) = history.with_optional_repeats()
         && check_part(rest, &lenient)?.verdict() == Invalid
     {
         history.says_nothing = true;
@@ -61,7 +63,15 @@ pub fn explain(
     }
 
     let other_keys = judged.broken.len() - keys.len();
-    proved.case.part = Some(Part { keys, other_keys });
+    let is_initial_known = match guessed.case.judge {
+        Judge::History(checker) => initial_values::ask_for_values(&guessed.case, checker).is_none(),
+        _ => false,
+    };
+    proved.case.part = Some(Part {
+        keys,
+        other_keys,
+        is_initial_known,
+    });
     proved.report.understood = understood::describe(&guessed.case);
     (proved.report.operations, proved.report.keys) =
         (guessed.report.operations, guessed.report.keys);

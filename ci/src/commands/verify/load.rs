@@ -44,6 +44,8 @@ pub struct Part {
     pub keys: Vec<Value>,
     /// The number of broken keys for which there was no room.
     pub other_keys: usize,
+    /// Whether the whole log leaves no doubt about what keys held at first. These few keys may.
+    pub is_initial_known: bool,
 }
 
 /// One reading of a history, while it is loaded.

@@ -64,7 +64,8 @@ pub fn open_questions(
                 [Nil::Initial, Nil::Unknown].map(Choice::Nil),
             ));
         }
-        if reading.initial.is_none() && !matches!(checker, Checker::Converging(_)) {
+        let is_known = case.part.as_ref().is_some_and(|it| it.is_initial_known);
+        if reading.initial.is_none() && !is_known && !matches!(checker, Checker::Converging(_)) {
             questions.extend(initial_values::ask_for_values(case, checker));
         }
     }

@@ -1,10 +1,11 @@
 //! Takes back the guessed order of calls with equal times, in a part of a history that is too long to be read again.
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Evidence, Ties, order_calls, order_events};
 use crate::formats::calls::CallSpan;
-use crate::{Choice, Event, History, HistoryError, Kind, Process};
+use crate::objects::is_query;
+use crate::{Choice, Event, History, HistoryError, Kind, Outcome, Process};
 
 impl History {
     /// The same calls as [`Ties::Proved`] orders them, if each process is known to be a session. The `favoured`
@@ -76,34 +77,47 @@ impl History {
         Ok(self)
     }
 
-    /// The history without the reads that may repeat another line, or `None` if another call may repeat one.
-    pub fn without_repeated_reads(&self) -> Option<History> {
-        let (mut seen, mut repeated) = (FxHashSet::default(), FxHashSet::default());
-        for call in self.operations().ok()? {
+    /// The history in which each call that may repeat another line is optional. If that is invalid, the log is,
+    /// whether such lines are kept or dropped.
+    pub fn with_optional_repeats(&self) -> Option<History> {
+        let calls = self.operations().ok()?;
+        let mut unused_process = calls.iter().map(|it| it.process).max()?;
+
+        let (mut seen, mut removed) = (FxHashSet::default(), FxHashSet::default());
+        let mut left_open = FxHashMap::default();
+        for call in calls {
             let origin = self.origin(call.invoked, call.completed)?;
-            let client = self
-                .clients
-                .get(&call.process)
-                .cloned()
-                .unwrap_or(call.process.to_string());
-            let answer = format!("{:?}", call.outcome);
-            let is_read = crate::objects::is_query(&call.f);
-            if !seen.insert((
-                client,
-                origin.start,
-                origin.end,
+            let name = self.clients.get(&call.process).cloned();
+            let client = name.unwrap_or(call.process.to_string());
+            let has_no_effect = is_query(&call.f) || call.outcome == Outcome::Fail;
+            let content = (
                 call.f,
                 call.key,
                 call.argument,
-                answer,
-            )) {
-                is_read.then_some(())?;
-                repeated.extend(call.completed.into_iter().chain([call.invoked]));
+                format!("{:?}", call.outcome),
+            );
+            if seen.insert((client, origin.start, origin.end, content)) {
+                continue;
+            }
+
+            // An update that never ends may take effect or not. It needs a process of its own.
+            removed.extend(call.completed);
+            if has_no_effect {
+                removed.insert(call.invoked);
+            } else {
+                unused_process = unused_process.checked_add(1)?;
+                left_open.insert(call.invoked, Process::Client(unused_process));
             }
         }
 
         let mut rest = self.clone();
-        rest.retain_events(|it| !repeated.contains(&it.index));
+        for event in &mut rest.events {
+            event.process = left_open
+                .get(&event.index)
+                .copied()
+                .unwrap_or(event.process);
+        }
+        rest.retain_events(|it| !removed.contains(&it.index));
         rest.order_by_time();
         Some(rest)
     }
