@@ -230,10 +230,19 @@ impl<W: Write> Generator<W> {
         let mut stale = self.complete(process, key, first)?;
         (stale.f, stale.value) = read.clone();
         self.store.apply(&mut stale);
+        self.outlast_rounding();
         self.complete(process, key, second)?;
+        self.outlast_rounding();
 
         stale.start = self.begin(process, read.0, key, read.1)?.start;
         self.write_event(process, &stale)
+    }
+
+    /// A call with a rounded duration may have lasted a tick longer, so the next one must begin later to follow it.
+    fn outlast_rounding(&mut self) {
+        if self.shape.notation == Notation::CallsWithDurations {
+            self.events += 3 * EVENTS_PER_MILLISECOND;
+        }
     }
 
     fn complete(
