@@ -1,5 +1,6 @@
 //! Tells from their records whether two files are parts of one history.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -36,19 +37,39 @@ pub struct Survey {
 }
 
 /// How likely two files are parts of one history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kinship {
     /// Nothing suggests that.
     Apart,
-    /// They look like two tests of one kind. Only a violation that they lack together suggests otherwise.
-    Alike,
     /// One goes on with the same keys after the other.
     InTurn,
     /// They have the same keys at the same time, but may be two tests.
     Unclear,
     /// Different clients used the same keys at the same time.
     Together,
+    /// They look like two tests of one kind. Only a violation that they lack together suggests otherwise.
+    Alike,
+}
+
+impl Ord for Kinship {
+    /// From the least likely. That is not the order of the variants, whose numbers have been released.
+    fn cmp(&self, other: &Self) -> Ordering {
+        let rank = |kinship: &Kinship| match kinship {
+            Kinship::Apart => 0,
+            Kinship::Alike => 1,
+            Kinship::InTurn => 2,
+            Kinship::Unclear => 3,
+            Kinship::Together => 4,
+        };
+        rank(self).cmp(&rank(other))
+    }
+}
+
+impl PartialOrd for Kinship {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Survey {
