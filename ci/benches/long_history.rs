@@ -141,16 +141,14 @@ mod comparison {
                 clients: 16,
                 ..REGISTERS
             });
-
-            // Threads may share the name of a client whose calls have no ends, so that violation is checked again.
-            for (label, shape, limit) in [
-                ("milliseconds", coarse, 2.0),
-                ("milliseconds, invalid", invalid(coarse), 2.0),
-                ("durations", with_durations, 2.0),
-                ("durations, invalid", invalid(with_durations), 7.0),
+            for (label, shape) in [
+                ("milliseconds", coarse),
+                ("milliseconds, invalid", invalid(coarse)),
+                ("durations", with_durations),
+                ("durations, invalid", invalid(with_durations)),
             ] {
                 let row = format!("16 clients: {label} / nanoseconds");
-                self.compare(&row, (NEW, shape), (NEW, fine), Limit::Both(limit))?;
+                self.compare(&row, (NEW, shape), (NEW, fine), Limit::Both(2.0))?;
             }
             Ok(())
         }
