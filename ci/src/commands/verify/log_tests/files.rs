@@ -240,3 +240,29 @@ fn the_broken_keys_of_a_long_log_stand_for_it() {
     let last = report.anomalies.examples[0].steps.last().unwrap();
     assert!(last.origin.as_ref().unwrap().lines().ends_with("2:27000"));
 }
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
+    fn an_update_that_may_have_been_collected_twice_is_a_question_in_a_long_log() {
+        let log = |client: u32| {
+            let mut text = "thread,op,key,value,start,end\n".to_owned();
+            for tick in 1..=26_000 {
+                let key = format!("k{}", 2 * (tick % 20) + client);
+                text += &format!("{client},write,{key},{tick},{},{tick}\n", tick - 1);
+                text += &format!("{client},read,{key},{tick},{tick},{tick}\n");
+                if (client, tick) == (1, 9_000) {
+                    text +=
+                        &format!("{client},cas,{key},\"[{tick},-1]\",{tick},{tick}\n").repeat(2);
+                }
+            }
+            text
+        };
+
+        let reports = verify_files(&[log(0), log(1)], &["--files", "together"]);
+        let reason = reports[0].reason.as_deref().unwrap_or_default();
+        assert!(reason.contains("--repeated-lines drop"), "{:?}", reports[0]);
+    }
+}
