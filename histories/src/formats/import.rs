@@ -198,10 +198,10 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
 
 /// Whether two calls may well have this same line, and a valid history would stay valid with one of them.
 pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
+    let sets_value = micro_name(f) == Some("w") || is_cas(f);
     match micro_name(f) {
         Some("r") => true,
-        Some("w") => slack.hides(call),
-        _ if is_cas(f) => slack.hides(call),
+        _ if sets_value => slack.hides(call),
         _ => call.end == Some(call.begin),
     }
 }

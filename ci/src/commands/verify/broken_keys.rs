@@ -72,6 +72,7 @@ pub fn explain(
         other_keys,
         is_initial_known,
     });
+
     proved.report.understood = understood::describe(&guessed.case);
     (proved.report.operations, proved.report.keys) =
         (guessed.report.operations, guessed.report.keys);

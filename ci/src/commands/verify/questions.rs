@@ -64,8 +64,10 @@ pub fn open_questions(
                 [Nil::Initial, Nil::Unknown].map(Choice::Nil),
             ));
         }
-        let is_known = case.part.as_ref().is_some_and(|it| it.is_initial_known);
-        if reading.initial.is_none() && !is_known && !matches!(checker, Checker::Converging(_)) {
+
+        let is_initial_known =
+            reading.initial.is_some() || case.part.as_ref().is_some_and(|it| it.is_initial_known);
+        if !is_initial_known && !matches!(checker, Checker::Converging(_)) {
             questions.extend(initial_values::ask_for_values(case, checker));
         }
     }

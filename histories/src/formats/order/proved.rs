@@ -112,10 +112,9 @@ impl History {
 
         let mut rest = self.clone();
         for event in &mut rest.events {
-            event.process = left_open
-                .get(&event.index)
-                .copied()
-                .unwrap_or(event.process);
+            if let Some(own) = left_open.get(&event.index) {
+                event.process = *own;
+            }
         }
         rest.retain_events(|it| !removed.contains(&it.index));
         rest.order_by_time();

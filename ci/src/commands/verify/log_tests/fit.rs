@@ -292,8 +292,11 @@ fn a_long_pause_does_not_hide_that_calls_of_zero_length_may_fill_their_gaps() {
 fn equal_updates_within_a_tick_are_calls_of_their_own() {
     let repeats = "thread,op,value,start_ms,duration_ms\n\
         a,write,0,1,0\n\
-        a,cas,\"[0,1]\",5,0\na,write,0,5,0\na,cas,\"[0,1]\",5,0\n\
-        a,cas,\"[1,2]\",11,0\na,write,3,18,0\n";
+        a,cas,\"[0,1]\",5,0\n\
+        a,write,0,5,0\n\
+        a,cas,\"[0,1]\",5,0\n\
+        a,cas,\"[1,2]\",11,0\n\
+        a,write,3,18,0\n";
     assert_eq!(verdict(repeats, &[]), Valid);
 
     // Without the second cas, the third would be the first wrong call.
