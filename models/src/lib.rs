@@ -128,6 +128,8 @@ mod steps;
 
 // The folders only arrange the source. Users find each module at the top.
 pub use checking::{check, judge, limits, search};
+#[doc(hidden)] // for the built-in protocols
+pub use definition::low_limits;
 pub use definition::{bounds, card, features, object, prefix, register, system, votes};
 pub use results::{coverage, report, script};
 pub use state::{clients, cluster, network, node, shared};

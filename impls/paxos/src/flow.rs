@@ -16,24 +16,32 @@ pub(super) const MORE_PAGES: Slot = Slot::MAX;
 /// The slot of a `Prepare` that asks for nothing: its sender is still collecting the pages of others.
 pub(super) const STILL_PREPARING: Slot = Slot::MAX;
 
-/// Lighter pages are those of models, where no time passes.
-pub(super) const SLOW_PAGE_WEIGHT: u64 = 1 << 10;
+/// A lighter page arrives too soon for other acceptors to lose their patience.
+const SLOW_PAGE_WEIGHT: u64 = 1 << 10;
 
 /// On average, a leader repeats so many bytes of proposals to one acceptor for each heartbeat.
-pub(super) const REPEATED_BYTES: u64 = 8 << 10;
+const REPEATED_BYTES: u64 = 8 << 10;
 
 /// A node expects its link to carry at least this many bytes between two heartbeats.
 const BYTES_PER_HEARTBEAT: u64 = 256;
 
 /// After so many heartbeats, even the longest message counts as lost: 2 s with default timers.
-const PATIENCE_MAX: u8 = 40;
+const PATIENCE_MAX: usize = 40;
 
 impl Config {
     pub(super) fn message_weight_max(&self) -> u64 {
         if self.has_bug(UNBOUNDED) {
             return u64::MAX;
         }
-        MESSAGE_WEIGHT_MAX
+        self.limits().weight(MESSAGE_WEIGHT_MAX)
+    }
+
+    pub(super) fn is_slow_page(&self, weight: u64) -> bool {
+        weight >= self.limits().partial_weight(SLOW_PAGE_WEIGHT)
+    }
+
+    pub(super) fn repeated_bytes(&self) -> u64 {
+        self.limits().partial_weight(REPEATED_BYTES)
     }
 
     /// The most slots of a page. Small chunks make small pages, so that the short logs of models
@@ -61,8 +69,9 @@ impl Paxos {
     /// ask again at each heartbeat would fill a slow link with copies.
     pub(super) fn expect_answer_like(&mut self, weight: u64, config: &Config) {
         if !config.has_bug(FETCHES_BLINDLY) {
-            let heartbeats = weight / BYTES_PER_HEARTBEAT;
-            self.fetch_patience.0 = heartbeats.min(PATIENCE_MAX.into()) as u8;
+            let limits = config.limits();
+            let heartbeats = weight / limits.partial_weight(BYTES_PER_HEARTBEAT);
+            self.fetch_patience.0 = limits.count(PATIENCE_MAX).min(heartbeats as usize) as u8;
         }
     }
 

@@ -83,10 +83,9 @@
 //!
 //! | in the model | on servers |
 //! |---|---|
-//! | one key | any number of keys |
+//! | clients use one key; with `limit`, further clients write others | any number of keys |
 //! | a lagging node gets 2 values in a message | it gets up to 4,096, within about 128 KiB |
-//! | sessions are open from the start, and never run out | clients open them, and a node keeps 4,096 |
-//! | the queue of requests that wait for a slot never fills | it takes 4,096 |
+//! | the session of a client that retries is open from the start, and never runs out | clients open them, and a node keeps 4,096 |
 //! | quorums are numbers of nodes | they can also be grids and weights |
 //!
 //! The four properties that end in *Are True* compare what a node believes with the disks of the
@@ -133,6 +132,7 @@ pub use self::server::SERVER;
 pub use self::snapshot::{Chunk, Snapshot};
 use tribunal_machine::compaction::{self, Compactor};
 use tribunal_machine::later_bugs::{HashedIfSet, LaterBug};
+use tribunal_machine::limits::Limits;
 use tribunal_machine::machine::{
     Channel, Clock, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId,
     Span, View,
@@ -206,6 +206,10 @@ impl Config {
 
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
+    }
+
+    fn limits(&self) -> Limits {
+        Limits::of(self.compact_keep)
     }
 }
 

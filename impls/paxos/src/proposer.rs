@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use super::bugs::FETCHES_BLINDLY;
 use super::bugs::RENEWS_LEASE;
-use super::flow::{MORE_PAGES, REPEATED_BYTES, SLOW_PAGE_WEIGHT, STILL_PREPARING};
+use super::flow::{MORE_PAGES, STILL_PREPARING};
 use super::{Accepted, Ballot, Command, Lease, Message, Paxos, Role, Slot, Step, Timer, Wrong};
 use tribunal_machine::later_bugs::HashedIfSet;
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
@@ -151,13 +151,11 @@ impl Paxos {
             }
 
             // Acceptors that have sent all their pages would otherwise begin a ballot of their own.
-            for node in preparing
-                .promised_by
-                .iter()
-                .filter(|_| weight >= SLOW_PAGE_WEIGHT)
-            {
-                let from = STILL_PREPARING;
-                step.outputs.send(*node, Message::Prepare { ballot, from });
+            if step.config.is_slow_page(weight) {
+                for node in &preparing.promised_by {
+                    let from = STILL_PREPARING;
+                    step.outputs.send(*node, Message::Prepare { ballot, from });
+                }
             }
             return;
         }
@@ -286,7 +284,7 @@ impl Paxos {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
-        if leadership.waiting.len() >= step.config.waiting_max {
+        if leadership.waiting.len() >= step.config.limits().count(step.config.waiting_max) {
             let why = "too many requests wait for a slot";
             return step.answer(id, Outcome::Never(why.into()));
         }
@@ -478,11 +476,12 @@ impl Paxos {
 
     /// To repeat a long message at each heartbeat would fill a slow link with copies.
     fn rest_after_repeating(&mut self, to: NodeId, weight: u64, step: &Step<'_>) {
+        let allowed = step.config.repeated_bytes();
         if let Role::Leader(leadership) = &mut self.role
-            && weight > REPEATED_BYTES
+            && weight > allowed
             && !step.config.has_bug(FETCHES_BLINDLY)
         {
-            leadership.rests.0.insert(to, weight / REPEATED_BYTES);
+            leadership.rests.0.insert(to, weight / allowed);
         }
     }
 

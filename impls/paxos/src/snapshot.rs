@@ -52,7 +52,7 @@ impl Paxos {
     /// A wrong version never does, because a recipe would not repeat its mistakes.
     fn compacts_gradually(&self, config: &Config) -> bool {
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
-        is_correct && compaction::is_large(&self.store)
+        is_correct && compaction::is_large(&self.store, config.limits())
     }
 
     /// Begins a snapshot once the log outweighs the previous one, and copies a little in each call.
@@ -61,7 +61,7 @@ impl Paxos {
         if self.decided - self.snapshot.head >= due && !self.compactor.is_busy() {
             self.compactor.begin(self.decided, &self.store);
         }
-        let Some(snapshot) = self.compactor.advance(&self.store) else {
+        let Some(snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
             return;
         };
 

@@ -12,7 +12,7 @@ pub(crate) const REFUSAL_CONFIRMS: LaterBug = LaterBug::new(1, "refusal-confirms
 pub(crate) const NEVER_STANDS: LaterBug = LaterBug::new(2, "restarted-leaver-never-stands");
 pub(crate) const LATER_BUGS: &[LaterBug] = &[LEARNER_AHEAD, REFUSAL_CONFIRMS, NEVER_STANDS];
 
-// Only for old traces. They are no seeded bugs, because a model has neither sizes nor delays.
+// Only for old traces. They are no seeded bugs, because they only cost time or memory.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
 pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");

@@ -35,7 +35,7 @@ impl Config {
         if self.has_bug(UNBOUNDED) {
             return u64::MAX;
         }
-        MESSAGE_WEIGHT_MAX
+        self.limits().weight(MESSAGE_WEIGHT_MAX)
     }
 
     /// As many of the first entries as fit into one append.
@@ -44,14 +44,15 @@ impl Config {
     }
 
     pub(super) fn is_overloaded(&self, open_requests: usize) -> bool {
-        open_requests >= OPEN_REQUESTS_MAX && !self.has_bug(UNBOUNDED)
+        open_requests >= self.limits().count(OPEN_REQUESTS_MAX) && !self.has_bug(UNBOUNDED)
     }
 }
 
 impl PeerProgress {
     /// Notes a message with entries or parts.
     pub(super) fn note_sent(&mut self, end: End, weight: u64, config: &Config) {
-        let is_long = weight > SHORT_WEIGHT_MAX && !config.has_bug(REPEATS_BLINDLY);
+        let short_max = config.limits().partial_weight(SHORT_WEIGHT_MAX);
+        let is_long = weight > short_max && !config.has_bug(REPEATS_BLINDLY);
         let is_probed = false;
         self.in_flight = true;
         self.long.0 = is_long.then_some(LongMessage { end, is_probed });

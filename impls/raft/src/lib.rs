@@ -45,7 +45,8 @@
 //!
 //! The model differs from a server in these ways:
 //!
-//! - Every search has one key, and its client sessions never run out.
+//! - Clients use one key, and their sessions never run out. With `limit`, every threshold of size or
+//!   number is tiny, and further clients write other keys and open sessions.
 //! - Servers have `pre-vote` and `check-quorum` on, and so do the generated searches. Most predefined
 //!   searches leave them off, because each multiplies the number of states.
 //! - A real leader refuses a membership change that needs a silent node. The model does so only with
@@ -97,6 +98,7 @@ use self::transfer::Transfer;
 use tribunal_machine::ActivityTracker;
 use tribunal_machine::compaction::{self, Compactor};
 use tribunal_machine::later_bugs::{HashedIfSet, LaterBug};
+use tribunal_machine::limits::Limits;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     View,
@@ -156,6 +158,10 @@ impl Config {
 
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
+    }
+
+    fn limits(&self) -> Limits {
+        Limits::of(self.compact_keep)
     }
 }
 

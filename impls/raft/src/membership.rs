@@ -26,7 +26,11 @@ use tribunal_machine::sorted::Map;
 
 /// A follower that has not answered so many heartbeats counts as down. With a server's default
 /// timers, that is an election timeout.
-const SILENCE_MAX: u8 = 6;
+const SILENCE_MAX: usize = 6;
+
+fn silence_max(config: &Config) -> u8 {
+    config.limits().count(SILENCE_MAX) as u8
+}
 
 /// The members of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -137,14 +141,14 @@ impl Memberships {
 impl PeerProgress {
     pub(super) fn count_silence(&mut self, config: &Config) {
         if !config.has_bug(IGNORES_SILENCE) {
-            self.silence.0 = SILENCE_MAX.min(self.silence.0 + 1);
+            self.silence.0 = silence_max(config).min(self.silence.0 + 1);
         }
     }
 
     /// A new leader has counted no heartbeats yet, so a follower must also have taken some of its log.
     fn is_silent(&self, config: &Config) -> bool {
         let is_unheard = self.matched == 0 && !config.has_bug(IGNORES_SILENCE);
-        is_unheard || self.silence.0 == SILENCE_MAX
+        is_unheard || self.silence.0 == silence_max(config)
     }
 
     /// Under steady writes, a learner is always a little behind. It is close enough if one more

@@ -27,7 +27,7 @@ use tribunal_machine::later_bugs::unmarked;
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId};
 use tribunal_machine::object::{Answer, Part, Store};
 use tribunal_machine::snapshot;
-use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, Weigh};
+use tribunal_machine::weight::Weigh;
 
 /// The object after some entry of the log.
 pub type Snapshot = snapshot::Snapshot<Head>;
@@ -131,7 +131,7 @@ impl Raft {
 
         // A recipe would not repeat the mistakes of a wrong version.
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
-        if is_correct && compaction::is_large(&self.store) {
+        if is_correct && compaction::is_large(&self.store, config.limits()) {
             self.compact_gradually(most, step);
         } else if self.commit - self.log.base().index >= most {
             self.compact(unmarked(config.compact_keep), Vec::new(), step);
@@ -156,7 +156,7 @@ impl Raft {
         if since >= due && !self.compactor.is_busy() {
             self.compactor.begin(self.committed_head(), &self.store);
         }
-        let Some(snapshot) = self.compactor.advance(&self.store) else {
+        let Some(snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
             return;
         };
 
@@ -191,7 +191,7 @@ impl Raft {
             return 0;
         };
         let weight = parts.weight();
-        if weight <= MESSAGE_WEIGHT_MAX || config.has_bug(COMPACTS_AT_ONCE) {
+        if weight <= config.message_weight_max() || config.has_bug(COMPACTS_AT_ONCE) {
             return 0;
         }
 

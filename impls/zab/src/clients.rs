@@ -9,7 +9,7 @@ use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Call, Operation};
 use tribunal_machine::weight::OPEN_REQUESTS_MAX;
 
-/// Only for old traces. It is no seeded bug, because a model has few requests.
+/// Only for old traces. It is no seeded bug, because it only costs memory.
 pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(2, "requests-wait-without-limit");
 
 /// The answer to a client.
@@ -46,7 +46,8 @@ impl Zab {
         let Role::Leading(leading) = &self.role else {
             return false;
         };
-        leading.pending.len() >= OPEN_REQUESTS_MAX && !NEVER_REFUSES.is_in(config.compact_keep)
+        let is_full = leading.pending.len() >= config.limits().count(OPEN_REQUESTS_MAX);
+        is_full && !NEVER_REFUSES.is_in(config.compact_keep)
     }
 
     fn refusal(&self) -> Outcome<Reply> {

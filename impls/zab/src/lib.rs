@@ -88,7 +88,8 @@
 //!
 //! The model leaves these things out:
 //!
-//! - All clients use one key. Their sessions are open from the start, and never expire.
+//! - Clients use one key. Their sessions are open from the start, and never expire. With `limit`, every
+//!   threshold of size or number is tiny, and further clients write other keys and open sessions.
 //! - A message has two transactions or two parts of a snapshot, where a server has 512 (the settings
 //!   `batch` and `chunk`).
 //! - The voters never change, and a quorum is a majority of them.
@@ -143,6 +144,7 @@ use self::transfer::Cursor;
 pub use self::zxid::{Epoch, Zxid};
 use tribunal_machine::ActivityTracker;
 use tribunal_machine::compaction::{self, Compactor};
+use tribunal_machine::limits::Limits;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     View,
@@ -206,6 +208,10 @@ impl Config {
             sessions_founding: 0,
             bug: None,
         }
+    }
+
+    fn limits(&self) -> Limits {
+        Limits::of(self.compact_keep)
     }
 
     fn breaks(&self, rule: Wrong) -> bool {

@@ -13,7 +13,7 @@ use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
 
-/// Only for old traces. It is no seeded bug, because a model's store is small.
+/// Only for old traces. It is no seeded bug, because it only costs time.
 pub(super) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(1, "large-store-compacted-at-once");
 
 /// The object after all transactions up to the head.
@@ -52,7 +52,7 @@ impl Zab {
         // A recipe would not repeat the mistakes of a wrong version.
         let config = step.config;
         let is_correct = config.bug.is_none() && !COMPACTS_AT_ONCE.is_in(config.compact_keep);
-        if is_correct && compaction::is_large(&self.store) {
+        if is_correct && compaction::is_large(&self.store, config.limits()) {
             return self.compact_gradually(most, step);
         }
 
@@ -97,7 +97,7 @@ impl Zab {
         if !self.compactor.is_busy() {
             self.compactor.begin(self.committed, &self.store);
         }
-        let Some(snapshot) = self.compactor.advance(&self.store) else {
+        let Some(snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
             return;
         };
 

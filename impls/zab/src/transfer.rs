@@ -165,7 +165,8 @@ impl Zab {
             Cursor::After(sent) => {
                 let rest = self.history.between(sent, end);
                 let txns = rest.chunks(config.batch_max.max(1)).next()?;
-                let txns = &txns[..count_within(txns, MESSAGE_WEIGHT_MAX)];
+                let weight_max = config.limits().weight(MESSAGE_WEIGHT_MAX);
+                let txns = &txns[..count_within(txns, weight_max)];
                 let next = Cursor::After(txns.last()?.zxid);
                 Some((Message::Diff(txns.to_vec()), next))
             }

@@ -102,13 +102,13 @@ impl Setting {
 }
 
 /// Declares settings, each with its default and its valid range. Within `const NAME = [ … ];`, it
-/// also declares the list of them.
+/// also declares the list of them, which may go on with settings from elsewhere: `[ … ], OTHER;`.
 #[macro_export]
 macro_rules! settings {
     (const $list:ident = [$($setting:ident = $name:literal, $default:literal in
-        $least:literal..=$most:literal: $about:literal;)*];) => {
+        $least:literal..=$most:literal: $about:literal;)*] $(, $other:ident)*;) => {
         $crate::settings!($($setting = $name, $default in $least..=$most: $about;)*);
-        const $list: &[$crate::bounds::Setting] = &[$($setting),*];
+        const $list: &[$crate::bounds::Setting] = &[$($setting,)* $($other,)*];
     };
     ($($(#[$doc:meta])* $scope:vis $setting:ident = $name:literal, $default:literal in
         $least:literal..=$most:literal: $about:literal;)*) => {

@@ -5,6 +5,7 @@
 //! | [`bounds`] | bounds, granularities, reductions |
 //! | [`card`] | a node as `explore` draws it |
 //! | [`features`] | the things that generated searches combine |
+//! | [`low_limits`] | a replicated store whose thresholds are turned down |
 //! | [`object`] | the object that clients use, which judges their history |
 //! | [`prefix`] | scripted paths to interesting starting states |
 //! | [`register`] | shared parts of systems that replicate the store |
@@ -14,6 +15,8 @@
 pub mod bounds;
 pub mod card;
 pub mod features;
+#[doc(hidden)] // for the built-in protocols
+pub mod low_limits;
 pub mod object;
 pub mod prefix;
 pub mod register;

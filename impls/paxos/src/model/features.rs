@@ -5,6 +5,7 @@ use tribunal_machine::quorum::Phase;
 use tribunal_search::bounds::{Bounds, Limit, Profile};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
+use tribunal_search::low_limits;
 
 use super::{
     CHECK_QUORUM, CHUNK, COMPACT_AFTER, KEEP, LEASE, PHASE_1, PHASE_2, PaxosSystem, SETTINGS,
@@ -69,6 +70,7 @@ pub(super) fn features() -> Vec<Feature> {
             .setting(COMPACT_AFTER.name, 2)
             .setting(KEEP.name, 1),
         Feature::named(CHUNK.name).setting(CHUNK.name, 0),
+        low_limits::feature(),
     ]
 }
 

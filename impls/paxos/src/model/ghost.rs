@@ -111,7 +111,7 @@ impl PaxosRecorder<'_, '_> {
 
     /// No client requests no-ops.
     fn record_proposal(&mut self, slot: Slot, ballot: Ballot, command: &Command) {
-        let is_wanted = *command == Command::Noop || self.system.requested.contains(command);
+        let is_wanted = *command == Command::Noop || self.system.is_requested(command);
         self.ledger.proposal(slot, ballot, command, is_wanted);
     }
 

@@ -26,6 +26,7 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
+use tribunal_search::low_limits::{self, LIMIT, LowLimits};
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::system::{
@@ -44,6 +45,8 @@ pub struct PaxosSystem {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Command>,
+    /// The commands of the further clients that low limits bring.
+    further: Vec<Command>,
 }
 
 settings! {
@@ -70,7 +73,7 @@ settings! {
             "number of decided slots after which a node compacts its log by itself; 0 for never";
         CAS = "cas", 0 in 0..=1:
             "every second write is a compare-and-swap, 0 or 1";
-    ];
+    ], LIMIT;
 }
 
 impl PaxosSystem {
@@ -82,6 +85,10 @@ impl PaxosSystem {
     /// catalogue lists, and a false belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.configs[0].bug.is_some()
+    }
+
+    fn is_requested(&self, command: &Command) -> bool {
+        self.requested.contains(command) || self.further.contains(command)
     }
 
     fn config_of(&self, node: NodeId) -> &Config {
@@ -96,7 +103,9 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
         NodeId(1) => 0,
         _ => u64::from(set(&SHORTER)),
     };
-    let keep = u64::from(set(&KEEP));
+    let low = LowLimits::of(bounds, SETTINGS);
+    let keep = low.limits.mark(set(&KEEP).into());
+    let usual = Config::new(node, quorums.clone());
     Config {
         window: u64::from(set(&WINDOW)),
         batch_max: 2,
@@ -105,16 +114,18 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
         lease: given(&LEASE).map(|length| length - shorter),
         compact_after: given(&COMPACT_AFTER),
         compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
+        sessions_max: low.sessions_max(usual.sessions_max),
         sessions_founding: founding_sessions(bounds),
         bug: bug.and_then(Wrong::named),
-        ..Config::new(node, quorums.clone())
+        ..usual
     }
 }
 
 /// Without a session, a snapshot of the one key has a single part.
 fn founding_sessions(bounds: &Bounds) -> u64 {
     let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
-    register::sessions_used(bounds).max(least)
+    let further = LowLimits::of(bounds, SETTINGS).founding_sessions();
+    register::sessions_used(bounds).max(least).max(further)
 }
 
 fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
@@ -227,6 +238,7 @@ impl ModelSystem for PaxosSystem {
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = plan_of(bounds).into_iter().enumerate();
         let calls = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
+        let further = LowLimits::of(bounds, SETTINGS).calls().into_iter();
         let quorums = quorums(bounds).expect("bounds that are not refused");
         let config = |id| new_config(bounds, bug, &quorums, NodeId(id));
         PaxosSystem {
@@ -235,6 +247,7 @@ impl ModelSystem for PaxosSystem {
             quorums,
             first_store: Store::new(founding_sessions(bounds)),
             requested: calls.map(Command::Call).collect(),
+            further: further.map(|(call, _)| Command::Call(call)).collect(),
         }
     }
 
@@ -266,11 +279,13 @@ impl ModelSystem for PaxosSystem {
     }
 
     fn administration(&self) -> Vec<Administration<Paxos>> {
-        vec![Administration {
+        let mut requests = vec![Administration {
             limit: Limit::Compactions,
             request: Request::Compact,
             about: "compact your log".to_owned(),
-        }]
+        }];
+        requests.extend(LowLimits::of(&self.bounds, SETTINGS).requests(Request::Call));
+        requests
     }
 
     fn outcome(&self, _: &Operation, outcome: Outcome<Response<Self>>) -> Outcome<Response<Self>> {
@@ -347,6 +362,7 @@ impl ModelSystem for PaxosSystem {
                 ("keep", &[0, 2]),
                 ("compact-after", &[0, 0, 3]),
                 ("cas", &[0, 1]),
+                low_limits::DRAWN,
             ],
             ..SeedParams::USUAL
         }

@@ -3,6 +3,7 @@
 use tribunal_search::bounds::{Bounds, Limit, Profile};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
+use tribunal_search::low_limits;
 
 use super::{
     BATCH, CHECK_QUORUM, CHUNK, COMPACT_AFTER, KEEP, PRE_VOTE, RaftModel, SESSIONS, SETTINGS,
@@ -46,6 +47,7 @@ pub(super) fn features() -> Vec<Feature> {
             .setting(CHUNK.name, 1)
             .setting(BATCH.name, 1)
             .setting(SESSIONS.name, 2),
+        low_limits::feature(),
     ]
 }
 

@@ -31,6 +31,7 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
+use tribunal_search::low_limits::{self, LIMIT, LowLimits};
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
@@ -86,7 +87,7 @@ settings! {
             "number of committed entries that such a compaction leaves in the log";
         COUNT_SILENCE = "count-silence", 0 in 0..=1:
             "a leader counts unanswered heartbeats, and refuses changes that need a silent node, 0 or 1";
-    ];
+    ], LIMIT;
 }
 
 impl<A: Scope> RaftModel<A> {
@@ -133,9 +134,12 @@ impl<A: Scope> RaftModel<A> {
 fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     let spares = set(&SPARES).min(bounds.nodes - 1);
+    let low = LowLimits::of(bounds, SETTINGS);
+    let usual = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
+    let sessions = register::sessions_used(bounds) + u64::from(set(&SESSIONS));
 
     // The count only makes a leader refuse more, and multiplies the number of states.
-    let mut keep = set(&KEEP).into();
+    let mut keep = low.limits.mark(set(&KEEP).into());
     if set(&COUNT_SILENCE) == 0 {
         keep = IGNORES_SILENCE.mark(keep);
     }
@@ -147,9 +151,10 @@ fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
         chunk_max: set(&CHUNK) as usize,
         compact_after: Some(set(&COMPACT_AFTER).into()).filter(|after| *after > 0),
         compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
-        sessions_founding: register::sessions_used(bounds) + u64::from(set(&SESSIONS)),
+        sessions_max: low.sessions_max(usual.sessions_max),
+        sessions_founding: sessions.max(low.founding_sessions()),
         bug: bug.and_then(Wrong::named),
-        ..Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId))
+        ..usual
     }
 }
 
@@ -294,6 +299,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         let change = |change, about| ask(Limit::Changes, Request::Reconfigure(change), about);
         let compact = "compact your log".to_owned();
         let mut requests = vec![ask(Limit::Compactions, Request::Compact, compact)];
+        requests.extend(LowLimits::of(&self.bounds, SETTINGS).requests(Request::Call));
         for node in self.nodes() {
             let transfer = format!("transfer the leadership to {node}");
             requests.extend([
@@ -395,6 +401,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
                 ("sessions", &[0, 0, 3]),
                 ("compact-after", &[0, 0, 3]),
                 ("keep", &[0, 2]),
+                ("count-silence", &[0, 1]),
+                low_limits::DRAWN,
             ],
             ..SeedParams::USUAL
         }

@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 
 use crate::later_bugs::HashedIfSet;
+use crate::limits::Limits;
 use crate::object::{Call, Key, Operation, Part, Store, Value};
 use crate::snapshot::Snapshot;
 use crate::weight::{ENTRY_WEIGHT, MESSAGE_WEIGHT_MAX, PART_WEIGHT};
@@ -28,8 +29,8 @@ pub const KEPT_PER_SNAPSHOT: u64 = 4;
 const RECIPE: &[u8] = b"\0tribunal: apply the log\0";
 
 /// Whether a snapshot of the store takes more than one message.
-pub fn is_large(store: &Store) -> bool {
-    store.part_count() as u64 * PART_WEIGHT > MESSAGE_WEIGHT_MAX
+pub fn is_large(store: &Store, limits: Limits) -> bool {
+    store.part_count() as u64 * PART_WEIGHT > limits.weight(MESSAGE_WEIGHT_MAX)
 }
 
 /// The number of entries that weigh as much as a snapshot of a store.
@@ -81,12 +82,12 @@ impl<H: Eq> Compactor<H> {
     }
 
     /// Copies some more keys, and returns the snapshot once it is complete.
-    pub fn advance(&mut self, store: &Store) -> Option<Snapshot<H>> {
+    pub fn advance(&mut self, store: &Store, limits: Limits) -> Option<Snapshot<H>> {
         let draft = self.0.0.as_mut()?;
 
         // No key is ever deleted, so the store still has all that the snapshot needs.
         let mut values = store.values_from(draft.next);
-        for (key, value) in values.by_ref().take(KEYS_PER_STEP) {
+        for (key, value) in values.by_ref().take(limits.count(KEYS_PER_STEP)) {
             if let Some(value) = draft.earlier.remove(&key).unwrap_or(Some(value)) {
                 draft.snapshot.parts.push(Part::Value(key, value));
             }
@@ -185,7 +186,7 @@ mod tests {
                 store.call(&write(key, serial), 8, 10);
             }
             steps += 1;
-            if let Some(snapshot) = compactor.advance(&store) {
+            if let Some(snapshot) = compactor.advance(&store, Limits::default()) {
                 break snapshot;
             }
         };

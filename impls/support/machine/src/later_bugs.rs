@@ -4,13 +4,22 @@
 //! field would break users' programs. A later bug is therefore a mark in the upper half of a count
 //! that the configuration already has, `compact_keep`. No log has 2⁶³ entries, so a marked count is
 //! never a real one.
+//!
+//! | bits of a marked count | content |
+//! |---|---|
+//! | 56 to 63 | the mark |
+//! | 48 to 55 | the [lowered limits](crate::limits), or 0 |
+//! | 32 to 47 | one bit for each bug |
+//! | 0 to 31 | the count itself |
 
 use std::hash::{Hash, Hasher};
 
 use crate::bugs::{Bug, check_catalogue};
 
-/// The upper half of a marked count, without the bits of its bugs.
-const MARK: u64 = 0xb065_0000;
+/// The highest byte of a marked count.
+const MARK: u64 = 0xb0;
+const MARK_SHIFT: u32 = 56;
+const LIMIT_SHIFT: u32 = 48;
 
 /// A seeded bug without a variant of `Wrong`. Its row in the catalogue names no rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,10 +47,7 @@ impl LaterBug {
 
     /// The count with the mark of this bug. Other marks stay: an earlier release had several bugs.
     pub fn mark(self, count: u64) -> u64 {
-        if is_marked(count) {
-            return count | self.bit();
-        }
-        (MARK << 32) | self.bit() | count.min(u32::MAX.into())
+        marked(count) | self.bit()
     }
 
     /// Whether the count has the mark of this bug.
@@ -58,7 +64,28 @@ impl LaterBug {
 
 #[inline]
 fn is_marked(count: u64) -> bool {
-    count >> 48 == MARK >> 16
+    count >> MARK_SHIFT == MARK
+}
+
+fn marked(count: u64) -> u64 {
+    if is_marked(count) {
+        return count;
+    }
+    (MARK << MARK_SHIFT) | count.min(u32::MAX.into())
+}
+
+/// The count with a limit, which it must not have yet.
+pub(crate) fn with_limit(count: u64, limit: u8) -> u64 {
+    marked(count) | (u64::from(limit) << LIMIT_SHIFT)
+}
+
+/// The limit in a count, or 0.
+#[inline]
+pub(crate) fn limit_in(count: u64) -> u8 {
+    if is_marked(count) {
+        return (count >> LIMIT_SHIFT) as u8;
+    }
+    0
 }
 
 /// The count without any mark.

@@ -43,6 +43,8 @@ pub mod fingerprint;
 pub mod golden_output;
 #[doc(hidden)] // for the built-in protocols
 pub mod later_bugs;
+#[doc(hidden)] // for the built-in protocols
+pub mod limits;
 pub mod machine;
 pub mod object;
 pub mod quorum;

@@ -4,9 +4,9 @@
 //! bytes, which is close for small values and exact for the content of large ones.
 //!
 //! No message, queue or step may grow with the store. So a protocol weighs what it sends, and builds
-//! a large snapshot in steps (`compaction.rs`). No model has such sizes, so
-//! `impls/support/systems/tests/scripts/sizes.rs` tests them. `docs/reference/systems.md` lists the
-//! limits and the exceptions.
+//! a large snapshot in steps (`compaction.rs`). Models lower these limits (`limits.rs`), and
+//! `impls/support/systems/tests/scripts/sizes.rs` tests their real values. `docs/reference/systems.md`
+//! lists the limits and the exceptions.
 
 use crate::object::{Call, Part};
 

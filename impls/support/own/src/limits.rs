@@ -4,6 +4,7 @@
 //! through a function here, and with the least settings, a full queue or a second page takes two items.
 
 use serde::Serialize;
+use tribunal_machine::limits::Limits;
 use tribunal_machine::weight::ENTRY_WEIGHT;
 use tribunal_search::bounds::{Setting, settings};
 
@@ -53,6 +54,12 @@ pub fn batch_length(usual: usize, setup: &Setup) -> usize {
 /// The same for a batch of `usual` bytes, whose items count as small entries of a log.
 pub(crate) fn batch_bytes(usual: u64, setup: &Setup) -> u64 {
     usual.min(batch_length(usize::MAX, setup) as u64 * ENTRY_WEIGHT)
+}
+
+/// The limits of an embedded Raft, which a short batch lowers too.
+pub(crate) fn log_limits(setup: &Setup) -> Limits {
+    let items = u8::try_from(batch_length(usize::MAX, setup));
+    items.map_or(Limits::default(), Limits::lowered_to)
 }
 
 /// Whether a node of `P` must refuse a request, because requests with these sizes in bytes are waiting.

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 
 use crate::{BUGS, Config, Durable, Key, Message, Operation, Timer, Transaction, TwoPhase, Wrong};
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::limits::Limits;
 use tribunal_machine::{Machine, NodeId};
 use tribunal_runtime::client::TXN;
 use tribunal_runtime::service::{Body, Service};
@@ -50,6 +51,8 @@ settings! {
          1 appends to a key twice, between two reads, 2 writes to three keys, 3 also subtracts \
          from a number that has a lower limit; from 4 on, each value is another mix of reads and \
          writes";
+    LIMIT = "limit", 0 in 0..=255:
+        "most operations in a transaction; 0 for the limit of a server";
 }
 
 /// The keys of transactions, on two nodes if there are two.
@@ -218,9 +221,9 @@ impl ModelSystem for TwoPhaseSystem {
     fn exemption(property: &str) -> Option<&'static str> {
         match property {
             "Blocked Stays Blocked" => Some("where no node is blocked"),
-            PROGRESS | TAKES_WRITES => {
-                Some("with a node out of reach: its keys have no copy, and its transactions block")
-            }
+            PROGRESS | TAKES_WRITES => Some(
+                "with a node out of reach, whose keys have no copy, or with transactions above `limit`",
+            ),
             _ => None,
         }
     }
@@ -234,7 +237,7 @@ impl ModelSystem for TwoPhaseSystem {
     }
 
     fn settings() -> &'static [Setting] {
-        &[SKEW, KINDS]
+        &[SKEW, KINDS, LIMIT]
     }
 
     fn bugs() -> &'static [Bug] {
@@ -250,9 +253,12 @@ impl ModelSystem for TwoPhaseSystem {
     }
 
     fn config(&self, id: NodeId) -> Config {
+        let usual = Config::new(id, (1..=self.bounds.nodes).map(NodeId));
+        let limits = Limits::lowered_to(self.bounds.setting(Self::settings(), LIMIT.name));
         Config {
+            operations_max: limits.count(usual.operations_max),
             bug: self.bug,
-            ..Config::new(id, (1..=self.bounds.nodes).map(NodeId))
+            ..usual
         }
     }
 
@@ -353,13 +359,16 @@ impl ModelSystem for TwoPhaseSystem {
             settings: &[
                 ("skew", &[0, 1]),
                 ("kinds", &[0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]),
+                ("limit", &[0, 0, 0, 0, 0, 0, 0, 2]),
             ],
             ..SeedParams::USUAL
         }
     }
 
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        core.len() == cluster.size()
+        let operations_max = self.config(NodeId(1)).operations_max;
+        let fits = |index| self.transaction(index).len() <= operations_max;
+        core.len() == cluster.size() && (0..self.bounds.get(Limit::Operations).into()).all(fits)
     }
 
     fn left_behind(&self, cluster: &Cluster<Self>, _: &[NodeId]) -> Judgement {

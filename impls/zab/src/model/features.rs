@@ -12,6 +12,7 @@ use super::{
 use tribunal_search::bounds::{Bounds, Limit, Profile, START, Setting};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
+use tribunal_search::low_limits;
 
 /// `settle-late` is no feature of its own: only an election of three voters waits, and that has too
 /// many states for most pairs. The written search `failover` lets the wait end.
@@ -52,6 +53,7 @@ pub(super) fn features() -> Vec<Feature> {
         setting(&COMPACT_AFTER, 2).setting(KEEP.name, 1),
         setting(&CHUNK, 0).setting(BATCH.name, 1),
         setting(&CAS, 1),
+        low_limits::feature(),
     ]);
     all
 }

@@ -186,7 +186,7 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
                 self.report("Integrity", why);
             }
             None => {
-                if !self.system.requested.contains(call) {
+                if !self.system.is_requested(call) {
                     let why = format!("{call:?} was broadcast as {zxid}, but never requested");
                     self.report("Integrity", why);
                 }

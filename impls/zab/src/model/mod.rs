@@ -26,6 +26,7 @@ use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
+use tribunal_search::low_limits::{self, LIMIT, LowLimits};
 use tribunal_search::object::{CallOf, Object, ReturnOf};
 use tribunal_search::register::{self, OneKey};
 use tribunal_search::registry::{System, erased, erased_as};
@@ -44,6 +45,8 @@ pub struct ZabModel<A: Scope> {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Call>,
+    /// The commands of the further clients that low limits bring.
+    further: Vec<Call>,
     /// Whether only elections are checked, whatever the aspect.
     is_election_only: bool,
     scope: PhantomData<A>,
@@ -88,7 +91,7 @@ settings! {
             "number of committed transactions that such a compaction leaves";
         CAS = "cas", 0 in 0..=1:
             "every second write is a compare-and-swap, 0 or 1";
-    ];
+    ], LIMIT;
 }
 
 impl<A: Scope> ZabModel<A> {
@@ -125,6 +128,10 @@ impl<A: Scope> ZabModel<A> {
         self.config.settles_late
     }
 
+    fn is_requested(&self, call: &Call) -> bool {
+        self.requested.contains(call) || self.further.contains(call)
+    }
+
     fn reads_locally(&self) -> bool {
         self.setting(&LOCAL_READS) > 0
     }
@@ -153,6 +160,8 @@ fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
     let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     let given = |setting| Some(set(setting)).filter(|given| *given > 0);
     let voters = bounds.nodes - set(&OBSERVERS);
+    let low = LowLimits::of(bounds, SETTINGS);
+    let usual = Config::new(NodeId(1), (1..=voters).map(NodeId));
     Config {
         observers: (voters + 1..=bounds.nodes).map(NodeId).collect(),
         settles_late: set(&SETTLE_LATE) > 0,
@@ -161,17 +170,19 @@ fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
         batch_max: set(&BATCH).into(),
         chunk_max: set(&CHUNK).max(1).into(),
         compact_after: given(&COMPACT_AFTER).map(u64::from),
-        compact_keep: set(&KEEP).into(),
+        compact_keep: low.limits.mark(set(&KEEP).into()),
+        sessions_max: low.sessions_max(usual.sessions_max),
         sessions_founding: founding_sessions(bounds),
         bug,
-        ..Config::new(NodeId(1), (1..=voters).map(NodeId))
+        ..usual
     }
 }
 
 /// Without a session, a snapshot of the one key has a single part.
 fn founding_sessions(bounds: &Bounds) -> u64 {
     let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
-    register::sessions_used(bounds).max(least)
+    let further = LowLimits::of(bounds, SETTINGS).founding_sessions();
+    register::sessions_used(bounds).max(least).max(further)
 }
 
 impl<A: Scope> ModelSystem for ZabModel<A> {
@@ -287,6 +298,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = plan_of(bounds).into_iter().enumerate();
         let wanted = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
+        let further = LowLimits::of(bounds, SETTINGS).calls().into_iter();
         ZabModel {
             is_election_only: false,
             scope: PhantomData,
@@ -294,6 +306,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
             config: first_config(bounds, bug.and_then(Wrong::named)),
             first_store: Store::new(founding_sessions(bounds)),
             requested: wanted.collect(),
+            further: further.map(|(call, _)| call).collect(),
         }
     }
 
@@ -328,11 +341,13 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn administration(&self) -> Vec<Administration<Zab>> {
-        vec![Administration {
+        let mut requests = vec![Administration {
             limit: Limit::Compactions,
             request: Request::Compact,
             about: "compact your history".to_owned(),
-        }]
+        }];
+        requests.extend(LowLimits::of(&self.bounds, SETTINGS).requests(Request::Call));
+        requests
     }
 
     fn outcome(&self, _: &Operation, outcome: Outcome<Response<Self>>) -> Outcome<Response<Self>> {
@@ -436,6 +451,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
                 ("compact-after", &[0, 0, 3]),
                 ("keep", &[0, 2]),
                 ("cas", &[0, 1]),
+                low_limits::DRAWN,
                 // It only bounds searches.
                 ("rounds", &[]),
             ],

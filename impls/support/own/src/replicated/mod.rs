@@ -30,7 +30,7 @@ pub(crate) use self::bounds::FIXES;
 use self::bounds::{Load, one_message};
 use self::replica::ObjectReplica;
 use crate::host::Host;
-use crate::limits::{batch_bytes, size_of_call};
+use crate::limits::{batch_bytes, log_limits, size_of_call};
 use crate::model::Cluster;
 use crate::object::Object;
 use crate::protocol::{Disk, Protocol, Setup};
@@ -369,11 +369,10 @@ where
 
 /// Raft does not know the object, so the copy is compacted here, not by Raft.
 fn raft_config(setup: &Setup) -> raft::Config {
-    let mut config = raft::Config {
-        voters: setup.nodes.clone(),
-        compact_after: None,
-        ..raft::Config::new(setup.id, [])
-    };
+    let mut config = raft::Config::new(setup.id, setup.nodes.iter().copied());
+    config.compact_after = None;
+    config.compact_keep = log_limits(setup).mark(config.compact_keep);
+
     let is_of_raft = |bug: &&LaterBug| Raft::FIXES.iter().any(|fix| fix.bug == **bug);
     for bug in setup.earlier_bugs.iter().filter(is_of_raft) {
         Raft::restore_bug(&mut config, *bug);

@@ -1,0 +1,99 @@
+//! A model of a replicated store with low [`Limits`].
+//!
+//! A store with one key is copied in one step, whatever the limits. So further clients write other keys,
+//! and open sessions until older ones run out. Their requests count as those of an operator who compacts,
+//! and are not in the clients' history. Snapshot Integrity and Replica Agreement judge their effects.
+
+use tribunal_machine::Machine;
+use tribunal_machine::limits::Limits;
+use tribunal_machine::object::{Call, Operation, SessionId, Ticket};
+
+use crate::definition::bounds::{Bounds, Limit, Setting, settings};
+use crate::definition::features::Feature;
+use crate::definition::register::{KEY, sessions_used};
+use crate::definition::system::Administration;
+
+settings! {
+    /// The setting that lowers all thresholds.
+    pub LIMIT = "limit", 0 in 0..=255:
+        "most items in any queue, message or step of a compaction, so that a few count as many; 0 for \
+         the limits of a server";
+}
+
+/// The values that seeds draw. With 4, a message has room for two entries.
+pub const DRAWN: (&str, &[u8]) = (LIMIT.name, &[0, 0, 0, 1, 1, 2, 4]);
+
+/// The feature of generated searches. With it, the first write fills a queue and a message.
+pub fn feature() -> Feature {
+    Feature::named(LIMIT.name)
+        .setting(LIMIT.name, 1)
+        .needing(Limit::Operations, 1)
+}
+
+/// What a system's bounds say about its limits.
+#[derive(Clone, Copy, Debug)]
+pub struct LowLimits {
+    /// The thresholds of each node.
+    pub limits: Limits,
+    /// Whether the further clients have the sessions to themselves. A planned client that lost its
+    /// session could not open another one.
+    owns_sessions: bool,
+}
+
+impl LowLimits {
+    /// Reads the setting [`LIMIT`], which is one of `settings`.
+    pub fn of(bounds: &Bounds, settings: &[Setting]) -> LowLimits {
+        let limits = Limits::lowered_to(bounds.setting(settings, LIMIT.name));
+        LowLimits {
+            limits,
+            owns_sessions: limits.are_lowered() && sessions_used(bounds) == 0,
+        }
+    }
+
+    /// The number of sessions that the further clients need from the start.
+    pub fn founding_sessions(self) -> u64 {
+        self.owns_sessions.into()
+    }
+
+    /// The most sessions of a store that keeps `usual` sessions in a server.
+    pub fn sessions_max(self, usual: usize) -> usize {
+        if self.owns_sessions {
+            return self.limits.count(usual);
+        }
+        usual
+    }
+
+    /// The commands of the further clients, each with its description.
+    pub fn calls(self) -> Vec<(Call, String)> {
+        if !self.limits.are_lowered() {
+            return Vec::new();
+        }
+
+        // A compaction copies the keys in order, so the register gets a neighbour on each side.
+        let mut calls = vec![self.write(KEY - 1, 1), self.write(KEY + 1, 2)];
+        if self.owns_sessions {
+            calls.push((Call::Register, "open a session".to_owned()));
+        }
+        calls
+    }
+
+    /// The same commands as requests to a node.
+    pub fn requests<M: Machine>(self, request: fn(Call) -> M::Request) -> Vec<Administration<M>> {
+        let administration = |(call, about)| Administration {
+            limit: Limit::Compactions,
+            request: request(call),
+            about,
+        };
+        self.calls().into_iter().map(administration).collect()
+    }
+
+    /// Both writes are of one session, so that the earlier one can come too late.
+    fn write(self, key: u64, serial: u64) -> (Call, String) {
+        let session = SessionId(1);
+        let call = Call::Execute {
+            ticket: self.owns_sessions.then_some(Ticket { session, serial }),
+            operation: Operation::Write { key, value: 0 },
+        };
+        (call, format!("write 0 to key {key}"))
+    }
+}
