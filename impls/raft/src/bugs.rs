@@ -10,7 +10,17 @@ use tribunal_machine::later_bugs::LaterBug;
 pub(crate) const LEARNER_AHEAD: LaterBug = LaterBug::new(0, "learner-ahead-of-voters");
 pub(crate) const REFUSAL_CONFIRMS: LaterBug = LaterBug::new(1, "refusal-confirms-read-round");
 pub(crate) const NEVER_STANDS: LaterBug = LaterBug::new(2, "restarted-leaver-never-stands");
-pub(crate) const LATER_BUGS: &[LaterBug] = &[LEARNER_AHEAD, REFUSAL_CONFIRMS, NEVER_STANDS];
+pub(crate) const COMPACTS_WITHOUT_MEMBERS: LaterBug =
+    LaterBug::new(9, "joiner-compacts-without-members");
+pub(crate) const KEEPS_REFUSED_ADDRESS: LaterBug =
+    LaterBug::new(10, "refused-change-keeps-address");
+pub(crate) const LATER_BUGS: &[LaterBug] = &[
+    LEARNER_AHEAD,
+    REFUSAL_CONFIRMS,
+    NEVER_STANDS,
+    COMPACTS_WITHOUT_MEMBERS,
+    KEEPS_REFUSED_ADDRESS,
+];
 
 // Only for old traces. They are no seeded bugs, because they only cost time or memory.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
@@ -160,6 +170,12 @@ wrong_versions! {
                 --crash-after early-answer --fault-interval 900ms --fault-lasts 250ms \
                 --disk-jitter 60ms --election-timeout 200ms --concurrency 20",
         }
+        "joiner-compacts-without-members" {
+            about: "a node that joins takes a snapshot before its log has told it the members; whoever installs that snapshot forgets them",
+            source: "own: Tribunal's Raft in 0.6.0",
+            property: "Snapshot Integrity",
+            check_args: "--profile joining",
+        }
         "learner-ahead-of-voters" {
             about: "a new leader sends its first entry to a learner before it is committed; the learner then refuses a voter that has its promotion, but cannot stand itself",
             source: "own: Tribunal's Raft up to 0.4.0",
@@ -298,6 +314,12 @@ wrong_versions! {
             source: "own: Tribunal's Raft up to 0.4.0",
             property: "Confirmed Rounds Are True",
             check_args: "--nodes 2 --operations 0 --reads 1 --crashes 1",
+        }
+        "refused-change-keeps-address" {
+            about: "a leader refuses to add a node, but keeps the address from the request, which replaces that of a member",
+            source: "own: Tribunal's Raft in 0.6.0",
+            property: "A Member Keeps Its Address",
+            check_args: "--profile joining",
         }
         "rejoin-empty-under-same-id" {
             about: "a voter that lost its disk returns empty under its old name, and votes; not shown: it requires the loss of a disk, which Raft does not claim to survive",

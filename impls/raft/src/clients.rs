@@ -1,6 +1,7 @@
 //! Requests of clients. Only a leader accepts them. Other nodes name the leader, or report that the
 //! request will never take effect.
 
+use super::roster::addition_in;
 use super::{Command, Config, Raft, Request, Role, Step, Wrong};
 use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::Answer;
@@ -24,7 +25,10 @@ impl Raft {
             _ if self.is_transferring() => {
                 step.answer(id, Outcome::Never("leadership is being transferred".into()));
             }
-            Request::Call(call) => self.propose(Command::Call(call), Some(id), step),
+            Request::Call(call) => match addition_in(&call) {
+                Some((node, address)) => self.on_addition(id, node, address, step),
+                None => self.propose(Command::Call(call), Some(id), step),
+            },
             Request::Reconfigure(change) => self.on_reconfigure(id, change, step),
             Request::Transfer(to) => self.on_transfer(id, to, step),
         }

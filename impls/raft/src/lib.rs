@@ -51,6 +51,8 @@
 //!   searches leave them off, because each multiplies the number of states.
 //! - A real leader refuses a membership change that needs a silent node. The model does so only with
 //!   `count-silence`.
+//! - A node of `spares` knows no members, like one with `--join`. It is added with one of two addresses,
+//!   but the model's network reaches it at both.
 //!
 //! The properties that end in *Are True* compare what a node believes with the disks of the others.
 //! A false belief would end a search before a seeded bug does its harm. So with most seeded bugs,
@@ -75,6 +77,7 @@ mod message;
 pub mod model;
 mod reads;
 mod replication;
+mod roster;
 mod server;
 mod snapshot;
 mod transfer;
@@ -104,6 +107,7 @@ use tribunal_machine::machine::{
     View,
 };
 use tribunal_machine::object::{Answer, Call, Key, Part, Store};
+use tribunal_machine::roster::Roster;
 use tribunal_machine::sorted::Map;
 
 /// The configuration of a node.
@@ -111,7 +115,8 @@ use tribunal_machine::sorted::Map;
 pub struct Config {
     /// The name of the node.
     pub id: NodeId,
-    /// The voters of the first membership. Later memberships are in the log.
+    /// The voters of the first membership, or none for a node that joins. Later memberships are in the
+    /// log.
     pub voters: BTreeSet<NodeId>,
     /// Whether a node holds a pre-vote before it raises its term (diss. §9.6).
     pub pre_vote: bool,
@@ -249,6 +254,8 @@ pub struct Raft {
     snapshot: Arc<Snapshot>,
     compactor: Compactor<Head>,
     memberships: Memberships,
+    /// The latest roster in the log, once a node has been added with its address.
+    roster: HashedIfSet<Option<Arc<Roster>>>,
     /// The snapshot that a leader is sending.
     arriving: Option<Arriving>,
     /// The persists that are not yet durable, oldest first.
@@ -540,7 +547,13 @@ impl Machine for Raft {
             Record::Snapshot { snapshot, base } => {
                 let (previous, last) = (&durable.snapshot, snapshot.head.last.index);
                 let calls = durable.log.calls_between(previous.head.last.index, last);
-                durable.snapshot = compaction::resolve(snapshot, previous, calls);
+                let mut resolved = compaction::resolve(snapshot, previous, calls);
+                if compaction::is_recipe(snapshot) {
+                    let roster = roster::roster_up_to(previous, &durable.log, last);
+                    resolved.parts.extend(roster.as_ref().map(roster::to_part));
+                }
+
+                durable.snapshot = resolved;
                 durable.log.begin_behind(*base);
             }
         }
@@ -559,6 +572,7 @@ impl Machine for Raft {
             snapshot: Arc::new(durable.snapshot.clone()),
             compactor: Compactor::default(),
             memberships,
+            roster: HashedIfSet(Self::stored_roster(durable).map(Arc::new)),
             arriving: None,
             outstanding: Vec::new(),
             stale_durable: 0,
@@ -591,6 +605,14 @@ impl Machine for Raft {
 
     fn forget_outstanding(&mut self, count: usize) {
         self.outstanding.drain(..count.min(self.outstanding.len()));
+    }
+
+    fn roster(&self) -> Option<&Roster> {
+        self.roster.0.as_deref()
+    }
+
+    fn stored_roster(durable: &Durable) -> Option<Roster> {
+        roster::latest_roster(&durable.snapshot, &durable.log)
     }
 
     fn view(&self, _config: &Config) -> View {

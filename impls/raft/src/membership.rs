@@ -14,11 +14,12 @@
 //! A leader that removes itself leads until this is committed, but does not count (diss. §4.2.2).
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::bugs::{IGNORES_SILENCE, NEEDS_LEVEL};
+use super::bugs::{COMPACTS_WITHOUT_MEMBERS, IGNORES_SILENCE, KEEPS_REFUSED_ADDRESS, NEEDS_LEVEL};
 use super::{Command, Config, PeerProgress, Raft, Role, Step, Wrong};
 use tribunal_machine::machine::{Members, NodeId, Outcome, RequestId};
 use tribunal_machine::quorum::majority;
@@ -216,6 +217,28 @@ impl Raft {
             Ok(next) => self.propose(Command::Configure(next), Some(id), step),
             Err(why) => step.answer(id, Outcome::Never(why.into())),
         }
+    }
+
+    /// Adds a learner, with its address in the entry before.
+    pub(super) fn on_addition(
+        &mut self,
+        id: RequestId,
+        node: NodeId,
+        address: SocketAddr,
+        step: &mut Step<'_>,
+    ) {
+        // The address of a refused change may be a typing error, and would replace that of a member.
+        let (change, config) = (Change::AddLearner(node), step.config);
+        if self.next_membership(change, config).is_ok() || config.has_bug(KEEPS_REFUSED_ADDRESS) {
+            self.propose(self.roster_with(node, address, config), None, step);
+        }
+        self.on_reconfigure(id, change, step);
+    }
+
+    /// Whether the node knows the members at its commit index. One that joins knows none before the
+    /// first membership in the log, and must not put that gap into a snapshot.
+    pub(super) fn knows_members(&self, config: &Config) -> bool {
+        !self.committed_membership().voters.is_empty() || config.has_bug(COMPACTS_WITHOUT_MEMBERS)
     }
 
     fn next_membership(&self, change: Change, config: &Config) -> Result<Membership, &'static str> {

@@ -39,6 +39,7 @@ impl Raft {
         leadership.pending.extend(asked_by.map(|id| (index, id)));
         self.log.extend(std::slice::from_ref(&entry));
         self.memberships.record(index, &entry.command);
+        self.note_roster(&entry.command);
         if matches!(entry.command, Command::Configure(_)) {
             self.add_followers(step.config);
         }
@@ -362,11 +363,13 @@ impl Raft {
         if !step.config.breaks(Wrong::MembershipOutlivesTruncation) {
             self.memberships.truncate_from(index);
         }
+        self.reread_roster();
     }
 
     fn extend_log(&mut self, first: u64, entries: &[Entry], step: &mut Step<'_>) {
         for (index, entry) in (first..).zip(entries) {
             self.memberships.record(index, &entry.command);
+            self.note_roster(&entry.command);
         }
         self.log.extend(entries);
         step.persist_log(first, Record::Append(entries.to_vec()));

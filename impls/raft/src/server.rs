@@ -13,8 +13,8 @@
 //! all outcomes.
 
 use crate::bugs::{
-    COMPACTS_AT_ONCE, IGNORES_SILENCE, LATER_BUGS, LEARNER_AHEAD, NEEDS_LEVEL, NEVER_STANDS,
-    ORDERS_BLINDLY, REFUSAL_CONFIRMS, REPEATS_BLINDLY, UNBOUNDED,
+    COMPACTS_AT_ONCE, COMPACTS_WITHOUT_MEMBERS, IGNORES_SILENCE, LATER_BUGS, LEARNER_AHEAD,
+    NEEDS_LEVEL, NEVER_STANDS, ORDERS_BLINDLY, REFUSAL_CONFIRMS, REPEATS_BLINDLY, UNBOUNDED,
 };
 use crate::{BUGS, Change, Config, Message, Raft, Request, Wrong};
 use serde_json::Value as Json;
@@ -42,7 +42,7 @@ impl Service for Raft {
     fn request(kind: &str, body: &Body) -> Result<Request, Refusal> {
         match kind {
             "compact" => Ok(Request::Compact),
-            "reconfigure" => parse_change(body).map(Request::Reconfigure),
+            "reconfigure" => parse_reconfiguration(body),
             "transfer" => parse_node(body, "to").map(Request::Transfer),
             _ => store::parse_request(kind, body, |key| Request::Read { key }, Request::Call),
         }
@@ -70,6 +70,21 @@ impl Service for Raft {
 
     fn reply(_kind: &str, response: Answer) -> Result<Body, Refusal> {
         store::reply_body(response)
+    }
+}
+
+fn parse_reconfiguration(body: &Body) -> Result<Request, Refusal> {
+    let change = parse_change(body)?;
+    let (Change::AddLearner(node), Some(address)) = (change, body.get("address")) else {
+        return Ok(Request::Reconfigure(change));
+    };
+
+    match address.as_str().and_then(|text| text.parse().ok()) {
+        Some(address) => Ok(Request::add_learner_at(node, address)),
+        None => Err(Refusal::malformed(
+            "an address such as 127.0.0.1:7004",
+            "address",
+        )),
     }
 }
 
@@ -154,6 +169,11 @@ impl ServerMachine for Raft {
             since: 3,
             about: "the order to take over was sent to a node that might be down",
         },
+        Fix {
+            bug: COMPACTS_WITHOUT_MEMBERS,
+            since: 4,
+            about: "a node that had joined took a snapshot before it knew the members",
+        },
     ];
 
     fn restore_bug(config: &mut Config, bug: LaterBug) {
@@ -211,6 +231,10 @@ mod tests {
     fn what_an_operator_cannot_mean_is_refused_by_its_field() {
         for (text, field) in [
             (r#"{"type": "transfer"}"#, "`to`"),
+            (
+                r#"{"type": "reconfigure", "change": "add-learner", "node": "n3", "address": "here"}"#,
+                "`address`",
+            ),
             (r#"{"type": "transfer", "to": "n0"}"#, "`to`"),
             (r#"{"type": "reconfigure", "node": "n3"}"#, "`change`"),
             (

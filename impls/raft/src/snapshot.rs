@@ -116,6 +116,8 @@ impl Raft {
     ) {
         let outcome = if self.commit == self.log.base().index {
             Outcome::Never("nothing was committed since the last time".into())
+        } else if !self.knows_members(step.config) {
+            Outcome::Never("this node has not learnt the members yet".into())
         } else {
             self.compact(keep, other, step);
             Outcome::Ok(Answer::Done)
@@ -128,6 +130,9 @@ impl Raft {
         let Some(most) = config.compact_after else {
             return;
         };
+        if !self.knows_members(config) {
+            return;
+        }
 
         // A recipe would not repeat the mistakes of a wrong version.
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
@@ -144,6 +149,7 @@ impl Raft {
         let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
         let mut snapshot = Snapshot::of(self.committed_head(), &self.store, forgets_answers);
         snapshot.parts.extend(other);
+        snapshot.parts.extend(self.roster_part(self.commit));
 
         let base = self.base_keeping(keep, self.commit);
         self.set_snapshot(snapshot, base, step);
@@ -156,11 +162,13 @@ impl Raft {
         if since >= due && !self.compactor.is_busy() {
             self.compactor.begin(self.committed_head(), &self.store);
         }
-        let Some(snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
+        let Some(mut snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
             return;
         };
 
         let (config, head) = (step.config, snapshot.head.clone());
+        snapshot.parts.extend(self.roster_part(head.last.index));
+
         let needed = self.needed_by_followers(head.last.index, &snapshot.parts, config);
         let base = self.base_keeping(needed.max(unmarked(config.compact_keep)), head.last.index);
         self.log.begin_behind(base);
@@ -325,6 +333,7 @@ impl Raft {
             return self.set_snapshot_keeping_conflicts(snapshot, step);
         }
         self.set_snapshot(snapshot, last, step);
+        self.reread_roster();
     }
 
     /// A mistake: entries that follow a conflict with the snapshot were never committed.

@@ -7,6 +7,7 @@ use tribunal_search::card::{LogCell, NodeCard};
 use tribunal_search::register::{describe_call, describe_value};
 
 use super::describe::names;
+use crate::roster::roster_in;
 use crate::{Command, Durable, Raft};
 
 pub(super) fn node(founding: &BTreeSet<NodeId>, machine: &Raft, durable: &Durable) -> NodeCard {
@@ -63,6 +64,7 @@ fn command(command: &Command) -> String {
     match command {
         Command::Noop => "no-op".to_owned(),
         Command::Configure(membership) => format!("voters {}", names(&membership.voters)),
+        Command::Call(_) if roster_in(command).is_some() => "addresses".to_owned(),
         Command::Call(call) => describe_call(call),
     }
 }

@@ -107,6 +107,9 @@ fn terms(entries: &[Entry]) -> String {
 }
 
 pub(super) fn names(nodes: &BTreeSet<NodeId>) -> String {
+    if nodes.is_empty() {
+        return "unknown".to_owned();
+    }
     let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
     names.join(" ")
 }

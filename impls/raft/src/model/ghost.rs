@@ -1,5 +1,6 @@
 //! The history of a Raft cluster that its current state does not show.
 
+use crate::roster::{roster_in, to_part};
 use crate::{Command, Entry, Head, Membership, Message, Position, Raft, Snapshot};
 use tribunal_machine::machine::{NodeId, Outcome};
 
@@ -46,6 +47,7 @@ impl Ghost {
             membership: Membership::of_voters(&config.voters),
             ..Head::default()
         };
+        let mut roster = None;
         for index in 1..=last {
             let entry = &self.committed.get(&index)?.entry;
             let term = entry.term;
@@ -58,10 +60,13 @@ impl Ghost {
                 }
                 Command::Call(call) => {
                     store.call(call, index, config.sessions_max);
+                    roster = roster_in(&entry.command).or(roster);
                 }
             }
         }
-        let parts = store.parts();
+
+        let mut parts = store.parts();
+        parts.extend(roster.as_ref().map(to_part));
         Some(Snapshot { head, parts })
     }
 

@@ -119,11 +119,13 @@ pub(super) fn has_majorities<A: Scope>(cluster: &Cluster<RaftModel<A>>, core: &[
     let in_entries =
         entries.filter_map(|(index, each)| Some((*index, membership_in(&each.entry)?)));
     let machines = || cluster.nodes().map(|node| cluster.believed(node));
-    let in_machines = machines().map(|node| node.memberships.up_to(node.commit));
+    let in_machines = machines()
+        .map(|node| node.memberships.up_to(node.commit))
+        .filter(|(_, membership)| !membership.voters.is_empty());
     let latest = in_entries
         .chain(in_machines)
         .max_by_key(|(index, _)| *index);
-    let (committed_at, committed) = latest.expect("a cluster has a node");
+    let (committed_at, committed) = latest.expect("a founder always knows a membership");
 
     let suffices = |membership: &Membership| membership.is_majority(core.iter().copied());
     let suffices_after = |previous: u64, entries: &[Entry]| {

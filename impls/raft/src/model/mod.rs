@@ -1,5 +1,6 @@
 //! Raft as a system to check.
 
+mod addresses;
 mod beliefs;
 mod card;
 mod dead_messages;
@@ -43,7 +44,7 @@ use tribunal_search::system::{
 #[derive(Clone, Debug)]
 pub struct RaftModel<A: Scope> {
     bounds: Bounds,
-    /// The configuration of n1. Those of the others differ only in the name.
+    /// The configuration of n1. Those of the others differ only in the name, and in that spares know no voters.
     config: Config,
     /// The store before the first entry.
     first_store: Store,
@@ -123,6 +124,24 @@ impl<A: Scope> RaftModel<A> {
                 .iter()
                 .any(|safety| safety.name == bug.property)
         })
+    }
+
+    fn is_spare(&self, node: NodeId) -> bool {
+        !self.first_voters().contains(&node)
+    }
+
+    /// The requests to add a node, with their descriptions. All nodes know the address of a founder.
+    fn additions(&self, node: NodeId) -> Vec<(Request, String)> {
+        if !self.is_spare(node) {
+            let request = Request::Reconfigure(Change::AddLearner(node));
+            return vec![(request, format!("add {node} as a learner"))];
+        }
+
+        let addition = |address| {
+            let about = format!("add {node} as a learner at {address}");
+            (Request::add_learner_at(node, address), about)
+        };
+        addresses::addresses_of(node).map(addition).into()
     }
 
     /// The voters of the first membership.
@@ -219,7 +238,10 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
             "Reads Wait for a Majority" => &[(Limit::Reads, 1)],
-            "One Change at a Time" | "A Removed Leader Steps Down" => &[(Limit::Changes, 1)],
+            "One Change at a Time"
+            | "A Removed Leader Steps Down"
+            | steps::ADDRESS_STAYS
+            | addresses::KNOWN => &[(Limit::Changes, 1)],
             _ => &[],
         }
     }
@@ -269,10 +291,12 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn config(&self, node: NodeId) -> Config {
-        Config {
-            id: node,
-            ..self.config.clone()
+        let mut config = self.config.clone();
+        config.id = node;
+        if self.is_spare(node) {
+            config.voters.clear();
         }
+        config
     }
 
     fn plan(&self) -> Vec<ClientOp<Operation>> {
@@ -302,8 +326,10 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         requests.extend(LowLimits::of(&self.bounds, SETTINGS).requests(Request::Call));
         for node in self.nodes() {
             let transfer = format!("transfer the leadership to {node}");
+            for (request, about) in self.additions(node) {
+                requests.push(ask(Limit::Changes, request, about));
+            }
             requests.extend([
-                change(Change::AddLearner(node), format!("add {node} as a learner")),
                 change(Change::Promote(node), format!("let {node} vote")),
                 change(Change::Remove(node), format!("remove {node}")),
                 ask(Limit::Transfers, Request::Transfer(node), transfer),

@@ -1,5 +1,6 @@
 //! Event sequences that lead to interesting states of a Raft cluster, from which a check can start.
 
+use super::addresses::addresses_of;
 use crate::Request::{Compact, Reconfigure};
 use crate::{Change, Message, Raft, Timer};
 use tribunal_machine::NodeId;
@@ -145,7 +146,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         )
         .with_nodes(4)
         .then(elected_by_all())
-        .then([reconfigure(N1, Change::AddLearner(N4))])
+        .then([Administer(N1, crate::Request::add_learner_at(N4, addresses_of(N4)[0]))])
         .then([Expire(N1, Timer::Heartbeat)])
         .then([Settle(vec![N1, N2, N3, N4])]),
         Prefix::new(

@@ -34,6 +34,10 @@ pub(super) fn whole() -> Vec<Profile> {
         .with(Limit::Crashes, 1)
         .with(Limit::Compactions, 1);
     let promoted = Bounds::of(4).with(Limit::Changes, 1).with(Limit::Halts, 1);
+    let joining = nodes(2)
+        .with(Limit::Changes, 2)
+        .with(Limit::Compactions, 1)
+        .with(Limit::Timers, 1);
     let alone = clients(2, 1).with_nodes(1);
     let missed = asks(3, 1).with(Limit::Timers, 1);
     let asked = asks(3, 1).with(Limit::Reads, 2);
@@ -105,6 +109,8 @@ pub(super) fn whole() -> Vec<Profile> {
         Profile::new("promoted", set(promoted, &SPARES, 1))
             .behind("joined")
             .finds("a majority cannot elect a leader after a membership change"),
+        Profile::new("joining", set(set(joining, &SPARES, 1), &BATCH, 1))
+            .finds("a new node, or its address, is not known as the log has it"),
         Profile::new("answers", asked)
             .behind("elected")
             .finds("a client never receives a response"),

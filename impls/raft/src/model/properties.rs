@@ -7,7 +7,7 @@ use crate::{Durable, Entry, Raft};
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::majority;
 
-use super::{RaftModel, RaftSystem, Scope, steps};
+use super::{RaftModel, RaftSystem, Scope, addresses, steps};
 use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
@@ -37,6 +37,7 @@ pub(super) fn properties() -> Vec<Property<RaftSystem>> {
             "a snapshot has the effects of all committed entries up to its end, and the \
                     log begins there or earlier (§7)",
         ),
+        addresses::members_know_each_other(),
     ];
     let own = own.into_iter().chain(steps::properties(false));
     own.chain(register::properties()).collect()

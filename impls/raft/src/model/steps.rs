@@ -5,15 +5,16 @@ use std::ptr;
 use crate::{Command, Leadership, Log, Raft, Role};
 
 use super::{RaftModel, Scope};
-use tribunal_machine::NodeId;
+use tribunal_machine::{Machine, NodeId};
 use tribunal_search::system::{Judgement, Property, Violation};
 
 /// A name, a description, and a check that compares a node before and after a step.
 type StepRule = (&'static str, &'static str, fn(&Raft, &Raft) -> Judgement);
 
 const VOTE_STAYS: &str = "A Vote Stays";
+pub(super) const ADDRESS_STAYS: &str = "A Member Keeps Its Address";
 
-static RULES: [StepRule; 10] = [
+static RULES: [StepRule; 11] = [
     (
         "Terms and Commits Never Go Back",
         "the term and the commit index of a running node never decrease (§5.1, Figure 2)",
@@ -68,6 +69,11 @@ static RULES: [StepRule; 10] = [
         "a node uses the latest membership in its log, and none that was removed from the log \
          (diss. §4.1)",
         latest_in_force,
+    ),
+    (
+        ADDRESS_STAYS,
+        "a leader never changes the address of a node that is a member",
+        address_stays,
     ),
 ];
 
@@ -173,6 +179,24 @@ fn latest_in_force(_: &Raft, after: &Raft) -> Judgement {
         true => Ok(()),
         false => Err("uses a membership that is not the latest in its log".to_owned()),
     }
+}
+
+fn address_stays(before: &Raft, after: &Raft) -> Judgement {
+    let Some(roster) = before.roster().filter(|_| keeps_leading(before, after)) else {
+        return Ok(());
+    };
+
+    for member in before.membership().members() {
+        let now = after.roster().and_then(|it| it.addresses.get(&member));
+        if let Some(address) = roster.addresses.get(&member)
+            && now != Some(address)
+        {
+            return Err(format!(
+                "has replaced {address}, the address of the member {member}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn terms_rise(_: &Raft, after: &Raft) -> Judgement {

@@ -116,6 +116,11 @@ pub fn recipe<H>(head: H, sessions_founding: u64, sessions_max: usize) -> Snapsh
     Snapshot { head, parts }
 }
 
+/// Whether a recorded snapshot is a [`recipe`].
+pub fn is_recipe<H>(recorded: &Snapshot<H>) -> bool {
+    limits_in(&recorded.parts).is_some()
+}
+
 /// The snapshot that a record stands for: the recorded one, unless that is a [`recipe`]. `calls` are
 /// the commands between `previous` and it, with their positions.
 pub fn resolve<'a, H: Clone + Default + PartialEq>(

@@ -48,6 +48,8 @@ pub mod limits;
 pub mod machine;
 pub mod object;
 pub mod quorum;
+#[doc(hidden)] // for the built-in protocols
+pub mod roster;
 pub mod snapshot;
 pub mod sorted;
 pub mod transition;

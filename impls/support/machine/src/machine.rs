@@ -83,6 +83,7 @@ use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::assumptions::Assumption;
+use crate::roster::Roster;
 
 /// A member of the cluster. Numbered from 1; shown as `n1`.
 #[derive(
@@ -286,6 +287,19 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 
     /// If the nodes share the work: the number of requests that this one has executed since its start.
     fn served(&self) -> Option<u64> {
+        None
+    }
+
+    /// The latest roster in the node's log, if the protocol has added a node.
+    #[doc(hidden)] // for the built-in protocols
+    fn roster(&self) -> Option<&Roster> {
+        None
+    }
+
+    /// The roster that a node would have after a recovery from this data.
+    #[doc(hidden)] // for the built-in protocols
+    fn stored_roster(durable: &Self::Durable) -> Option<Roster> {
+        let _ = durable;
         None
     }
 

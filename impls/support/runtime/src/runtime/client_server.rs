@@ -214,28 +214,23 @@ fn parse_call(
             }
             ClientCall::CrashAt(point)
         }
-        kind => machine_call((server.served.request)(kind, &body)?, kind, &body)?,
+        kind => machine_call((server.served.request)(kind, &body)?, kind, &body),
     }))
 }
 
-/// The machine knows no addresses, so the host must see that of a new node.
-fn machine_call(request: BoxValue, kind: &str, body: &Body) -> Result<ClientCall, Refusal> {
+/// The host compares the address of a new node with its command line.
+fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
     let text = |field| body.get(field).and_then(Json::as_str);
     let adds = kind == "reconfigure" && text("change") == Some("add-learner");
     let Some(node) = text("node").and_then(NodeId::named).filter(|_| adds) else {
-        return Ok(ClientCall::Request(request));
+        return ClientCall::Request(request);
     };
 
-    let parse = |_| {
-        let address = text("address").and_then(|address| address.parse().ok());
-        address.ok_or_else(|| Refusal::malformed("an address such as 127.0.0.1:7004", "address"))
-    };
-    let address = body.get("address").map(parse).transpose()?;
-    Ok(ClientCall::Add {
+    ClientCall::Add {
         request,
         node,
-        address,
-    })
+        address: text("address").and_then(|address| address.parse().ok()),
+    }
 }
 
 /// The place where the node should crash: `after` which output, `of` which kind if given, and its

@@ -1,5 +1,9 @@
 //! The peers of a running node, with their addresses and queues. Where the members can change, more
 //! peers may come.
+//!
+//! The log has the address of each added node. But a node whose log is behind must be able to answer a
+//! leader that was added meanwhile, or whose address it has from an entry that will be truncated. So a
+//! greeting also gives the address of its sender. That is not stored, and not passed on.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,10 +12,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tribunal_machine::NodeId;
+use tribunal_machine::roster::Roster;
 
-use super::journal::JournalError;
+use super::founders::Members;
 use super::outbox::Outbox;
-use super::roster::{Members, Roster};
 use super::sessions::SessionOffer;
 use crate::service::{Code, Refusal};
 
@@ -22,12 +26,34 @@ pub(super) struct PeerQueues {
     pub(super) offers: Option<mpsc::Sender<SessionOffer>>,
 }
 
+/// What a node knows of members that can change.
+pub(super) struct KnownMembers {
+    stored: Members,
+    roster: Option<Roster>,
+    /// The address that each added peer has given in its latest greeting.
+    return_addresses: BTreeMap<NodeId, SocketAddr>,
+}
+
+impl KnownMembers {
+    pub(super) fn new(stored: Members, roster: Option<Roster>) -> Self {
+        KnownMembers {
+            stored,
+            roster,
+            return_addresses: BTreeMap::new(),
+        }
+    }
+
+    fn members(&self) -> Members {
+        self.stored.with_roster(self.roster.as_ref())
+    }
+}
+
 pub(super) struct Directory {
     own: NodeId,
-    /// The addresses of the command line. They outrank stored ones, so that a node can move.
+    /// The addresses of the command line. They outrank all others, so that a node can move.
     given: BTreeMap<NodeId, SocketAddr>,
     /// `None` if the members never change.
-    roster: Option<Mutex<Roster>>,
+    known: Option<Mutex<KnownMembers>>,
     queues: Mutex<BTreeMap<NodeId, PeerQueues>>,
     news: watch::Sender<()>,
 }
@@ -36,35 +62,47 @@ impl Directory {
     pub(super) fn new(
         own: NodeId,
         given: BTreeMap<NodeId, SocketAddr>,
-        roster: Option<Roster>,
+        known: Option<KnownMembers>,
     ) -> Self {
         Directory {
             own,
             given,
-            roster: roster.map(Mutex::new),
+            known: known.map(Mutex::new),
             queues: Mutex::default(),
             news: watch::Sender::new(()),
         }
     }
 
-    pub(super) fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
-        let mut addresses = BTreeMap::new();
-        if let Some(roster) = &self.roster {
-            addresses.extend(roster.lock().added());
+    /// The addresses at which each peer may listen, the most likely one first.
+    pub(super) fn addresses(&self) -> BTreeMap<NodeId, Vec<SocketAddr>> {
+        let mut addresses: BTreeMap<NodeId, Vec<SocketAddr>> = BTreeMap::new();
+        if let Some(known) = &self.known {
+            let known = known.lock();
+            let members = known.members();
+            for (peer, address) in known
+                .return_addresses
+                .clone()
+                .into_iter()
+                .chain(members.added())
+            {
+                addresses.entry(peer).or_default().push(address);
+            }
         }
-        addresses.extend(&self.given);
+
+        addresses.extend(self.given.iter().map(|(peer, given)| (*peer, vec![*given])));
         addresses.remove(&self.own);
+        addresses.values_mut().for_each(Vec::dedup);
         addresses
     }
 
-    /// Changes whenever an address does.
+    /// Changes whenever the roster does, or a peer of a cluster that can change has greeted this node.
     pub(super) fn news(&self) -> watch::Receiver<()> {
         self.news.subscribe()
     }
 
     /// What a greeting says about the members.
     pub(super) fn members(&self) -> Option<Members> {
-        Some(self.roster.as_ref()?.lock().members().clone())
+        Some(self.known.as_ref()?.lock().members())
     }
 
     pub(super) fn queues(&self, peer: NodeId) -> Option<PeerQueues> {
@@ -79,20 +117,40 @@ impl Directory {
         self.queues.lock().insert(peer, queues);
     }
 
-    /// Takes the addresses in a peer's greeting, or returns the reason to refuse the peer.
-    pub(super) fn learn(&self, theirs: &Members) -> Result<(), String> {
-        let Some(roster) = &self.roster else {
+    /// Takes the address in a peer's greeting, or returns the reason to refuse the peer.
+    pub(super) fn note_greeting(&self, peer: NodeId, theirs: &Members) -> Result<(), String> {
+        let Some(known) = &self.known else {
             return Ok(());
         };
-        let mut roster = roster.lock();
-        let refusal = roster.members().refusal_of_peer(self.own, theirs);
+        let mut known = known.lock();
+        let refusal = known.members().refusal_of_peer(self.own, theirs);
         refusal.map_or(Ok(()), Err)?;
 
-        let is_new = roster.learn(theirs);
-        if is_new.map_err(|error| format!("failed to {error}"))? {
-            self.news.send_replace(());
+        if let Some(address) = theirs.address_of(peer) {
+            known.return_addresses.insert(peer, address);
         }
         Ok(())
+    }
+
+    /// A peer that greets this node would now also welcome it, so nobody need wait to dial again.
+    pub(super) fn note_welcome(&self) {
+        if self.known.is_some() {
+            self.news.send_replace(());
+        }
+    }
+
+    /// Takes the machine's roster. Returns whether it is another one than before.
+    pub(super) fn follow(&self, roster: Option<&Roster>) -> bool {
+        let Some(mut known) = self.known.as_ref().map(Mutex::lock) else {
+            return false;
+        };
+        if known.roster.as_ref() == roster {
+            return false;
+        }
+
+        known.roster = roster.cloned();
+        self.news.send_replace(());
+        true
     }
 
     /// Checks that this node would have an address for one that is to be added.
@@ -102,14 +160,19 @@ impl Directory {
         address: Option<SocketAddr>,
     ) -> Result<(), Refusal> {
         let refused = |why: String| Refusal::new(Code::MALFORMED_REQUEST, why);
-        let known = self.addresses().get(&node).copied();
         let Some(address) = address else {
-            let why =
-                format!("expected the address on which {node} listens for peers in `address`");
-            return known.map(drop).ok_or_else(|| refused(why));
+            let is_added = self
+                .members()
+                .is_some_and(|it| it.address_of(node).is_some());
+            if is_added || self.given.contains_key(&node) {
+                return Ok(());
+            }
+            return Err(refused(format!(
+                "expected the address on which {node} listens for peers in `address`"
+            )));
         };
 
-        match (&self.roster, self.given.get(&node)) {
+        match (&self.known, self.given.get(&node)) {
             (_, Some(given)) if *given != address => Err(refused(format!(
                 "{} was started with --peer {}={given}; a node at {address} needs a new number",
                 self.own, node.0
@@ -117,19 +180,5 @@ impl Directory {
             (Some(_), _) | (None, Some(_)) => Ok(()),
             (None, None) => Err(refused(format!("{node} is not a peer of {}", self.own))),
         }
-    }
-
-    /// Stores the address of a node that this one adds as the leader of `epoch`.
-    pub(super) fn add(
-        &self,
-        node: NodeId,
-        address: SocketAddr,
-        epoch: u64,
-    ) -> Result<(), JournalError> {
-        if let Some(roster) = &self.roster {
-            roster.lock().add(node, address, epoch)?;
-            self.news.send_replace(());
-        }
-        Ok(())
     }
 }

@@ -258,7 +258,7 @@ impl MachineHost {
                 let can_be_replaced = self.peers.can_add_nodes();
                 return Err(lost_folder_error(self.node, peer, can_be_replaced));
             }
-            HostEvent::Client { origin, call } => self.on_call(origin, call)?,
+            HostEvent::Client { origin, call } => self.on_call(origin, call),
         }
         Ok(())
     }
@@ -276,14 +276,14 @@ impl MachineHost {
         }
     }
 
-    fn on_call(&mut self, origin: ReplyTo, call: ClientCall) -> Result<(), NodeError> {
+    fn on_call(&mut self, origin: ReplyTo, call: ClientCall) {
         match call {
             ClientCall::Request(request) => self.on_request(origin, request),
             ClientCall::Add {
                 request,
                 node,
                 address,
-            } => self.on_addition(origin, request, node, address)?,
+            } => self.on_addition(origin, request, node, address),
             ClientCall::Status => self.status_queue.push_back(StatusRequest {
                 after: self.gate.mark(),
                 origin,
@@ -299,7 +299,6 @@ impl MachineHost {
                 origin.reply(Ok(Body::new()));
             }
         }
-        Ok(())
     }
 
     fn on_request(&mut self, origin: ReplyTo, request: BoxValue) {
@@ -318,15 +317,15 @@ impl MachineHost {
         self.step(DynInput::Request { id, request });
     }
 
-    /// Passes on a request to add a node. Its address is stored only if the machine accepts that, and before
-    /// any output of this step leaves.
+    /// Passes on a request to add a node, unless its address is missing or contradicts the command line, which
+    /// the machine does not know.
     fn on_addition(
         &mut self,
         origin: ReplyTo,
         request: BoxValue,
         node: NodeId,
         address: Option<SocketAddr>,
-    ) -> Result<(), NodeError> {
+    ) {
         let View { leads, members, .. } = self.machine.view();
         let is_new = members.is_some_and(|members| {
             let is_member = members.voters.contains(&node) || members.learners.contains(&node);
@@ -336,20 +335,9 @@ impl MachineHost {
         // In any other case, the machine has the better reason to refuse.
         let may_be_accepted = leads && is_new;
         if may_be_accepted && let Err(refusal) = self.peers.check_address(node, address) {
-            origin.reply(Err(refusal));
-            return Ok(());
+            return origin.reply(Err(refusal));
         }
         self.on_request(origin, request);
-
-        let View { epoch, members, .. } = self.machine.view();
-        let is_accepted = may_be_accepted && members.is_some_and(|it| it.is_changing);
-        match address.filter(|_| is_accepted) {
-            Some(address) => self
-                .peers
-                .add(node, address, epoch)
-                .map_err(NodeError::Disk),
-            None => Ok(()),
-        }
     }
 
     fn step(&mut self, input: DynInput) {
@@ -368,15 +356,22 @@ impl MachineHost {
     /// Logs when the machine begins to lead, and when it steps down. If a timer or a broken link is
     /// the cause, it could not reach a quorum.
     fn log_leadership(&mut self, named: fn(u64) -> String, is_silence: bool) {
-        let View { epoch, leads, .. } = self.machine.view();
+        let View {
+            epoch,
+            leads,
+            members,
+            ..
+        } = self.machine.view();
         let led = self.leads.map(|(led, _)| led);
         if led == leads.then_some(epoch) {
             return;
         }
         self.leads = leads.then(|| (epoch, Instant::now()));
+        let is_removed = members.is_some_and(|members| !members.voters.contains(&self.node));
         match led {
             _ if leads => tracing::info!(target: "claim", "became leader of {}", named(epoch)),
             Some(led) if led < epoch => tracing::info!("stepped down: {} began", named(epoch)),
+            _ if is_removed => tracing::info!("stepped down: it was removed from the cluster"),
             _ if is_silence => tracing::info!("stepped down: cannot reach a quorum"),
             _ => tracing::info!("stepped down"),
         }

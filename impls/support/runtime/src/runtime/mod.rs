@@ -20,6 +20,7 @@ mod crash;
 mod directory;
 mod event;
 mod folders;
+mod founders;
 mod framing;
 mod gate;
 mod host;
@@ -30,7 +31,6 @@ mod outbox;
 mod peers;
 mod process;
 mod reliable;
-mod roster;
 mod sessions;
 mod stored_settings;
 mod timers;
@@ -43,6 +43,7 @@ use std::net::SocketAddr;
 use tribunal_machine::NodeId;
 
 pub use self::crash::CrashAfter;
+pub(crate) use self::founders::Claimed;
 pub use self::host::scripted::{
     ScriptedInput, ScriptedOrder, ScriptedReply, ScriptedResult, SentOutput,
 };
@@ -53,7 +54,6 @@ use self::node::ServerNode;
 pub(crate) use self::node::{Founding, Setup};
 pub use self::process::serve;
 pub(crate) use self::process::{run_node, run_script};
-pub(crate) use self::roster::Claimed;
 pub use crate::kinds::kinds;
 pub use crate::options::{
     CHECKPOINT_BYTES, ClockOptions, EXIT_CRASH_AT, EXIT_DISK, EXIT_PANIC, EXIT_REFUSED, Mutant,

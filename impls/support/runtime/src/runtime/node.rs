@@ -12,13 +12,14 @@ use tribunal_machine::{Clock, NodeId};
 
 use super::client_server::{self, ClientServer};
 use super::clock::NodeClock;
+use super::directory::KnownMembers;
 use super::event::HostEvent;
 use super::folders::KnownFolders;
+use super::founders::{Claimed, Members};
 use super::host::scripted::{ScriptedInput, ScriptedOrder};
 use super::host::{MachineHost, Recovered};
 use super::journal::{DynJournal, FileSystem, Identity, JournalSettings};
 use super::peers::{LinkSettings, PeerLinks};
-use super::roster::{Claimed, Roster};
 use super::stored_settings::StoredSettings;
 use super::wire::PeerIdentity;
 use super::{NodeError, Options, ReadyNode};
@@ -53,6 +54,7 @@ impl Setup {
         self,
         options: &Options,
         journal: &DynJournal,
+        memory: &dyn DynDurable,
     ) -> Result<(NodeConfig, DynConfig, LinkSettings), NodeError> {
         let founding = match self {
             Setup::Fixed(config) => {
@@ -62,17 +64,21 @@ impl Setup {
             Setup::Founded(founding) => founding,
         };
 
-        let (node, roster) = (options.node, Roster::open(journal, &founding.claimed)?);
-        let configured = (founding.configure)(&roster.members().founders);
+        let (node, roster) = (options.node, memory.roster());
+        let members = Members::open(journal, &founding.claimed, roster.as_ref())?;
+        let configured = (founding.configure)(&members.founders);
         let (role, config) = configured.map_err(|why| NodeError::Options { node, why })?;
 
         founding.settings.settle(journal, node)?;
         let folders = KnownFolders::open(journal, founding.settings)?;
-        let roster = founding.claimed.can_change.then_some(roster);
+        let known = founding
+            .claimed
+            .can_change
+            .then(|| KnownMembers::new(members, roster));
         Ok((
             role,
             config,
-            LinkSettings::new(options, roster, Some(folders)),
+            LinkSettings::new(options, known, Some(folders)),
         ))
     }
 }
@@ -109,7 +115,7 @@ impl ServerNode {
         let opened = DynJournal::open(disk, &options.data, &identity, settings, machine);
         let (journal, memory) = opened.map_err(NodeError::Recover)?;
         let serves_alone = matches!(&setup, Setup::Founded(it) if it.serves_alone);
-        let (role, config, links) = setup.resolve(&options, &journal)?;
+        let (role, config, links) = setup.resolve(&options, &journal, &*memory)?;
         let ready = ReadyNode {
             peers: peer_listener.local_addr()?,
             clients: client_listener.local_addr()?,

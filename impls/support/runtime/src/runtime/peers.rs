@@ -27,17 +27,16 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Links;
+use tribunal_machine::roster::Roster;
 
 use super::Options;
 use super::accept::{self, BoxTask};
-use super::directory::{Directory, PeerQueues};
+use super::directory::{Directory, KnownMembers, PeerQueues};
 use super::event::HostEvent;
 use super::folders::{KnownFolders, Mismatch};
 use super::framing::{self, FrameError};
 use super::incarnations::PeerIncarnations;
-use super::journal::JournalError;
 use super::outbox::{Outbox, WhenFull};
-use super::roster::Roster;
 use super::sessions::{self, SessionOffer};
 use super::wire::{Greeting, HelloReply, PeerIdentity, SessionName};
 use crate::service::Refusal;
@@ -61,7 +60,7 @@ const LOST_FOLDER: &str = "it has lost its data folder";
 
 pub(super) struct LinkSettings {
     addresses: BTreeMap<NodeId, SocketAddr>,
-    roster: Option<Roster>,
+    members: Option<KnownMembers>,
     folders: Option<KnownFolders>,
     silence_max: Duration,
 }
@@ -69,13 +68,13 @@ pub(super) struct LinkSettings {
 impl LinkSettings {
     pub(super) fn new(
         options: &Options,
-        roster: Option<Roster>,
+        members: Option<KnownMembers>,
         folders: Option<KnownFolders>,
     ) -> Self {
         let silence = options.spans.election.saturating_mul(SILENT_ELECTIONS);
         LinkSettings {
             addresses: options.peers.clone(),
-            roster,
+            members,
             folders,
             silence_max: silence.max(SILENCE_MIN),
         }
@@ -92,6 +91,8 @@ pub(super) struct PeerHub {
     incarnations: PeerIncarnations,
     /// `None` if the caller of the library answers for the members.
     folders: Option<Mutex<KnownFolders>>,
+    /// The reason for which each peer was last refused. A peer tries again and again, and the log has it once.
+    refusals: Mutex<BTreeMap<NodeId, String>>,
     /// The queue for the tasks of links that have not been started yet.
     new_links: mpsc::UnboundedSender<BoxTask>,
 }
@@ -99,7 +100,7 @@ pub(super) struct PeerHub {
 impl PeerHub {
     /// Gives each peer that has an address a link, unless it has one.
     fn link_new_peers(self: &Arc<Self>) {
-        for (peer, address) in self.directory.addresses() {
+        for (peer, addresses) in self.directory.addresses() {
             if self.directory.queues(peer).is_some() {
                 continue;
             }
@@ -108,7 +109,7 @@ impl PeerHub {
             let (queues, task): (PeerQueues, BoxTask) = if self.links == Links::Sessions {
                 let outbox = Arc::new(Outbox::new(WhenFull::Breaks));
                 let (offer, offers) = mpsc::channel(8);
-                let task = sessions::keep_sessions(hub, peer, address, outbox.clone(), offers);
+                let task = sessions::keep_sessions(hub, peer, addresses[0], outbox.clone(), offers);
                 let offers = Some(offer);
                 (PeerQueues { outbox, offers }, Box::pin(task))
             } else {
@@ -120,6 +121,13 @@ impl PeerHub {
             self.directory.add_queues(peer, queues);
             // An error means that the node is ending.
             let _ = self.new_links.send(task);
+        }
+    }
+
+    fn log_refusal(&self, from: NodeId, why: &str) {
+        let earlier = self.refusals.lock().insert(from, why.to_owned());
+        if earlier.as_deref() != Some(why) {
+            tracing::error!(%from, why, "refused a peer");
         }
     }
 
@@ -148,7 +156,7 @@ impl PeerLinks {
     ) -> PeerLinks {
         let (new_links, mut unstarted) = mpsc::unbounded_channel();
         let hub = Arc::new(PeerHub {
-            directory: Directory::new(identity.node, settings.addresses, settings.roster),
+            directory: Directory::new(identity.node, settings.addresses, settings.members),
             identity,
             events,
             machine,
@@ -156,6 +164,7 @@ impl PeerLinks {
             silence_max: settings.silence_max,
             incarnations: PeerIncarnations::default(),
             folders: settings.folders.map(Mutex::new),
+            refusals: Mutex::default(),
             new_links,
         });
         hub.link_new_peers();
@@ -189,16 +198,11 @@ impl PeerLinks {
         self.hub.directory.check_address(node, address)
     }
 
-    /// Stores the address of a node that this one adds as the leader of `epoch`, and links to it.
-    pub(super) fn add(
-        &self,
-        node: NodeId,
-        address: SocketAddr,
-        epoch: u64,
-    ) -> Result<(), JournalError> {
-        self.hub.directory.add(node, address, epoch)?;
-        self.hub.link_new_peers();
-        Ok(())
+    /// Links to the nodes that the machine has added.
+    pub(super) fn follow(&self, roster: Option<&Roster>) {
+        if self.hub.directory.follow(roster) {
+            self.hub.link_new_peers();
+        }
     }
 
     pub(super) fn can_add_nodes(&self) -> bool {
@@ -233,26 +237,58 @@ impl PeerLinks {
 
 async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
     let mut news = hub.directory.news();
-    let mut address = hub.directory.addresses()[&peer];
+    let (mut failures, mut refusal) = (0, None);
     loop {
-        // The peer must hear of a new address before any further message, so it is greeted again.
-        tokio::select! {
-            biased;
-            _ = news.changed() => address = hub.directory.addresses()[&peer],
-            () = use_one_connection(&hub, peer, address, &outbox) => {}
+        news.mark_unchanged();
+        let addresses = hub.directory.addresses().remove(&peer).unwrap_or_default();
+
+        // An attempt at a wrong address may never end, so a new address ends it.
+        let dialled = tokio::select! {
+            dialled = dial_one_of(&hub, peer, &addresses, failures) => dialled,
+            () = await_other_addresses(&hub, peer, &addresses) => {
+                failures = 0;
+                continue;
+            }
+        };
+
+        match dialled {
+            Ok(mut link) => {
+                refusal = None;
+                tracing::info!(%peer, "link up");
+                let why = link.send_all(&outbox).await;
+                tracing::info!(%peer, %why, "link lost");
+                sleep(REDIAL).await;
+            }
+            Err(error) => {
+                failures += 1;
+                tokio::select! {
+                    biased;
+                    () = error.back_off(peer, &mut refusal) => {}
+                    _ = news.changed() => {}
+                }
+            }
         }
     }
 }
 
-async fn use_one_connection(hub: &PeerHub, peer: NodeId, address: SocketAddr, outbox: &Outbox) {
-    match dial(hub, peer, address, None).await {
-        Ok(mut link) => {
-            tracing::info!(%peer, "link up");
-            let why = link.send_all(outbox).await;
-            tracing::info!(%peer, %why, "link lost");
-            sleep(REDIAL).await;
-        }
-        Err(error) => error.back_off(peer).await,
+/// Dials the address whose turn it is. A peer has none after its entry in the log was truncated.
+async fn dial_one_of(
+    hub: &PeerHub,
+    peer: NodeId,
+    addresses: &[SocketAddr],
+    failures: usize,
+) -> Result<OutLink, DialError> {
+    match failures.checked_rem(addresses.len()) {
+        Some(turn) => dial(hub, peer, addresses[turn], None).await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn await_other_addresses(hub: &PeerHub, peer: NodeId, known: &[SocketAddr]) {
+    let mut news = hub.directory.news();
+    while hub.directory.addresses().remove(&peer).unwrap_or_default() == known {
+        // The directory lives as long as the hub, so this cannot fail.
+        let _ = news.changed().await;
     }
 }
 
@@ -290,9 +326,12 @@ pub(super) enum DialError {
 }
 
 impl DialError {
-    pub(super) async fn back_off(&self, peer: NodeId) {
+    /// Logs the error, unless it is the refusal that was `logged` last, and waits before the next attempt.
+    pub(super) async fn back_off(&self, peer: NodeId, logged: &mut Option<String>) {
         if let DialError::Refused(why) = self {
-            tracing::error!(%peer, why, "the peer refuses this node");
+            if logged.replace(why.clone()).as_ref() != Some(why) {
+                tracing::error!(%peer, why, "the peer refuses this node");
+            }
             sleep(REDIAL_REFUSED).await;
         } else {
             tracing::debug!(%peer, error = %self, "not reached");
@@ -400,7 +439,7 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
     let peer = match admit(hub, &greeting) {
         Ok(peer) => peer,
         Err(Mismatch::PeerHasLostFolder) => {
-            tracing::error!(%from, why = LOST_FOLDER, "refused a peer");
+            hub.log_refusal(from, LOST_FOLDER);
             return incoming.reply(&HelloReply::FolderLost).await;
         }
         Err(Mismatch::HasLostFolder) => {
@@ -408,10 +447,13 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
             return Ok(());
         }
         Err(Mismatch::Other(why)) => {
-            tracing::error!(%from, why, "refused a peer");
+            hub.log_refusal(from, &why);
             return incoming.reply(&HelloReply::Refused(why)).await;
         }
     };
+
+    hub.refusals.lock().remove(&from);
+    hub.directory.note_welcome();
 
     let hello = greeting.hello;
     if let Some(offers) = peer.offers {
@@ -438,12 +480,12 @@ fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch
     hub.identity.refusal(hello).map_or(Ok(()), Err)?;
 
     // A node that was added while this one was down brings its own address.
+    let (from, own) = (hello.from, hub.identity.node);
     if let Some(members) = members {
-        hub.directory.learn(members)?;
+        hub.directory.note_greeting(from, members)?;
         hub.link_new_peers();
     }
 
-    let (from, own) = (hello.from, hub.identity.node);
     let peer = hub.directory.queues(from);
     let peer =
         peer.ok_or_else(|| format!("{from} is not a peer of {own}, or has not been added yet"))?;
@@ -476,7 +518,7 @@ mod tests {
             let unreachable = |peer: &NodeId| (*peer, nobody.local_addr().unwrap());
             let settings = LinkSettings {
                 addresses: peers.iter().map(unreachable).collect(),
-                roster: None,
+                members: None,
                 folders: None,
                 silence_max: SILENCE_MIN,
             };

@@ -54,13 +54,15 @@ pub(super) async fn keep_sessions(
         offers,
         next: None,
     };
+    let mut refusal = None;
     for number in 1..u64::MAX {
         let ended = match manager.hub.identity.node < peer {
             true => manager.begin(number).await,
             false => manager.join(number).await,
         };
-        if let Err(error) = ended {
-            error.back_off(peer).await;
+        match ended {
+            Ok(()) => refusal = None,
+            Err(error) => error.back_off(peer, &mut refusal).await,
         }
     }
 }
@@ -190,7 +192,7 @@ async fn dial_back(
             Ok(link) => return Ok(link),
             // The session is over. The peer will begin another one.
             Err(DialError::Refused(why)) => return Err(std::io::Error::other(why).into()),
-            Err(error) => error.back_off(peer).await,
+            Err(error) => error.back_off(peer, &mut None).await,
         }
     }
 }

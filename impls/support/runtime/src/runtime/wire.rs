@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
 
 use super::folders::FolderCard;
+use super::founders::Members;
 use super::framing::{self, FrameError};
-use super::roster::Members;
 use crate::untyped::MachineType;
 
 const VERSION: u32 = 1;

@@ -1,6 +1,7 @@
 use std::any::Any;
 
 use tribunal_machine::choices::Choices;
+use tribunal_machine::roster::Roster;
 use tribunal_machine::{
     Clock, Context, Gate, Machine, NodeId, Outcome, Outputs, RequestId, Span, View,
 };
@@ -24,6 +25,8 @@ pub(crate) trait DynMachine: Send + Sync {
     fn state_hash(&self) -> Fingerprint;
 
     fn view(&self) -> View;
+
+    fn roster(&self) -> Option<&Roster>;
 
     fn repairs(&self) -> bool;
 
@@ -93,6 +96,10 @@ impl<M: Machine> DynMachine for TypedMachine<M> {
 
     fn view(&self) -> View {
         self.machine.view(&self.config)
+    }
+
+    fn roster(&self) -> Option<&Roster> {
+        self.machine.roster()
     }
 
     fn repairs(&self) -> bool {

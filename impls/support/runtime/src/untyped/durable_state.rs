@@ -3,6 +3,7 @@
 use std::any::Any;
 
 use tribunal_machine::choices::Choices;
+use tribunal_machine::roster::Roster;
 use tribunal_machine::{Clock, Context, Machine, Outputs};
 
 use super::actor::{DynMachine, StartInfo, TypedMachine, with_choices};
@@ -21,6 +22,9 @@ pub(crate) trait DynDurable: Send {
 
     /// Replaces the data with that of a checkpoint.
     fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()>;
+
+    /// The roster that the machine would recover.
+    fn roster(&self) -> Option<Roster>;
 
     /// Recovers the machine from the data.
     fn recover(
@@ -54,6 +58,10 @@ impl<M: Machine> DynDurable for TypedDurable<M> {
     fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         self.0 = postcard::from_bytes(bytes)?;
         Ok(())
+    }
+
+    fn roster(&self) -> Option<Roster> {
+        M::stored_roster(&self.0)
     }
 
     fn recover(

@@ -51,6 +51,9 @@ pub(super) struct PendingCrash {
 impl MachineHost {
     pub(super) fn flush_outputs(&mut self) -> Result<(), NodeError> {
         loop {
+            // The first message to an added node is among the outputs of the step that adds it.
+            self.peers.follow(self.machine.roster());
+
             let leaving = self.release_outputs()?;
             let is_idle = leaving.is_empty();
             for ReleasedOutput { output, early } in leaving {

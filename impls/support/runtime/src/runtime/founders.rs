@@ -1,28 +1,21 @@
-//! Who belongs to a cluster: its founders, and the addresses of nodes that were added later.
+//! The first command line of a node, and the founders by which it tells its own cluster from others.
 //!
 //! The founders are the nodes of the first command line. They are stored, because they are the first
 //! quorum: two new nodes that a later command line adds would outvote the only one that has data.
 //!
-//! If the members can change, a new node starts without founders, and a leader adds it with its
-//! address. Nodes pass such addresses on in their greetings, and greet again when they learn one. So
-//! whoever receives the entry that adds a node has stored its address before.
-//!
-//! Only a change that a leader has put into its log brings an address, and that of the latest epoch
-//! counts. A leader accepts a change only after it has committed an entry of its own epoch, and only for
-//! a node that is no member. So no earlier entry that adds this node can take effect any more.
+//! If the members can change, a new node starts without founders. The protocol decides who is added, at
+//! which address, and tells the new node its founders ([`Roster`]). The runtime stores none of that. Like
+//! etcd's transport with its cluster id, it only refuses a peer that has other founders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
+use tribunal_machine::roster::Roster;
 
 use super::NodeError;
-use super::journal::{DataFolder, DynJournal, JournalError, MEMBERS};
-
-/// The ranks that each epoch has for the addresses of one node.
-const RANKS_PER_EPOCH: u64 = 1 << 16;
+use super::journal::{DynJournal, MEMBERS};
 
 /// What a command line says about the members.
 #[derive(Clone, Debug)]
@@ -39,17 +32,41 @@ pub(crate) struct Claimed {
 pub(super) struct Members {
     /// None for a node that has joined.
     pub founders: BTreeSet<NodeId>,
-    /// The founders of the node's cluster, by which other clusters are told from it. A node that joins
-    /// learns them from the first peer that has added it. A folder of release 0.5.0 has none: it gets its founders from the
-    /// next command line, which may differ from that of other nodes.
+    /// The founders of the node's cluster, by which other clusters are told from it. A folder of release
+    /// 0.5.0 has none: it gets its founders from the next command line, which may differ from that of other
+    /// nodes.
     origin: BTreeSet<NodeId>,
-    /// Each address with its rank, which grows with the epoch in which the node was added. The highest counts.
+    /// The addresses of added nodes, each behind a rank that only release 0.6.0 reads. Only that release has
+    /// stored any in the file.
     added: BTreeMap<NodeId, (u64, SocketAddr)>,
 }
 
 impl Members {
+    /// Reads the members, or stores them for the first time. Refuses a command line that would
+    /// change the quorums. `roster` is the one in the node's log.
+    pub(super) fn open(
+        journal: &DynJournal,
+        claimed: &Claimed,
+        roster: Option<&Roster>,
+    ) -> Result<Members, NodeError> {
+        let (folder, node) = (&journal.folder, claimed.node);
+        let stored: Option<Members> = folder.load(MEMBERS).map_err(NodeError::Recover)?;
+        let settled = Members::settle(stored.clone(), claimed, journal.is_empty(), roster);
+        let members = settled.map_err(|why| NodeError::Options { node, why })?;
+
+        if stored.as_ref() != Some(&members) {
+            folder.store(MEMBERS, &members).map_err(NodeError::Disk)?;
+        }
+        Ok(members)
+    }
+
     /// The stored members, or the claimed ones for a node without any data.
-    fn settle(stored: Option<Members>, claimed: &Claimed, is_empty: bool) -> Result<Self, String> {
+    fn settle(
+        stored: Option<Members>,
+        claimed: &Claimed,
+        is_empty: bool,
+        roster: Option<&Roster>,
+    ) -> Result<Self, String> {
         let mut first = Members {
             founders: claimed.founders.clone(),
             ..Members::default()
@@ -71,7 +88,8 @@ impl Members {
         if is_empty && stored.founders != claimed.founders {
             return Ok(first);
         }
-        stored.refusal(claimed).map_or(Ok(stored.clone()), Err)
+        let refusal = stored.with_roster(roster).refusal(claimed);
+        refusal.map_or(Ok(stored), Err)
     }
 
     fn refusal(&self, claimed: &Claimed) -> Option<String> {
@@ -103,7 +121,7 @@ impl Members {
 
     /// Whether the node has joined, and does not know its cluster yet.
     fn is_waiting(&self) -> bool {
-        self.founders.is_empty() && self.origin.is_empty()
+        self.founders.is_empty() && self.origin.is_empty() && self.added.is_empty()
     }
 
     /// The reason why the node `own` refuses one with these members, if it does.
@@ -126,85 +144,30 @@ impl Members {
         })
     }
 
-    /// The same members, with what a peer knows of them.
-    fn joined_with(&self, other: &Members) -> Members {
+    /// The same members, with what the protocol has decided.
+    pub(super) fn with_roster(&self, roster: Option<&Roster>) -> Members {
         let mut members = self.clone();
-        if members.is_waiting() {
-            members.origin.clone_from(&other.origin);
+        let Some(roster) = roster else {
+            return members;
+        };
+
+        if members.founders.is_empty() && members.origin.is_empty() {
+            members.origin.clone_from(&roster.founders);
         }
-        for (node, entry) in &other.added {
-            let known = members.added.entry(*node).or_insert(*entry);
-            *known = *entry.max(known);
+        for (node, address) in &roster.addresses {
+            members.added.insert(*node, (0, *address));
         }
         members
-    }
-
-    /// The same members after the leader of `epoch` has added a node.
-    fn with_added(&self, node: NodeId, address: SocketAddr, epoch: u64) -> Members {
-        let known = self.added.get(&node).map_or(0, |(rank, _)| *rank);
-        let rank = epoch.saturating_mul(RANKS_PER_EPOCH).max(known + 1);
-
-        let mut members = self.clone();
-        members.added.insert(node, (rank, address));
-        members
-    }
-}
-
-/// The stored members of a node's cluster.
-pub(super) struct Roster {
-    folder: Arc<DataFolder>,
-    members: Members,
-}
-
-impl Roster {
-    /// Reads the members, or stores them for the first time. Refuses a command line that would
-    /// change the quorums.
-    pub(super) fn open(journal: &DynJournal, claimed: &Claimed) -> Result<Roster, NodeError> {
-        let (folder, node) = (Arc::clone(&journal.folder), claimed.node);
-        let stored: Option<Members> = folder.load(MEMBERS).map_err(NodeError::Recover)?;
-        let settled = Members::settle(stored.clone(), claimed, journal.is_empty());
-        let members = settled.map_err(|why| NodeError::Options { node, why })?;
-
-        if stored.as_ref() != Some(&members) {
-            folder.store(MEMBERS, &members).map_err(NodeError::Disk)?;
-        }
-        Ok(Roster { folder, members })
-    }
-
-    pub(super) fn members(&self) -> &Members {
-        &self.members
     }
 
     /// The nodes that were added, with their addresses.
     pub(super) fn added(&self) -> impl Iterator<Item = (NodeId, SocketAddr)> {
-        let added = self.members.added.iter();
+        let added = self.added.iter();
         added.map(|(node, (_, address))| (*node, *address))
     }
 
-    /// Stores the address of a node that the leader of `epoch` adds.
-    pub(super) fn add(
-        &mut self,
-        node: NodeId,
-        address: SocketAddr,
-        epoch: u64,
-    ) -> Result<(), JournalError> {
-        self.store(self.members.with_added(node, address, epoch))
-            .map(drop)
-    }
-
-    /// Stores what a peer knows. Returns whether any of it is new.
-    pub(super) fn learn(&mut self, other: &Members) -> Result<bool, JournalError> {
-        self.store(self.members.joined_with(other))
-    }
-
-    fn store(&mut self, members: Members) -> Result<bool, JournalError> {
-        if members == self.members {
-            return Ok(false);
-        }
-
-        self.folder.store(MEMBERS, &members)?;
-        self.members = members;
-        Ok(true)
+    pub(super) fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
+        self.added.get(&node).map(|(_, address)| *address)
     }
 }
 
@@ -225,12 +188,25 @@ mod tests {
     }
 
     fn founded(founders: &[u8]) -> Members {
-        Members::settle(None, &claimed(founders, true), true).unwrap()
+        Members::settle(None, &claimed(founders, true), true, None).unwrap()
+    }
+
+    /// The roster of a cluster with these founders that has added a node.
+    fn roster(founders: &[u8], added: u8) -> Roster {
+        Roster {
+            founders: claimed(founders, true).founders,
+            addresses: [(NodeId(added), "127.0.0.1:2".parse().unwrap())].into(),
+        }
     }
 
     /// The founders after a restart with data.
     fn restarted(stored: &Members, founders: &[u8], can_change: bool) -> Result<String, String> {
-        let members = Members::settle(Some(stored.clone()), &claimed(founders, can_change), false);
+        let members = Members::settle(
+            Some(stored.clone()),
+            &claimed(founders, can_change),
+            false,
+            None,
+        );
         members.map(|members| names(&members.founders))
     }
 
@@ -261,17 +237,24 @@ mod tests {
     }
 
     #[test]
+    fn a_peer_that_the_log_has_added_is_accepted_but_not_stored() {
+        let (pair, three) = (founded(&[1, 2]), claimed(&[1, 2, 3], true));
+        let settled = Members::settle(Some(pair.clone()), &three, false, Some(&roster(&[1, 2], 3)));
+        assert_eq!(settled, Ok(pair));
+    }
+
+    #[test]
     fn a_mistyped_first_start_can_be_corrected_until_there_is_data() {
-        let corrected = Members::settle(Some(founded(&[1, 2])), &claimed(&[1, 3], false), true);
+        let corrected =
+            Members::settle(Some(founded(&[1, 2])), &claimed(&[1, 3], false), true, None);
         assert_eq!(corrected, Ok(founded(&[1, 3])));
     }
 
     #[test]
     fn a_node_that_has_joined_refuses_the_founder_of_another_cluster() {
-        let joined = founded(&[]).joined_with(&founded(&[1]));
-        let later = founded(&[]).joined_with(&joined);
-        assert_eq!(later.mismatch(&founded(&[1])), None);
-        assert!(later.mismatch(&founded(&[3])).is_some());
+        let joined = founded(&[]).with_roster(Some(&roster(&[1], 2)));
+        assert_eq!(joined.mismatch(&founded(&[1])), None);
+        assert!(joined.mismatch(&founded(&[3])).is_some());
     }
 
     #[test]
@@ -279,26 +262,13 @@ mod tests {
         let (own, waiting) = (NodeId(2), founded(&[]));
         assert!(waiting.refusal_of_peer(own, &founded(&[1, 2, 3])).is_some());
 
-        let cluster = founded(&[1]).with_added(own, "127.0.0.1:2".parse().unwrap(), 1);
+        let cluster = founded(&[1]).with_roster(Some(&roster(&[1], own.0)));
         assert_eq!(waiting.refusal_of_peer(own, &cluster), None);
     }
 
     #[test]
-    fn the_address_from_the_latest_epoch_counts() {
-        let [mistyped, right] = ["127.0.0.1:9", "127.0.0.1:4"].map(|it| it.parse().unwrap());
-        let add = |members: Members, address, epoch| members.with_added(NodeId(4), address, epoch);
-        let deposed = add(add(founded(&[1, 2, 3]), right, 1), mistyped, 1);
-        assert_eq!(deposed.added[&NodeId(4)].1, mistyped);
-
-        let leader = add(founded(&[1, 2, 3]), right, 2);
-        for joined in [leader.joined_with(&deposed), deposed.joined_with(&leader)] {
-            assert_eq!(joined.added[&NodeId(4)].1, right);
-        }
-    }
-
-    #[test]
     fn only_founders_from_a_first_start_are_compared() {
-        let migrated = Members::settle(None, &claimed(&[1, 2], true), false).unwrap();
+        let migrated = Members::settle(None, &claimed(&[1, 2], true), false, None).unwrap();
         let alone = founded(&[1]);
         assert!(alone.mismatch(&founded(&[1, 2])).is_some());
         for other in [founded(&[1]), founded(&[]), migrated] {

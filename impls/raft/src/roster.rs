@@ -1,0 +1,113 @@
+//! The founders of the cluster and the addresses of added nodes, in the log.
+//!
+//! As in etcd, an address travels with the change that adds its node. The leader appends the whole new
+//! [`Roster`] just before that membership, and only if it accepts the change. Like a membership, a roster is
+//! in effect as soon as it is in a node's log, until a truncation removes it (diss. §4.1). A snapshot has the
+//! latest one as its last part. A node that joins learns the founders in the same way.
+//!
+//! The released types of requests, entries and parts can get no new variant. So these values travel as
+//! the bytes of another object, behind a tag.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{Command, Config, Log, Raft, Request, Snapshot};
+use tribunal_machine::NodeId;
+use tribunal_machine::object::{Call, Part};
+use tribunal_machine::roster::Roster;
+
+const ADDITION_TAG: &[u8] = b"\0tribunal: add\0";
+const ROSTER_TAG: &[u8] = b"\0tribunal: roster\0";
+
+fn encode(tag: &[u8], value: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(value, tag.to_vec()).expect("what travels can be written")
+}
+
+fn decode<T: DeserializeOwned>(tag: &[u8], bytes: &[u8]) -> Option<T> {
+    postcard::from_bytes(bytes.strip_prefix(tag)?).ok()
+}
+
+impl Request {
+    /// Like [`Change::AddLearner`](crate::Change), for a node whose address the members do not know yet.
+    pub fn add_learner_at(node: NodeId, address: SocketAddr) -> Request {
+        Request::Call(Call::Other(encode(ADDITION_TAG, &(node, address))))
+    }
+}
+
+/// The node and the address of a [`Request::add_learner_at`].
+pub(super) fn addition_in(call: &Call) -> Option<(NodeId, SocketAddr)> {
+    match call {
+        Call::Other(bytes) => decode(ADDITION_TAG, bytes),
+        _ => None,
+    }
+}
+
+/// The roster that an entry sets, if it sets one.
+pub(super) fn roster_in(command: &Command) -> Option<Roster> {
+    match command {
+        Command::Call(Call::Other(bytes)) => decode(ROSTER_TAG, bytes),
+        _ => None,
+    }
+}
+
+/// The last part of a snapshot with this roster.
+pub(super) fn to_part(roster: &Roster) -> Part {
+    Part::Other(encode(ROSTER_TAG, roster))
+}
+
+/// The latest roster up to the index `last`, in a log or in the snapshot before it.
+pub(super) fn roster_up_to(snapshot: &Snapshot, log: &Log, last: u64) -> Option<Roster> {
+    let mut newest_first = log.between(snapshot.head.last.index, last).iter().rev();
+    let in_log = newest_first.find_map(|entry| roster_in(&entry.command));
+    in_log.or_else(|| match snapshot.parts.last()? {
+        Part::Other(bytes) => decode(ROSTER_TAG, bytes),
+        _ => None,
+    })
+}
+
+/// The roster that is in effect at a node with this snapshot and this log.
+pub(super) fn latest_roster(snapshot: &Snapshot, log: &Log) -> Option<Roster> {
+    roster_up_to(snapshot, log, log.last_index())
+}
+
+impl Raft {
+    /// The command that gives a node this address.
+    pub(super) fn roster_with(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        config: &Config,
+    ) -> Command {
+        let first = || Roster {
+            founders: config.voters.clone(),
+            ..Roster::default()
+        };
+        let mut roster = self.roster.0.as_deref().map_or_else(first, Roster::clone);
+        roster.addresses.insert(node, address);
+        Command::Call(Call::Other(encode(ROSTER_TAG, &roster)))
+    }
+
+    /// Must be called for each command that is added to the log.
+    pub(super) fn note_roster(&mut self, command: &Command) {
+        if let Some(roster) = roster_in(command) {
+            self.roster.0 = Some(Arc::new(roster));
+        }
+    }
+
+    /// Must be called after entries were replaced, by others or by a snapshot of the leader.
+    pub(super) fn reread_roster(&mut self) {
+        self.roster.0 = latest_roster(&self.snapshot, &self.log).map(Arc::new);
+    }
+
+    /// The part that a snapshot up to the index `last` needs, if a node was added by then.
+    pub(super) fn roster_part(&self, last: u64) -> Option<Part> {
+        // Most clusters never add a node, and need not search their logs.
+        self.roster.0.as_ref()?;
+        roster_up_to(&self.snapshot, &self.log, last)
+            .as_ref()
+            .map(to_part)
+    }
+}
