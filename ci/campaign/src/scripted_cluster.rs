@@ -179,6 +179,12 @@ impl ScriptedCluster {
                 return Ok(None);
             }
             Event::Start => self.start(node)?,
+            loss if *loss == Event::FOLDER_LOSS => {
+                drop(self.processes.remove(&node));
+                fs::remove_dir_all(node_folder(&self.folder, node.0).join("data"))?;
+                self.start(node)?;
+                input.turn.event = Event::Start;
+            }
             Event::Crash { damaged, .. } => {
                 self.send(input.clone(), Vec::new())?;
                 // The process is killed where it stands.

@@ -59,6 +59,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tribunal_own::failure_detector::FailureDetector;
+use tribunal_own::folders::FolderGuard;
 use tribunal_own::limits::{BATCH_LIMIT, QUEUE_IS_FULL, QUEUE_LIMIT, batch_length, is_queue_full};
 use tribunal_own::objects::{Counter, CounterCall, Keyed, KeyedCall};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
@@ -385,6 +386,10 @@ impl Protocol for Balancer {
         BATCH_LIMIT,
     ];
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
+
+    fn folder_guard(setup: &Setup) -> FolderGuard {
+        FolderGuard::for_node(setup.setting(LOG.name) == 0)
+    }
 
     fn profiles() -> Vec<Profile> {
         let bounds = |nodes, policy, operations, timers| {

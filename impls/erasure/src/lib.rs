@@ -73,6 +73,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
 
 use serde::{Deserialize, Serialize};
+use tribunal_own::folders::FolderGuard;
 use tribunal_own::later_bugs::HashedIfSet;
 use tribunal_own::limits::{BATCH_LIMIT, QUEUE_IS_FULL, QUEUE_LIMIT, batch_length, is_queue_full};
 use tribunal_own::objects::{Keyed, KeyedCall};
@@ -732,6 +733,10 @@ impl Protocol for Erasure {
         BATCH_LIMIT,
     ];
     const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
+
+    fn folder_guard(setup: &Setup) -> FolderGuard {
+        FolderGuard::for_node(setup.setting(KEEPERS.name) == 1)
+    }
 
     fn profiles() -> Vec<Profile> {
         let bounds = |nodes, parity, operations, reads| {

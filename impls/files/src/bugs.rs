@@ -8,6 +8,8 @@ const LINEARIZABILITY: &str = "Linearizability";
 
 pub(super) const KEEPS_ORPHANS: LaterBug = LaterBug::new(12, "keeps-orphans");
 
+pub(super) const TRUSTS_EMPTY_FOLDER: &str = "trusts-an-empty-folder";
+
 /// It is the same mistake as that of the store for the chunks.
 pub(super) const NEVER_REFUSES: LaterBug = Erasure::FIXES[3].bug;
 
@@ -64,4 +66,9 @@ pub(super) const BUGS: &[Bug] = &[
             "a chunk is never freed if its append fails, or if its node crashes before it is named",
             LEFT_BEHIND,
         ).with_source("Ghemawat, Gobioff and Leung, \"The Google File System\", 2003, §4.4: garbage collection removes such chunks") },
+    Bug { hosts: &["simulate"], ..Bug::new(
+            TRUSTS_EMPTY_FOLDER,
+            "a node that has lost its folder takes part again, frees the chunks that it once wrote, and may never catch up with the names",
+            LEFT_BEHIND,
+        ).with_source("own: Tribunal's `files` in 0.6.0") },
 ];

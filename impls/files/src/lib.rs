@@ -67,6 +67,7 @@ pub mod tree;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tribunal_own::folders::FolderGuard;
 use tribunal_own::later_bugs::HashedIfSet;
 use tribunal_own::limits::{BATCH_LIMIT, QUEUE_IS_FULL, QUEUE_LIMIT, is_queue_full, size_of_call};
 use tribunal_own::objects::{Keyed, KeyedCall};
@@ -77,7 +78,7 @@ use tribunal_own::{
     Setup, Subprotocol, beginning_with,
 };
 
-use self::bugs::{KEEPS_ORPHANS, NEVER_REFUSES};
+use self::bugs::{KEEPS_ORPHANS, NEVER_REFUSES, TRUSTS_EMPTY_FOLDER};
 use self::namespace::{Chunk, NameCall, NameReturn, Namespace};
 use self::orphans::Sweep;
 use self::tree::{DELETED, FOLDERS, REMOVED, Tree, TreeCall, TreeReturn};
@@ -467,6 +468,13 @@ impl Protocol for Files {
         BATCH_LIMIT,
     ];
     const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
+
+    fn folder_guard(setup: &Setup) -> FolderGuard {
+        if setup.bug == Some(TRUSTS_EMPTY_FOLDER) {
+            return FolderGuard::Off;
+        }
+        FolderGuard::for_node(setup.setting(LOG.name) == 0)
+    }
 
     /// The log and the chunks are on a single node, because both have checks of their own.
     fn profiles() -> Vec<Profile> {

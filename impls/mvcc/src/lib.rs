@@ -75,6 +75,7 @@ mod open;
 mod properties;
 mod versions;
 
+use tribunal_own::folders::FolderGuard;
 use tribunal_own::later_bugs::HashedIfSet;
 use tribunal_own::limits::{BATCH_LIMIT, QUEUE_LIMIT};
 use tribunal_own::objects::Transactions;
@@ -296,10 +297,13 @@ impl Protocol for Mvcc {
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
     const NOTES_WHO_ANSWERS: bool = true;
-    const SERVES_ALONE: bool = true;
     const SPANS_REQUESTS: bool = true;
     const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT, QUEUE_LIMIT, BATCH_LIMIT];
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
+
+    fn folder_guard(_: &Setup) -> FolderGuard {
+        FolderGuard::HoldsClients
+    }
 
     fn profiles() -> Vec<Profile> {
         let bounds = |nodes, operations| {

@@ -131,6 +131,7 @@ pub use self::message::Message;
 pub use self::server::SERVER;
 pub use self::snapshot::{Chunk, Snapshot};
 use tribunal_machine::compaction::{self, Compactor};
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::later_bugs::{HashedIfSet, LaterBug};
 use tribunal_machine::limits::Limits;
 use tribunal_machine::machine::{
@@ -138,7 +139,7 @@ use tribunal_machine::machine::{
     Span, View,
 };
 use tribunal_machine::object::{Answer, Call, Key, Store};
-use tribunal_machine::quorum::Quorums;
+use tribunal_machine::quorum::{Phase, Quorums};
 use tribunal_machine::sorted::Map;
 
 /// The configuration of a node.
@@ -536,6 +537,15 @@ impl Machine for Paxos {
 
     fn forget_outstanding(&mut self, count: usize) {
         self.outstanding.drain(..count.min(self.outstanding.len()));
+    }
+
+    fn folder_guard(config: &Config) -> FolderGuard {
+        let suffices = |phase| {
+            config
+                .quorums
+                .is_quorum_where(phase, |node| node == config.id)
+        };
+        FolderGuard::for_node(suffices(Phase::One) && suffices(Phase::Two))
     }
 
     fn view(&self, _config: &Config) -> View {

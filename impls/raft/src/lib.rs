@@ -100,6 +100,7 @@ pub use self::snapshot::{Chunk, ChunkAck, Head, Snapshot};
 use self::transfer::Transfer;
 use tribunal_machine::ActivityTracker;
 use tribunal_machine::compaction::{self, Compactor};
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::later_bugs::{HashedIfSet, LaterBug};
 use tribunal_machine::limits::Limits;
 use tribunal_machine::machine::{
@@ -613,6 +614,10 @@ impl Machine for Raft {
 
     fn stored_roster(durable: &Durable) -> Option<Roster> {
         roster::latest_roster(&durable.snapshot, &durable.log)
+    }
+
+    fn folder_guard(config: &Config) -> FolderGuard {
+        FolderGuard::for_node(config.voters.iter().eq([&config.id]))
     }
 
     fn view(&self, _config: &Config) -> View {

@@ -107,6 +107,7 @@ pub use self::message::{Execution, Message, Reason, TxnId, Vote};
 pub use self::participant::ParticipantState;
 pub use self::server::SERVER;
 pub use self::store::{Key, OpResult, Operation, Store, Value, Writes, run};
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     Transactions, View,
@@ -475,6 +476,10 @@ impl Machine for TwoPhase {
     }
 
     /// Every node has different keys, so there are no replicas, and no single order of decisions.
+    fn folder_guard(_: &Config) -> FolderGuard {
+        FolderGuard::HoldsClients
+    }
+
     fn view(&self, _config: &Config) -> View {
         let is_decided = |it: &&CoordinatorState| matches!(it, CoordinatorState::Committed { .. });
         let undecided = self.coordinated.values().filter(|it| !is_decided(it));

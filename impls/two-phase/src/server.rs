@@ -102,7 +102,6 @@ fn to_json(seen: OpResult) -> Json {
 impl ServerMachine for TwoPhase {
     const CAPABILITIES: &'static [Capability] = &[Capability::Transactions];
     const WORKLOAD: &'static str = "list-append";
-    const SERVES_ALONE: bool = true;
 
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         Ok(Config {

@@ -144,6 +144,7 @@ use self::transfer::Cursor;
 pub use self::zxid::{Epoch, Zxid};
 use tribunal_machine::ActivityTracker;
 use tribunal_machine::compaction::{self, Compactor};
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::limits::Limits;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
@@ -789,6 +790,11 @@ impl Machine for Zab {
 
     fn forget_outstanding(&mut self, count: usize) {
         self.outstanding.drain(..count.min(self.outstanding.len()));
+    }
+
+    /// Every node answers local reads from its own copy.
+    fn folder_guard(_: &Config) -> FolderGuard {
+        FolderGuard::HoldsClients
     }
 
     fn view(&self, _config: &Config) -> View {

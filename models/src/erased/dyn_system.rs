@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use tribunal_machine::assumptions::{Assumptions, Links};
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::{Clock, ClockUse, Machine, NodeId, Span};
 
 use crate::checking::judge::HistoryMode;
@@ -280,6 +281,8 @@ pub(crate) trait DynHandler: Send + Sync {
     /// The same as [`DynHandler::react`] for a script.
     fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition;
 
+    fn folder_guard(&self, id: NodeId) -> FolderGuard;
+
     fn repairs(&self, id: NodeId, node: &AnyNode) -> bool;
 
     fn leads(&self, id: NodeId, node: &AnyNode) -> bool;
@@ -369,6 +372,7 @@ pub(crate) enum AnyInput<'a> {
     Persist(u8),
     Crash(u8),
     Damage(u8),
+    LoseFolder,
     /// The operation, and the number of earlier requests for it.
     Request(u8, u8),
     /// The operation once more, outside the history. Its answer has this number as its `operation`.

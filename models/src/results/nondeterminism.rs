@@ -84,6 +84,7 @@ pub(crate) fn repeat_reaction<M: Machine>(
         Cause::Stimulus(Stimulus::Input(input)) => format!("{input:?}"),
         Cause::Stimulus(other) => format!("{other:?}"),
         Cause::Choice(_) => "the same case of a choice".to_owned(),
+        Cause::FolderLoss => "a start with an empty folder".to_owned(),
     };
     report_flaw(version, || {
         format!(

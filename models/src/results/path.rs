@@ -9,7 +9,7 @@ use crate::results::growth::debug_fields;
 use crate::results::report::PathStep;
 use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
 use crate::state::labels::AnyEnvelope;
-use crate::steps::action::{Action, ModelStep, ReplayStep};
+use crate::steps::action::{Action, DiskFate, ModelStep, ReplayStep};
 use crate::steps::model::AnyModel;
 
 /// Actions in order. The flag says whether the answers are lost.
@@ -114,9 +114,11 @@ impl AnyModel {
             }
             Crash {
                 node,
-                kept,
-                damaged,
-            } => {
+                disk: DiskFate::Lost,
+                ..
+            } => format!("{node} crashes, and restarts with an empty folder"),
+            Crash { node, kept, disk } => {
+                let damaged = disk == DiskFate::Damaged;
                 let crash = self.describe_crash(state, node, usize::from(kept));
                 crash + text_if(damaged, "; its data outside the journal is damaged")
             }

@@ -9,7 +9,7 @@ use crate::definition::bounds::Limit;
 use crate::results::path::StatePath;
 use crate::state::clients::Stage;
 use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
-use crate::steps::action::{Action, ModelStep, ReplayStep};
+use crate::steps::action::{Action, DiskFate, ModelStep, ReplayStep};
 use crate::steps::model::AnyModel;
 
 /// A step, and whether its answers are lost.
@@ -48,7 +48,7 @@ impl AnyModel {
             }
             Persist { node, count } => (1..=state.node(node).outstanding).contains(&count),
             Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
-            Crash { damaged, .. } => !damaged || self.may_damage(state),
+            Crash { disk, .. } => disk != DiskFate::Damaged || self.may_damage(state),
             Request {
                 operation, again, ..
             } => {

@@ -248,7 +248,7 @@ impl SimPhase {
                 self.writing.remove(&node);
                 if damaged && self.take_step(ModelStep::crash(node, kept, true)) {
                     self.counts.count_effect(Fault::Damage);
-                } else if self.take_step(ModelStep::crash(node, kept, false)) && !damaged {
+                } else if self.restart(node, kept) && !damaged {
                     self.counts.count_effect(Fault::Kill);
                 }
             }
@@ -261,6 +261,11 @@ impl SimPhase {
             Some(NodeOutage::Gone) => self.faults.remove(node),
             None => {}
         }
+    }
+
+    /// Returns whether the node has noticed its crash.
+    fn restart(&mut self, node: NodeId, kept: u8) -> bool {
+        self.restart_without_folder(node) || self.take_step(ModelStep::crash(node, kept, false))
     }
 
     /// Draws the targets of a fault: a leader, one node, a minority, a majority or all.

@@ -14,7 +14,7 @@
 //! | `seed.rs` | one seed: a safety phase, then a liveness phase |
 //! | `liveness/` | what must happen once all faults have ended |
 //! | `phase.rs`, `event_queue.rs` | events and their times |
-//! | `faults.rs`, `clients.rs`, `repeats.rs` | faults and requests |
+//! | `faults.rs`, `lost_folders.rs`, `clients.rs`, `repeats.rs` | faults and requests |
 //! | `choices.rs` | whether a drawn step is possible |
 //! | `world.rs`, `step_judge.rs` | the cluster, one step after the other, and its judgement |
 //! | `shorten.rs`, `similar.rs`, `fewer_nodes.rs` | shorter paths to a violation |
@@ -34,6 +34,7 @@ mod features;
 mod fewer_nodes;
 mod last_messages;
 mod liveness;
+mod lost_folders;
 mod phase;
 mod repeats;
 mod report;

@@ -13,7 +13,7 @@ use crate::results::hints::with_general_hints;
 use crate::results::report::{PropertyReport, Verdict};
 
 use super::counts::Counts;
-use super::liveness::{self, JudgedSeeds, PROGRESS};
+use super::liveness::{self, JudgedSeeds, PROGRESS, SERVES_NOBODY};
 use super::seed::{SeedRun, SimSetup};
 use super::seeds::SeedTotals;
 use super::shorten::SeedFinding;
@@ -78,7 +78,7 @@ impl FailingSeed {
     }
 }
 
-const BUILT_IN: [(&str, &str); 8] = [
+const BUILT_IN: [(&str, &str); 9] = [
     judge::BUILT_IN[0],
     judge::ABOUT_DEAD_MESSAGES,
     (
@@ -104,6 +104,10 @@ const BUILT_IN: [(&str, &str); 8] = [
     (
         STATE_IS_BOUNDED,
         "the state of a node does not grow with the number of finished operations",
+    ),
+    (
+        SERVES_NOBODY,
+        "a node that starts with an empty folder serves no client before it has heard from a peer",
     ),
 ];
 

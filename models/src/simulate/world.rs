@@ -22,7 +22,7 @@ use crate::state::cluster::{ALL_TOUCHED, AnyCluster, GHOST};
 use crate::state::labels::{AnyEnvelope, TimerName};
 use crate::state::read_tracking::Parts;
 use crate::state::shared::Shared;
-use crate::steps::action::{ModelStep, ReplayStep};
+use crate::steps::action::{DiskFate, ModelStep, ReplayStep};
 use crate::steps::model::{AnyModel, Settings};
 use crate::steps::observe::{client_events, earlier_violation};
 
@@ -313,7 +313,10 @@ impl SimCluster {
         match step {
             // These only matter if they have an effect.
             ModelStep::Deliver { copy: true, .. }
-            | ModelStep::Crash { damaged: true, .. }
+            | ModelStep::Crash {
+                disk: DiskFate::Damaged,
+                ..
+            }
             | ModelStep::Administer { .. } => self.effects.is_no_op(),
             ModelStep::Request { node, .. } if self.skips_refusals => {
                 let outputs = &self.effects.outputs;

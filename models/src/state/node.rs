@@ -118,6 +118,8 @@ pub(crate) enum Cause<M: Machine> {
     Stimulus(Stimulus<M>),
     /// An undecided node takes this case of its choice.
     Choice(u8),
+    /// A crash, and a start without any data.
+    FolderLoss,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -380,6 +382,7 @@ impl<M: Machine> Node<M> {
         let stimulus = match cause {
             Cause::Stimulus(stimulus) => stimulus,
             Cause::Choice(case) => return self.decide(case, copy, host, effects),
+            Cause::FolderLoss => return self.lose_folder(host, effects),
         };
         match stimulus {
             Stimulus::Input(input) => {
@@ -445,6 +448,12 @@ impl<M: Machine> Node<M> {
         effects.passed.append(&mut passed);
         *self = Self::recovered(durable, self.clock, Vec::new(), host, effects);
         self.has_crashed = Assumptions::of::<M>().links.are_reliable();
+    }
+
+    fn lose_folder(&mut self, host: Host<'_, M>, effects: &mut NodeEffects<M>) {
+        self.durable = M::Durable::default().into();
+        self.crash(0, false, host, effects);
+        effects.wrote = true;
     }
 
     /// `given` are the cases of the first choices.

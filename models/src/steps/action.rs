@@ -41,7 +41,7 @@ pub(crate) enum ModelStep {
     Crash {
         node: NodeId,
         kept: u8,
-        damaged: bool,
+        disk: DiskFate,
     },
     Request {
         operation: u8,
@@ -71,6 +71,16 @@ pub(crate) enum ModelStep {
     Choose { node: NodeId, case: u8 },
 }
 
+/// What a crash does to the durable data of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DiskFate {
+    Intact,
+    /// The data outside the journal is damaged.
+    Damaged,
+    /// The node starts with an empty folder. Only simulations have this.
+    Lost,
+}
+
 /// An action in terms that also identify it in other states.
 #[derive(Clone, PartialEq)]
 pub(crate) enum ReplayStep {
@@ -81,11 +91,17 @@ pub(crate) enum ReplayStep {
 
 impl ModelStep {
     pub(crate) fn crash(node: NodeId, kept: u8, damaged: bool) -> Self {
-        Self::Crash {
-            node,
-            kept,
-            damaged,
-        }
+        let disk = if damaged {
+            DiskFate::Damaged
+        } else {
+            DiskFate::Intact
+        };
+        Self::Crash { node, kept, disk }
+    }
+
+    pub(crate) fn folder_loss(node: NodeId) -> Self {
+        let (kept, disk) = (0, DiskFate::Lost);
+        Self::Crash { node, kept, disk }
     }
 
     pub(crate) fn break_between(one: NodeId, other: NodeId) -> Self {
@@ -135,8 +151,11 @@ impl ModelStep {
                 AnyInput::Expire(state.node(node).timer_index(timer)? as u8)
             }
             Self::Persist { count, .. } => AnyInput::Persist(count),
-            Self::Crash { kept, damaged, .. } if damaged => AnyInput::Damage(kept),
-            Self::Crash { kept, .. } => AnyInput::Crash(kept),
+            Self::Crash { kept, disk, .. } => match disk {
+                DiskFate::Intact => AnyInput::Crash(kept),
+                DiskFate::Damaged => AnyInput::Damage(kept),
+                DiskFate::Lost => AnyInput::LoseFolder,
+            },
             Self::Request { operation, .. } => {
                 AnyInput::Request(operation, state.ops()[usize::from(operation)].attempts)
             }
@@ -160,8 +179,11 @@ impl ModelStep {
             Self::Lose { .. } => ActionKind::Lose,
             Self::Expire { .. } => ActionKind::Expire,
             Self::Persist { .. } => ActionKind::Persist,
-            Self::Crash { damaged: false, .. } => ActionKind::Crash,
-            Self::Crash { damaged: true, .. } => ActionKind::Damage,
+            Self::Crash {
+                disk: DiskFate::Damaged,
+                ..
+            } => ActionKind::Damage,
+            Self::Crash { .. } => ActionKind::Crash,
             Self::Request { again: false, .. } => ActionKind::Invoke,
             Self::Request { again: true, .. } => ActionKind::Retry,
             Self::Administer { .. } => ActionKind::Administer,
@@ -221,8 +243,11 @@ impl ModelStep {
         match *self {
             Self::Deliver { copy: true, .. } => Some(Limit::Duplicates),
             Self::Expire { limit, .. } | Self::Administer { limit, .. } => Some(limit),
-            Self::Crash { damaged: false, .. } => Some(Limit::Crashes),
-            Self::Crash { damaged: true, .. } => Some(Limit::Damages),
+            Self::Crash {
+                disk: DiskFate::Damaged,
+                ..
+            } => Some(Limit::Damages),
+            Self::Crash { .. } => Some(Limit::Crashes),
             Self::Request { again: true, .. } => Some(Limit::Retries),
             Self::Break { .. } => Some(Limit::Breaks),
             Self::Tick { .. } => Some(Limit::Ticks),

@@ -40,6 +40,8 @@ pub mod choices;
 pub mod compaction;
 pub mod examples;
 pub mod fingerprint;
+#[doc(hidden)] // for the hosts
+pub mod folders;
 pub mod golden_output;
 #[doc(hidden)] // for the built-in protocols
 pub mod later_bugs;

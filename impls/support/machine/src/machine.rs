@@ -61,6 +61,7 @@
 //! | a persist | is durable after an fsync | is durable at once, or in a later step | takes a random time |
 //! | a crash | ends the process; a power failure loses unsynced records | comes between any two steps, and loses any tail of the unsynced records | can also come between two messages of one step |
 //! | the speed of clocks | that of the computer, with the faults of a run | every order of ticks that the drift allows | random, within the drift |
+//! | a node that has lost its folder | is refused by each peer that has heard from it | does not occur | is refused by the same rules; all its peers have heard from it |
 //! | outputs of one step | have no limit | more than 10,000 violate *No Panic* | more than 10,000 violate *No Panic* |
 //!
 //! ## Beyond a search
@@ -83,6 +84,7 @@ use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::assumptions::Assumption;
+use crate::folders::FolderGuard;
 use crate::roster::Roster;
 
 /// A member of the cluster. Numbered from 1; shown as `n1`.
@@ -288,6 +290,13 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// If the nodes share the work: the number of requests that this one has executed since its start.
     fn served(&self) -> Option<u64> {
         None
+    }
+
+    /// How a host must treat the node if its folder may replace a lost one.
+    #[doc(hidden)] // for the built-in protocols
+    fn folder_guard(config: &Self::Config) -> FolderGuard {
+        let _ = config;
+        FolderGuard::default()
     }
 
     /// The latest roster in the node's log, if the protocol has added a node.

@@ -62,6 +62,13 @@ pub enum Event {
 const CHOICE_MARK: u64 = 0xc401_ce00_c401_ce00;
 
 impl Event {
+    /// A crash in which the node loses its whole folder. No node has so many persists to keep.
+    #[doc(hidden)] // for the hosts
+    pub const FOLDER_LOSS: Event = Event::Crash {
+        kept: u32::MAX as usize,
+        damaged: true,
+    };
+
     /// The event that the node takes a case of its open choice. The transition before it at the same
     /// node has ended at that choice.
     #[doc(hidden)] // for the hosts

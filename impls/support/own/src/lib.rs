@@ -175,7 +175,7 @@ pub use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 pub use tribunal_search::system::{Check, Growth, IS_ANSWERED, Judgement, LEFT_BEHIND, Recovery};
 
 #[doc(hidden)] // for the built-in systems
-pub use {tribunal_machine::later_bugs, tribunal_runtime::trace::Fix};
+pub use {tribunal_machine::folders, tribunal_machine::later_bugs, tribunal_runtime::trace::Fix};
 
 #[doc(hidden)] // for the program
 pub use self::{

@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::Deref;
 
 use tribunal_machine::Assumption;
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::machine::{Channel, ClockUse, Context, Input, Machine, Outputs, View};
 
 use crate::host::Host;
@@ -102,6 +103,10 @@ impl<P: Protocol> Machine for Node<P> {
 
     fn is_repeated_request(message: &P::Message) -> bool {
         P::is_repeated_request(message)
+    }
+
+    fn folder_guard(setup: &Setup) -> FolderGuard {
+        P::folder_guard(setup)
     }
 
     fn repairs(&self, setup: &Setup) -> bool {

@@ -380,6 +380,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     const HAS_LONG_SEEDS: bool = P::HAS_LONG_SEEDS;
     const NOTES_WHO_ANSWERS: bool = P::NOTES_WHO_ANSWERS;
     const GENERATED_STATES: Option<u64> = P::GENERATED_STATES;
+    const UNSEARCHED: Option<&'static str> = P::UNSEARCHED;
     const CLIENTS: Clients = P::Object::CLIENTS;
     const OWN_BOUND: &'static str = "boundary";
 

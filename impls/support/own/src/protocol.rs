@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tribunal_machine::assumptions::{Assumption, Assumptions};
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Channel, ClockUse, NodeId, Plain, RequestId, Wire};
 use tribunal_runtime::trace::Fix;
@@ -362,9 +363,16 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     #[doc(hidden)] // for the built-in systems
     const STORED_SETTINGS: &'static [Setting] = &[];
 
-    /// Whether a node answers some requests from its own data alone: see `ServerMachine::SERVES_ALONE`.
+    /// How a host must treat a node if its folder may replace a lost one.
     #[doc(hidden)] // for the built-in systems
-    const SERVES_ALONE: bool = false;
+    fn folder_guard(setup: &Setup) -> FolderGuard {
+        let _ = setup;
+        FolderGuard::default()
+    }
+
+    /// The parts of the protocol that no search and no seed executes, for the report of a valid check.
+    #[doc(hidden)] // for the built-in systems
+    const UNSEARCHED: Option<&'static str> = None;
 
     /// Whether a transaction can span requests: see [`crate::objects::spanning`].
     #[doc(hidden)] // for the built-in systems

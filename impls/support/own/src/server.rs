@@ -116,8 +116,6 @@ impl<P: Protocol> ServerMachine for Node<P> {
         setup.earlier_bugs.push(bug);
     }
 
-    const SERVES_ALONE: bool = P::SERVES_ALONE;
-
     fn stored_settings(_: &NodeConfig, setup: &Setup) -> Vec<(&'static str, String)> {
         let with_value = |it: &SearchSetting| (it.name, setup.setting(it.name).to_string());
         P::STORED_SETTINGS.iter().map(with_value).collect()

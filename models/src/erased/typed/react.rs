@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use tribunal_machine::fingerprint::{answer_to, hash_of, message_to};
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::sorted::Set;
 use tribunal_machine::{Clock, Input, Machine, NodeId, RequestId};
 
@@ -128,6 +129,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let event = match &cause {
             Cause::Stimulus(stimulus) => to_event(stimulus, id),
             Cause::Choice(case) => Event::choice(*case),
+            Cause::FolderLoss => Event::FOLDER_LOSS,
         };
         match catch_panic(|| node.react_to(cause, self.host_for(id, input, settings))) {
             Ok(reaction) => to_transition(id, event, &reaction),
@@ -141,6 +143,10 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
                 left: Vec::new(),
             },
         }
+    }
+
+    fn folder_guard(&self, id: NodeId) -> FolderGuard {
+        S::Machine::folder_guard(self.config(id))
     }
 
     fn repairs(&self, id: NodeId, node: &AnyNode) -> bool {
@@ -198,9 +204,10 @@ impl<S: ModelSystem> TypedSystem<S> {
     ) -> Host<'_, S::Machine> {
         match input {
             // The first sessions are part of the start, and a choice may be.
-            AnyInput::Damage(_) | AnyInput::Link(..) | AnyInput::Choose(_) => {
-                self.first_host(id, settings)
-            }
+            AnyInput::Damage(_)
+            | AnyInput::LoseFolder
+            | AnyInput::Link(..)
+            | AnyInput::Choose(_) => self.first_host(id, settings),
             _ => self.host(id, settings),
         }
     }
@@ -246,6 +253,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             AnyInput::Persist(count) => return Cause::Stimulus(Stimulus::Complete(count.into())),
             AnyInput::Crash(kept) => return Cause::Stimulus(Stimulus::Crash(kept.into())),
             AnyInput::Damage(kept) => return Cause::Stimulus(Stimulus::Damage(kept.into())),
+            AnyInput::LoseFolder => return Cause::FolderLoss,
             AnyInput::Tick => return Cause::Stimulus(Stimulus::Tick),
             AnyInput::Message(envelope) => Input::Message {
                 from: envelope.from,
@@ -318,7 +326,9 @@ impl<S: ModelSystem> TypedSystem<S> {
             AnyInput::Link(peer, true) => format!("the start of its session with {peer}"),
             AnyInput::Link(peer, false) => format!("the end of its session with {peer}"),
             AnyInput::Persist(_) => "the end of a disk write".to_owned(),
-            AnyInput::Crash(_) | AnyInput::Damage(_) => "its restart".to_owned(),
+            AnyInput::Crash(_) | AnyInput::Damage(_) | AnyInput::LoseFolder => {
+                "its restart".to_owned()
+            }
             AnyInput::Tick => "a tick".to_owned(),
             AnyInput::Choose(_) => "a case of its free choice".to_owned(),
         });

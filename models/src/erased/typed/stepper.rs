@@ -83,7 +83,10 @@ impl<S: ModelSystem> DynStepper for TypedStepper<S> {
         let (label, value) = node.parts_mut();
         let node = value.make_mut::<Node<S::Machine>>();
         self.was_shown = node.shown().is_some();
-        self.is_crash = matches!(input, AnyInput::Crash(_) | AnyInput::Damage(_));
+        self.is_crash = matches!(
+            input,
+            AnyInput::Crash(_) | AnyInput::Damage(_) | AnyInput::LoseFolder
+        );
 
         self.has_changed = self.react_and_compare((id, node), input, settings);
         let is_other_host = label.update(&self.system.system, node);

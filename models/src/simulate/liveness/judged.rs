@@ -6,7 +6,7 @@ use crate::definition::system::{
 use crate::erased::dyn_system::SystemSpec;
 use crate::simulate::counts::{Counts, GoalCount};
 
-use super::{PROGRESS, answers, leaders, leaks, partial, progress};
+use super::{PROGRESS, SERVES_NOBODY, answers, leaders, leaks, lone_node, partial, progress};
 
 /// The number of seeds in which a property of progress was judged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,6 +110,11 @@ impl Tally {
 
 /// Whether this is a property of the liveness phase that no seed has judged.
 pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool {
+    // Few systems promise this, so it has no tally that would stand in the reports of all others.
+    if property == SERVES_NOBODY {
+        return !counts.goals.contains_key(lone_node::LEFT_ALONE.0);
+    }
+
     let tally = TALLIES.iter().find(|tally| tally.property == property);
     tally.is_some_and(|tally| tally.judged(counts) == 0)
 }

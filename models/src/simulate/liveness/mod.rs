@@ -1,7 +1,7 @@
 //! The liveness phase: what must happen once all faults have ended.
 //!
 //! It has stages, each with its own bound of virtual time. All but the first two run on a copy of
-//! the cluster, so they do not disturb each other. Only a thorough phase has the last three.
+//! the cluster, so they do not disturb each other. Only a thorough phase has the last four.
 //!
 //! | stage | begins | file |
 //! |---|---|---|
@@ -13,6 +13,7 @@
 //! | each node answers a new request | at the heal, and in the settled cluster | `answers.rs` |
 //! | a leader stays | in the settled cluster | `leaders.rs` |
 //! | a node's state does not grow | in the settled cluster | `leaks.rs` |
+//! | a node without its folder serves no client | in the settled cluster | `lone_node.rs` |
 
 mod answers;
 mod calm;
@@ -20,6 +21,7 @@ mod ends;
 mod judged;
 mod leaders;
 mod leaks;
+mod lone_node;
 mod partial;
 mod progress;
 mod stall;
@@ -33,6 +35,7 @@ use crate::definition::system::{
 use self::calm::{CalmCluster, StageResult};
 pub use self::judged::JudgedSeeds;
 pub(super) use self::judged::{UNJUDGED_HISTORY, add_tallies, is_untested, judged_seeds};
+pub(super) use self::lone_node::SERVES_NOBODY;
 pub use self::progress::PROGRESS;
 use self::stall::Stall;
 use super::clients::ClientLoad;
@@ -116,10 +119,16 @@ impl LivenessPhase<'_> {
             (IS_ANSWERED, &settled.world, answers::ask_each_node),
             (LEADER_STAYS, &settled.world, leaders::watch_leaders),
             (STATE_IS_BOUNDED, &settled.world, leaks::measure_a_node),
+            (
+                SERVES_NOBODY,
+                &settled.world,
+                lone_node::ask_node_without_folder,
+            ),
         ];
         // Any of them can find a missing answer or a panic.
         if let Some(
-            only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED | TAKES_WRITES),
+            only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED | TAKES_WRITES
+            | SERVES_NOBODY),
         ) = self.only
         {
             stages.retain(|(property, ..)| *property == only);

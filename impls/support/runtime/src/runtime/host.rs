@@ -73,8 +73,6 @@ pub(super) struct Recovered {
     pub memory: Box<dyn DynDurable>,
     pub role: NodeConfig,
     pub config: DynConfig,
-    /// Whether the machine answers some requests from its own data alone.
-    pub serves_alone: bool,
     /// The cases of the free choices at the start, if a harness leads the node.
     pub chosen: Option<Vec<u8>>,
 }
@@ -84,7 +82,6 @@ pub(super) struct MachineHost {
     served: &'static ServiceType,
     incarnation: u64,
     machine: Box<dyn DynMachine>,
-    serves_alone: bool,
     gate: OutputGate<BoxValue, Outgoing>,
     backlog: Backlog,
     timers: TimerQueue<Box<dyn DynTimer>>,
@@ -132,7 +129,6 @@ impl MachineHost {
             memory,
             role,
             config,
-            serves_alone,
             chosen,
         } = recovered;
         let incarnation = journal.recovery.incarnation;
@@ -147,7 +143,6 @@ impl MachineHost {
             served,
             incarnation,
             machine,
-            serves_alone,
             gate: OutputGate::new(options.mutant),
             backlog: Backlog::default(),
             timers: TimerQueue::new(options.spans, seed),
@@ -306,7 +301,7 @@ impl MachineHost {
             let why = "too much is waiting for the disk";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }
-        if self.serves_alone && self.peers.may_have_lost_folder() {
+        if self.peers.holds_clients() {
             let why = "this node began with an empty folder, and has not heard from a peer yet";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::{Clock, NodeId};
 
 use super::client_server::{self, ClientServer};
@@ -40,8 +41,7 @@ pub(crate) enum Setup {
 pub(crate) struct Founding {
     pub claimed: Claimed,
     pub settings: StoredSettings,
-    /// Whether the machine answers some requests from its own data alone.
-    pub serves_alone: bool,
+    pub guard: FolderGuard,
     pub configure: Box<Configure>,
 }
 
@@ -70,7 +70,7 @@ impl Setup {
         let (role, config) = configured.map_err(|why| NodeError::Options { node, why })?;
 
         founding.settings.settle(journal, node)?;
-        let folders = KnownFolders::open(journal, founding.settings)?;
+        let folders = KnownFolders::open(journal, founding.guard, founding.settings)?;
         let known = founding
             .claimed
             .can_change
@@ -114,7 +114,6 @@ impl ServerNode {
         let disk = Arc::new(FileSystem);
         let opened = DynJournal::open(disk, &options.data, &identity, settings, machine);
         let (journal, memory) = opened.map_err(NodeError::Recover)?;
-        let serves_alone = matches!(&setup, Setup::Founded(it) if it.serves_alone);
         let (role, config, links) = setup.resolve(&options, &journal, &*memory)?;
         let ready = ReadyNode {
             peers: peer_listener.local_addr()?,
@@ -144,7 +143,6 @@ impl ServerNode {
             memory,
             role,
             config,
-            serves_alone,
             chosen: script.map(|script| script.chosen.clone()),
         };
         let host = MachineHost::start(&options, served, recovered, clock, peers, recorder.clone())?;

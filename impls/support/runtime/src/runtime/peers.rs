@@ -209,10 +209,12 @@ impl PeerLinks {
         self.hub.directory.members().is_some()
     }
 
-    /// Whether the node began with an empty folder, and none of its peers has greeted it since.
-    pub(super) fn may_have_lost_folder(&self) -> bool {
+    /// Whether the node must refuse clients, because it began with an empty folder, and none of its peers has
+    /// greeted it since.
+    pub(super) fn holds_clients(&self) -> bool {
         let folders = self.hub.folders.as_ref();
-        folders.is_some_and(|it| it.lock().is_new()) && !self.hub.directory.addresses().is_empty()
+        folders.is_some_and(|it| it.lock().holds_clients())
+            && !self.hub.directory.addresses().is_empty()
     }
 
     /// Waits until the kernel has all messages to all peers.

@@ -15,6 +15,7 @@ use std::time::Duration;
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Assumptions;
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::later_bugs::LaterBug;
 
 pub use self::examples::EXAMPLES;
@@ -58,8 +59,6 @@ pub struct BuiltIn {
     client: MakeClient,
     machine: &'static ServiceType,
     configure: fn(&NodeConfig) -> Result<MachineSetup, ConfigError>,
-    #[cfg_attr(windows, allow(dead_code))]
-    serves_alone: bool,
     fixes: &'static [Fix],
     restore_bug: fn(&mut DynConfig, LaterBug),
 }
@@ -90,11 +89,11 @@ impl BuiltIn {
                     silence: M::silence(&config),
                     observers: M::observers(&config),
                     stored_settings: M::stored_settings(role, &config),
+                    guard: M::folder_guard(&config),
                     has_wall_clock: M::is_misled(&config),
                     config: Box::new(config),
                 })
             },
-            serves_alone: M::SERVES_ALONE,
             fixes: M::FIXES,
             restore_bug: |config, bug| {
                 let config = config.downcast_mut().expect("`configure` has made it");
@@ -203,7 +202,7 @@ impl BuiltIn {
             founders: all_nodes(&role).filter(founds).collect(),
             can_change: self.capabilities.contains(&Capability::Membership),
         };
-        let setup = self.founded_setup(role, claimed, configured.stored_settings);
+        let setup = self.founded_setup(role, claimed, configured);
         Ok(runtime::run_node(
             options,
             self.machine,
@@ -214,12 +213,7 @@ impl BuiltIn {
 
     /// If the members can change, the peers of the command line need not be the founders.
     #[cfg(unix)]
-    fn founded_setup(
-        &self,
-        mut role: NodeConfig,
-        claimed: Claimed,
-        settings: Vec<(&'static str, String)>,
-    ) -> Setup {
+    fn founded_setup(&self, mut role: NodeConfig, claimed: Claimed, setup: MachineSetup) -> Setup {
         let (configure, can_change) = (self.configure, claimed.can_change);
         let configure = Box::new(move |founders: &BTreeSet<NodeId>| {
             if can_change {
@@ -230,8 +224,8 @@ impl BuiltIn {
         });
         Setup::Founded(Founding {
             claimed,
-            settings: settings.into_iter().collect(),
-            serves_alone: self.serves_alone,
+            settings: setup.stored_settings.into_iter().collect(),
+            guard: setup.guard,
             configure,
         })
     }
@@ -264,6 +258,8 @@ struct MachineSetup {
     observers: BTreeSet<NodeId>,
     #[cfg_attr(windows, allow(dead_code))]
     stored_settings: Vec<(&'static str, String)>,
+    #[cfg_attr(windows, allow(dead_code))]
+    guard: FolderGuard,
     /// Whether its clock can be set, as in a wrong version.
     #[cfg_attr(windows, allow(dead_code))]
     has_wall_clock: bool,
@@ -329,11 +325,6 @@ pub trait ServerMachine: Service {
 
     /// The configuration; an error for an unknown wrong version.
     fn config(role: &NodeConfig) -> Result<Self::Config, ConfigError>;
-
-    /// Whether a node answers some requests from its own data alone. With an empty folder, it then waits for a
-    /// peer, which would know if an earlier folder was lost.
-    #[doc(hidden)] // for the built-in systems
-    const SERVES_ALONE: bool = false;
 
     /// The settings that stored data depends on, with their values. A node refuses to start with other ones.
     #[doc(hidden)] // for the built-in systems

@@ -1,0 +1,63 @@
+//! A node that returns from a crash with an empty folder.
+//!
+//! The node and its peers greet each other by the rules of a server ([`tribunal_machine::folders`]). If
+//! every greeting is refused, the node ends without a message, and its operator starts it with its own folder
+//! again. If one is accepted, the node takes part with an empty disk, and the properties show the harm.
+//! `liveness/lone_node.rs` judges what the node tells clients before any greeting.
+
+use tribunal_machine::NodeId;
+use tribunal_machine::folders::{FolderGuard, FolderId, FolderIds};
+
+use crate::steps::action::ModelStep;
+
+use super::phase::SimPhase;
+
+const REFUSED: (&str, &str) = (
+    "a lost folder is refused",
+    "a node returns with an empty folder, and all its peers refuse it",
+);
+
+/// One in so many restarts has an empty folder.
+const LOST_EVERY: u64 = 8;
+
+/// The folder that replaces a lost one. The first folder of a node has the node's number.
+pub(super) fn empty_folder() -> FolderIds {
+    FolderIds::new(FolderId(0), true)
+}
+
+impl SimPhase {
+    /// Sometimes starts a crashed node with an empty folder. Returns whether it runs with that now.
+    pub(super) fn restart_without_folder(&mut self, node: NodeId) -> bool {
+        // The digest is as good as a random number, and leaves the later steps of the seed as they are.
+        let is_lost = self.digest.is_multiple_of(LOST_EVERY);
+        // A node without peers cannot tell a loss from a first start.
+        if !is_lost || self.world.state.size() < 2 {
+            return false;
+        }
+
+        let mut peers = self.world.state.nodes().filter(|peer| *peer != node);
+        let guard = self.world.model.system.folder_guard(node);
+        if peers.any(|peer| is_accepted(node, peer, guard)) {
+            return self.take_step(ModelStep::folder_loss(node));
+        }
+
+        self.record_line(&format!(
+            "{node} starts with an empty folder, is refused, and ends"
+        ));
+        self.counts.reach(REFUSED);
+        false
+    }
+}
+
+/// Whether a node with an empty folder gets a link with a peer, in either direction.
+fn is_accepted(node: NodeId, peer: NodeId, guard: FolderGuard) -> bool {
+    let first_folder = |id: NodeId| FolderIds::new(FolderId(id.0.into()), true);
+    let mut of_peer = first_folder(peer);
+    let earlier = of_peer.meet(node, Some(first_folder(node).greeting_for(peer)), guard);
+    earlier.expect("nodes accept each other at their first start");
+
+    let mut empty = empty_folder();
+    let (to_peer, to_node) = (empty.greeting_for(peer), of_peer.greeting_for(node));
+    of_peer.meet(node, Some(to_peer), guard).is_ok()
+        || empty.meet(peer, Some(to_node), guard).is_ok()
+}
