@@ -46,7 +46,7 @@
 //!
 //! `{"type": "txn", "txn": [["w", 1, 7], ["r", 2, null]]}` is a whole transaction, and commits at once.
 //! To choose the writes after the reads, send these bodies to one node instead. `run mvcc` sends every
-//! second transaction in this way.
+//! second transaction in this way, and a model does with the setting `stepwise`.
 //!
 //! | request | response |
 //! |---|---|
@@ -73,6 +73,7 @@
 mod bugs;
 mod open;
 mod properties;
+mod stepwise;
 mod versions;
 
 use tribunal_own::folders::FolderGuard;
@@ -90,6 +91,7 @@ use tribunal_own::{
 
 use self::bugs::{FORGETS_COMMITS, FORGETS_READS};
 use self::open::OpenTransactions;
+use self::stepwise::StepwiseClients;
 use self::versions::NEWEST;
 pub use self::versions::{StoreCommand, StoreResult, Versions};
 
@@ -97,6 +99,9 @@ settings! {
     /// The number of recent commits whose versions are kept.
     KEEP = "keep", 100 in 0..=255:
         "number of recent commits whose versions are kept; older versions are vacuumed";
+    /// Whether a node splits each whole transaction into several requests.
+    STEPWISE = "stepwise", 0 in 0..=1:
+        "a node takes each whole transaction as several requests, with a pause after each, 0 or 1";
 }
 
 /// The request number of a vacuum, which no client uses.
@@ -117,9 +122,28 @@ pub struct Mvcc {
     open: HashedIfSet<OpenTransactions>,
     /// Whether the node has saved a start only because it has shown its copy.
     has_noted_reader: HashedIfSet<bool>,
+    stepwise: HashedIfSet<StepwiseClients>,
+}
+
+/// The response to a transaction, or to one of its steps.
+enum Reply {
+    Done(Committed),
+    Aborted(String),
+    Refused(String),
+    Unknown(String),
 }
 
 impl Mvcc {
+    fn reply(&mut self, request: RequestId, reply: Reply, host: &mut Host<'_, Self>) {
+        match self.pass_to_stepwise(request, reply, host) {
+            Some(Reply::Done(seen)) => host.answer(request, seen),
+            Some(Reply::Aborted(why)) => host.abort(request, why),
+            Some(Reply::Refused(why)) => host.refuse(request, &why),
+            Some(Reply::Unknown(why)) => host.doubt(request, &why),
+            None => {}
+        }
+    }
+
     fn answer_clients(&mut self, outcomes: Outcomes<StoreResult>, host: &mut Host<'_, Self>) {
         let mut is_vacuum_refused = false;
         for (request, outcome) in outcomes {
@@ -132,10 +156,12 @@ impl Mvcc {
             match outcome {
                 Outcome::Ok(StoreResult::Committed(_)) if is_begin => self.begin(request, host),
                 Outcome::Ok(StoreResult::Committed(seen)) => self.on_committed(request, seen, host),
-                Outcome::Ok(StoreResult::Aborted(why)) => host.abort(request, why),
+                Outcome::Ok(StoreResult::Aborted(why)) => {
+                    self.reply(request, Reply::Aborted(why), host)
+                }
                 Outcome::Ok(StoreResult::Vacuumed) | Outcome::Redirect(_) => {}
-                Outcome::Never(why) => host.refuse(request, &why),
-                Outcome::Unknown(why) => host.doubt(request, &why),
+                Outcome::Never(why) => self.reply(request, Reply::Refused(why), host),
+                Outcome::Unknown(why) => self.reply(request, Reply::Unknown(why), host),
             }
         }
 
@@ -152,7 +178,7 @@ impl Mvcc {
 
         let half = self.halves.iter().position(|(half, ..)| *half == request);
         let Some(half) = half else {
-            return host.answer(request, Committed(seen));
+            return self.reply(request, Reply::Done(Committed(seen)), host);
         };
         let (_, rest, mut before) = self.halves.swap_remove(half);
         before.extend(seen);
@@ -225,6 +251,7 @@ impl Protocol for Mvcc {
             halves: Vec::new(),
             open: HashedIfSet::default(),
             has_noted_reader: HashedIfSet(false),
+            stepwise: HashedIfSet::default(),
         }
     }
 
@@ -236,6 +263,9 @@ impl Protocol for Mvcc {
     ) {
         if let Some(step) = Step::of_call(&operations) {
             return self.on_step(request, step, host);
+        }
+        if host.setting(STEPWISE.name) > 0 {
+            return self.begin_stepwise(request, operations, host);
         }
 
         if operations.iter().all(Operation::is_read) && self.has_own_commits(host) {
@@ -274,6 +304,9 @@ impl Protocol for Mvcc {
     }
 
     fn on_timer(&mut self, timer: Self::Timer, host: &mut Host<'_, Self>) {
+        if timer == replicated::Timer::Again {
+            self.advance_stepwise(host);
+        }
         let outcomes = self.store.on_timer(timer, host);
         self.answer_clients(outcomes, host);
     }
@@ -298,7 +331,7 @@ impl Protocol for Mvcc {
     const FIXES: &'static [Fix] = bugs::FIXES;
     const NOTES_WHO_ANSWERS: bool = true;
     const SPANS_REQUESTS: bool = true;
-    const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT, QUEUE_LIMIT, BATCH_LIMIT];
+    const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT, QUEUE_LIMIT, BATCH_LIMIT, STEPWISE];
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn folder_guard(_: &Setup) -> FolderGuard {
@@ -317,6 +350,8 @@ impl Protocol for Mvcc {
         let three = bounds(3, 2);
         let vacuum = bounds(2, 3).with_setting(Self::SETTINGS, KEEP.name, 0);
         let reader = bounds(2, 1).with(Limit::Crashes, 1).with(Limit::Reads, 2);
+        let stepwise = beginning_with::<Self>(NUMBERS, bounds(2, 2)).with(Limit::Timers, 5);
+        let stepwise = stepwise.with_setting(Self::SETTINGS, STEPWISE.name, 1);
         let raft = bounds(3, 1).with_setting(Self::SETTINGS, LOG.name, 1);
         let raft = raft.with(Limit::Reads, 1).with(Limit::Timers, 1);
         vec![
@@ -329,6 +364,8 @@ impl Protocol for Mvcc {
             Profile::new("reads", three.with(Limit::Reads, 2)).finds("a read misses a commit"),
             Profile::new("raft", raft).finds("as in `run`, Raft replicates the log"),
             Profile::new("skew", bounds(2, 3).with(Limit::Reads, 1)).finds("reads mix snapshots"),
+            Profile::new("stepwise", stepwise)
+                .finds("a commit comes between the requests of another transaction"),
             Profile::new("vacuum", vacuum.with(Limit::InFlight, 3))
                 .finds("a transaction reads versions that were vacuumed"),
         ]

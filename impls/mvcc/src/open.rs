@@ -10,8 +10,8 @@ use tribunal_own::objects::spanning::Step;
 use tribunal_own::objects::transactions::{Committed, Operation};
 use tribunal_own::{Host, Outcome, RequestId};
 
-use super::Mvcc;
 use super::versions::{StoreCommand, TOO_OLD};
+use super::{Mvcc, Reply};
 
 /// With more open transactions on a node, the oldest is rolled back: its client has probably left.
 const OPEN_MAX: usize = 1024;
@@ -45,11 +45,12 @@ impl Mvcc {
         let all = &mut self.open.0.all;
         let Some(place) = all.iter().rposition(|open| open.name == name) else {
             let why = "no such transaction is open here: it has ended, or its node has restarted";
-            return match step {
+            let reply = match step {
                 // An earlier request may have committed it.
-                Step::Commit(_) => host.doubt(request, why),
-                _ => host.refuse(request, why),
+                Step::Commit(_) => Reply::Unknown(why.to_owned()),
+                _ => Reply::Refused(why.to_owned()),
             };
+            return self.reply(request, reply, host);
         };
 
         match step {
@@ -57,7 +58,7 @@ impl Mvcc {
             Step::Commit(_) if !all[place].writes.is_empty() => self.commit(request, place, host),
             _ => {
                 all.remove(place);
-                host.answer(request, Committed(Vec::new()));
+                self.reply(request, Reply::Done(Committed(Vec::new())), host);
             }
         }
     }
@@ -94,7 +95,7 @@ impl Mvcc {
             begun: self.store.held().now(),
             writes: Vec::new(),
         });
-        host.answer(request, Step::begun(request.0));
+        self.reply(request, Reply::Done(Step::begun(request.0)), host);
     }
 
     /// Executes operations after the earlier writes. If that fails, the transaction is aborted.
@@ -120,12 +121,13 @@ impl Mvcc {
             versions.run(&all, open.begun, None)
         };
 
-        match ran {
-            Ok((mut seen, _)) => host.answer(request, Committed(seen.split_off(earlier))),
+        let reply = match ran {
+            Ok((mut seen, _)) => Reply::Done(Committed(seen.split_off(earlier))),
             Err(why) => {
                 self.open.0.all.remove(place);
-                host.abort(request, why);
+                Reply::Aborted(why)
             }
-        }
+        };
+        self.reply(request, reply, host);
     }
 }

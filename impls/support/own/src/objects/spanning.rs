@@ -38,6 +38,14 @@ impl Step {
         Committed(vec![OpResult::Value(Some(number))])
     }
 
+    /// The name of the transaction in an answer to [`Step::Begin`].
+    pub fn name_in(Committed(begun): &Committed) -> Option<u64> {
+        match begun[..] {
+            [OpResult::Value(Some(Value::Number(name)))] => Some(name.cast_unsigned()),
+            _ => None,
+        }
+    }
+
     /// The call that carries the step.
     pub fn into_call(self) -> Transaction {
         let (kind, key, operations) = match self {
