@@ -447,7 +447,7 @@ impl Protocol for Balancer {
                 }
             }
         }
-        Ok(())
+        replicated::copies_agree(cluster, core)
     }
 
     fn growth(setup: &Setup) -> Growth {

@@ -523,8 +523,9 @@ impl Protocol for Files {
         Erasure::is_enough(setup, core)
     }
 
-    /// Only the node that wrote a chunk can free it, so this needs all nodes.
+    /// Only the node that wrote a chunk can free it, so the chunks are judged only with all nodes.
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
+        replicated::copies_agree(cluster, core)?;
         if core.len() < cluster.size() {
             return Ok(());
         }

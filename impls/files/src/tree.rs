@@ -183,9 +183,14 @@ impl Object for Tree {
         let [a, b, folder, inside] = ["a", "ab", "f", "f/a"].map(str::to_owned);
         let rename = |from, to| TreeCall::Rename { from, to };
         match number % 16 {
-            // Every second time, renames that must fail: into a missing folder, and onto a folder.
+            // Every second time, calls that must fail: a missing folder, the root, and the other kind of entry.
             0 if number % 32 == 16 => rename(a, "g/a".to_owned()),
             4 if number % 32 == 20 => rename(a, folder),
+            6 if number % 32 == 22 => TreeCall::Create("g/a".to_owned()),
+            7 if number % 32 == 23 => TreeCall::Delete(String::new()),
+            5 if number % 32 == 21 => TreeCall::Append { path: folder, text },
+            8 if number % 32 == 24 => TreeCall::List(a),
+            11 if number % 32 == 27 => TreeCall::Read(folder),
             1 => rename(a, b),
             3 => TreeCall::MakeFolder(folder),
             4 => rename(folder, inside),

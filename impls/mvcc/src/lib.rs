@@ -385,7 +385,7 @@ impl Protocol for Mvcc {
                 return Err(format!("{node} still has an old version of key {key}"));
             }
         }
-        Ok(())
+        replicated::copies_agree(cluster, core)
     }
 
     fn growth(setup: &Setup) -> Growth {

@@ -322,6 +322,24 @@ enum Role {
     Leader(Leadership),
 }
 
+/// For code that only a leader runs. A silent return would hide a mistake of its caller, and a panic is a
+/// violation in every check.
+impl Role {
+    fn leadership(&self) -> &Leadership {
+        match self {
+            Role::Leader(leadership) => leadership,
+            _ => unreachable!("only a leader does this"),
+        }
+    }
+
+    fn leadership_mut(&mut self) -> &mut Leadership {
+        match self {
+            Role::Leader(leadership) => leadership,
+            _ => unreachable!("only a leader does this"),
+        }
+    }
+}
+
 impl Paxos {
     /// A description in one sentence.
     pub const ABOUT: &'static str = "Multi-Paxos: replicated log with one leader per ballot, \

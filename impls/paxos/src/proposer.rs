@@ -236,17 +236,13 @@ impl Paxos {
             Some(value) => value.command.clone(),
             None => Command::Noop,
         };
-        if let Role::Leader(leadership) = &mut self.role {
-            leadership.backlog.0 = slots.map(proposal).collect();
-        }
+        self.role.leadership_mut().backlog.0 = slots.map(proposal).collect();
         self.propose_backlog(step);
     }
 
     /// Proposes the next page of the reported values, once the previous one is decided.
     fn propose_backlog(&mut self, step: &mut Step<'_>) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let leadership = self.role.leadership_mut();
         if leadership.backlog.0.is_empty() || !leadership.open.is_empty() {
             return;
         }
@@ -275,15 +271,11 @@ impl Paxos {
         };
 
         self.propose_reported(slots.start..gap, reported, step);
-        if let Role::Leader(leadership) = &mut self.role {
-            leadership.next = slots.end;
-        }
+        self.role.leadership_mut().next = slots.end;
     }
 
     pub(super) fn enqueue(&mut self, command: Command, id: RequestId, step: &mut Step<'_>) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let leadership = self.role.leadership_mut();
         if leadership.waiting.len() >= step.config.limits().count(step.config.waiting_max) {
             let why = "too many requests wait for a slot";
             return step.answer(id, Outcome::Never(why.into()));
@@ -294,9 +286,7 @@ impl Paxos {
 
     fn fill_window(&mut self, step: &mut Step<'_>) {
         let end = self.decided.saturating_add(step.config.window);
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let leadership = self.role.leadership_mut();
         if !leadership.backlog.0.is_empty() {
             return self.propose_backlog(step);
         }
@@ -311,9 +301,7 @@ impl Paxos {
 
     /// Phase 2a, in the next slots.
     fn propose(&mut self, commands: Vec<(Command, Option<RequestId>)>, step: &mut Step<'_>) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let leadership = self.role.leadership_mut();
         if commands.is_empty() {
             return;
         }
@@ -383,16 +371,13 @@ impl Paxos {
     pub(super) fn apply_chosen(&mut self, step: &mut Step<'_>) {
         while self.is_chosen(self.decided + 1, step) {
             let answer = self.apply_next(step.config);
-            let Role::Leader(leadership) = &self.role else {
-                return;
-            };
+            let leadership = self.role.leadership();
             if let Some(id) = leadership.open[&self.decided].asked_by {
                 step.answer(id, Outcome::Ok(answer));
             }
         }
-        if let Role::Leader(leadership) = &mut self.role {
-            leadership.open.retain(|slot, _| *slot > self.decided);
-        }
+        let open = &mut self.role.leadership_mut().open;
+        open.retain(|slot, _| *slot > self.decided);
 
         self.compact_if_long(step);
         self.fill_window(step);
@@ -400,9 +385,7 @@ impl Paxos {
 
     /// Whether a quorum of phase 2 has accepted this leader's proposal for the slot (PMS §2.3).
     fn is_chosen(&self, slot: Slot, step: &Step<'_>) -> bool {
-        let Role::Leader(leadership) = &self.role else {
-            return false;
-        };
+        let leadership = self.role.leadership();
         let Some(open) = leadership.open.get(&slot) else {
             return false;
         };
@@ -452,9 +435,7 @@ impl Paxos {
 
     /// Sends an acceptor all proposals that it has not accepted, from the first open slot on.
     fn propose_again(&mut self, to: NodeId, step: &mut Step<'_>) {
-        let Role::Leader(leadership) = &mut self.role else {
-            return;
-        };
+        let leadership = self.role.leadership_mut();
         if let Some(rest) = leadership.rests.0.remove(&to) {
             leadership
                 .rests

@@ -9,7 +9,7 @@
 //! would wait there, and depose a healthy leader long after the transfer has failed.
 
 use super::bugs::ORDERS_BLINDLY;
-use super::{Message, Raft, Role, Step, Timer};
+use super::{Leadership, Message, Raft, Role, Step, Timer};
 use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -62,13 +62,15 @@ impl Raft {
 
     pub(super) fn hand_over_if_caught_up(&mut self, step: &mut Step<'_>) {
         let (term, last_index) = (self.term, self.log.last_index());
-        let Role::Leader(leadership) = &mut self.role else {
+        let Role::Leader(Leadership {
+            followers,
+            transfer: Some(transfer),
+            ..
+        }) = &mut self.role
+        else {
             return;
         };
-        let Some(transfer) = &mut leadership.transfer else {
-            return;
-        };
-        let progress = leadership.followers.get(&transfer.target);
+        let progress = followers.get(&transfer.target);
         let caught_up = progress.is_some_and(|progress| progress.matched == last_index);
         if caught_up && !transfer.is_told {
             transfer.is_told = true;

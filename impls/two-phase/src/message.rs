@@ -85,16 +85,6 @@ impl Reason {
     pub fn told(self) -> String {
         format!("aborted: {self}")
     }
-
-    /// The reason with this text.
-    pub fn of(told: &str) -> Option<Reason> {
-        Reason::ALL.into_iter().find(|reason| reason.told() == told)
-    }
-
-    /// Whether the reason is the data or other transactions, not a failed node or link.
-    pub fn is_conflict(self) -> bool {
-        !matches!(self, Reason::Lost | Reason::Late)
-    }
 }
 
 impl Display for Reason {

@@ -33,6 +33,19 @@ use tribunal_runtime::trace::NodeConfig;
 /// The server.
 pub static SERVER: BuiltIn = BuiltIn::new::<TwoPhase>(TwoPhase::NAME, TwoPhase::ABOUT, BUGS);
 
+/// A server chooses the error code of an abort by these.
+impl Reason {
+    /// The reason with this text.
+    pub fn of(told: &str) -> Option<Reason> {
+        Reason::ALL.into_iter().find(|reason| reason.told() == told)
+    }
+
+    /// Whether the reason is the data or other transactions, not a failed node or link.
+    pub fn is_conflict(self) -> bool {
+        !matches!(self, Reason::Lost | Reason::Late)
+    }
+}
+
 impl Service for TwoPhase {
     fn request(kind: &str, body: &Body) -> Result<Transaction, Refusal> {
         Refusal::unless(TXN, kind)?;

@@ -38,9 +38,7 @@ impl Zab {
         let behind = self.history.last();
         let txn = Txn { zxid, call };
         self.history.extend(std::slice::from_ref(&txn));
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
         leading.pending.insert(zxid, asked_by);
 
         for (node, learner) in leading.learners.iter() {
@@ -101,9 +99,7 @@ impl Zab {
     }
 
     pub(super) fn on_ack(&mut self, from: NodeId, zxid: Zxid, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
         if let Some(Learner::Active(acknowledged)) = leading.learners.get_mut(&from) {
             *acknowledged = zxid.max(*acknowledged);
             self.advance_commit(step);
@@ -119,9 +115,7 @@ impl Zab {
 
     /// Commits the transactions that a quorum has acknowledged (DSN §IV, phase 3).
     pub(super) fn advance_commit(&mut self, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &self.role else {
-            return;
-        };
+        let leading = self.role.leading();
         if leading.stage != LeaderPhase::Broadcast {
             return;
         }
@@ -159,9 +153,7 @@ impl Zab {
     }
 
     fn send_commits(&self, zxid: Zxid, new: &[Txn], step: &mut Step<'_>) {
-        let Role::Leading(leading) = &self.role else {
-            return;
-        };
+        let leading = self.role.leading();
         for (node, learner) in leading.learners.iter() {
             // It is durable on a quorum, and need not wait for this node's disk.
             match learner {
@@ -252,9 +244,7 @@ impl Zab {
 
     /// Steps down if too few sessions are left, but not while it waits for the first ones.
     pub(super) fn check_quorum(&mut self, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &self.role else {
-            return;
-        };
+        let leading = self.role.leading();
         let is_deserted = !step.config.is_quorum_with(leading.learners.keys());
         if is_deserted && leading.stage > LeaderPhase::Gathering {
             self.start_looking(step);

@@ -78,9 +78,7 @@ impl Zab {
         step: &mut Step<'_>,
     ) {
         let epoch = self.accepted.epoch;
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
 
         leading.learners.insert(from, Learner::Informed(info));
         if leading.stage == LeaderPhase::Gathering {
@@ -100,17 +98,20 @@ impl Zab {
 
     /// Chooses an epoch after all those that a quorum of voters has promised.
     fn choose_epoch_if_informed(&mut self, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
         if !is_quorum_for_epoch(leading.learners.keys(), step.config) {
             return;
         }
 
-        let accepted = leading.learners.values().map(|learner| match learner {
-            Learner::Informed(info) => info.accepted,
-            _ => 0,
-        });
+        let informed = leading
+            .learners
+            .iter()
+            .filter_map(|(node, learner)| match learner {
+                Learner::Informed(info) => Some((*node, *info)),
+                _ => None,
+            });
+        let informed: Vec<(NodeId, FollowerInfo)> = informed.collect();
+        let accepted = informed.iter().map(|(_, info)| info.accepted);
         let highest = accepted.max().unwrap_or(0).max(self.accepted.epoch);
         let epoch = highest + 1;
 
@@ -122,11 +123,9 @@ impl Zab {
         step.persist_epoch(Record::Promise(self.accepted));
 
         // Sent after the persist, because the leader also makes a promise.
-        for (node, learner) in leading.learners.iter() {
-            if let Learner::Informed(FollowerInfo { attempt, .. }) = *learner {
-                step.outputs
-                    .send(*node, Message::NewEpoch { epoch, attempt });
-            }
+        for (node, FollowerInfo { attempt, .. }) in informed {
+            step.outputs
+                .send(node, Message::NewEpoch { epoch, attempt });
         }
     }
 
@@ -138,9 +137,7 @@ impl Zab {
         attempt: u32,
         step: &mut Step<'_>,
     ) {
-        let Role::Following(following) = &mut self.role else {
-            return;
-        };
+        let following = self.role.following_mut();
         if following.phase != FollowerPhase::Discovery {
             return;
         }
@@ -178,9 +175,7 @@ impl Zab {
         step: &mut Step<'_>,
     ) {
         let own = (self.current, self.claimed_last(step.config));
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
         let Some(learner @ Learner::Informed(_)) = leading.learners.get_mut(&from) else {
             return;
         };

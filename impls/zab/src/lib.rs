@@ -340,6 +340,31 @@ enum Role {
     Leading(LeaderState),
 }
 
+/// For code that runs only in one role, because [`Zab::on_message`] or another caller has looked at it. A silent
+/// return would hide a mistake there, and a panic is a violation in every check.
+impl Role {
+    fn leading(&self) -> &LeaderState {
+        match self {
+            Role::Leading(leading) => leading,
+            _ => unreachable!("only a leader does this"),
+        }
+    }
+
+    fn leading_mut(&mut self) -> &mut LeaderState {
+        match self {
+            Role::Leading(leading) => leading,
+            _ => unreachable!("only a leader does this"),
+        }
+    }
+
+    fn following_mut(&mut self) -> &mut FollowerState {
+        match self {
+            Role::Following(following) => following,
+            _ => unreachable!("only a follower does this"),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct FollowerState {
     leader: NodeId,

@@ -66,9 +66,7 @@ fn epoch_only(epoch: Epoch) -> Record {
 
 impl Zab {
     pub(super) fn begin_synchronization(&mut self, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
         leading.stage = LeaderPhase::Synchronization;
         let learners: Vec<NodeId> = leading.learners.keys().copied().collect();
 
@@ -83,9 +81,7 @@ impl Zab {
 
     /// Begins to send a follower the missing part of the history (DSN §IV, phase 2).
     pub(super) fn send_history(&mut self, to: NodeId, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &self.role else {
-            return;
-        };
+        let leading = self.role.leading();
         let Some(Learner::Promised(last)) = leading.learners.get(&to).copied() else {
             return;
         };
@@ -126,9 +122,7 @@ impl Zab {
     }
 
     pub(super) fn on_new_leader(&mut self, from: NodeId, epoch: Epoch, step: &mut Step<'_>) {
-        let Role::Following(following) = &mut self.role else {
-            return;
-        };
+        let following = self.role.following_mut();
         let FollowerPhase::Synchronization(incoming) = &mut following.phase else {
             return;
         };
@@ -178,9 +172,7 @@ impl Zab {
     }
 
     pub(super) fn on_ack_new_leader(&mut self, from: NodeId, epoch: Epoch, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
         let Some(Learner::Synchronizing(last)) = leading.learners.get(&from).copied() else {
             return;
         };
@@ -205,12 +197,7 @@ impl Zab {
             return;
         }
 
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
-        if leading.stage != LeaderPhase::Synchronization {
-            return;
-        }
+        let leading = self.role.leading_mut();
         let is_active = |(_, learner): &(&NodeId, &Learner)| matches!(learner, Learner::Active(_));
         let active = leading.learners.iter().filter(is_active).map(|(id, _)| id);
         if !step.config.is_quorum_with(active) {
@@ -247,9 +234,7 @@ impl Zab {
     }
 
     pub(super) fn on_up_to_date(&mut self, committed: Zxid, step: &mut Step<'_>) {
-        let Role::Following(following) = &mut self.role else {
-            return;
-        };
+        let following = self.role.following_mut();
         if following.phase != FollowerPhase::Synchronized {
             return;
         }

@@ -100,9 +100,7 @@ impl Zab {
     }
 
     pub(super) fn on_pong(&mut self, from: NodeId, step: &mut Step<'_>) {
-        let Role::Leading(leading) = &mut self.role else {
-            return;
-        };
+        let leading = self.role.leading_mut();
         if let Some(Learner::Receiving(cursor)) = leading.learners.get(&from).copied() {
             // A long history is no reason to give up, even without checks of the quorum.
             if leading.stage == LeaderPhase::Synchronization {
@@ -191,8 +189,6 @@ impl Zab {
     }
 
     fn set_learner(&mut self, node: NodeId, learner: Learner) {
-        if let Role::Leading(leading) = &mut self.role {
-            leading.learners.insert(node, learner);
-        }
+        self.role.leading_mut().learners.insert(node, learner);
     }
 }

@@ -56,9 +56,11 @@ pub(crate) fn batch_bytes(usual: u64, setup: &Setup) -> u64 {
     usual.min(batch_length(usize::MAX, setup) as u64 * ENTRY_WEIGHT)
 }
 
-/// The limits of an embedded Raft, which a short batch lowers too.
+/// The limits of an embedded Raft. It has one number for its queues and its batches, and a queue that is shorter
+/// than those before it would make them overflow. So it takes the greater of the two settings.
 pub(crate) fn log_limits(setup: &Setup) -> Limits {
-    let items = u8::try_from(batch_length(usize::MAX, setup));
+    let items = batch_length(usize::MAX, setup).max(queue_length(usize::MAX, setup));
+    let items = u8::try_from(items);
     items.map_or(Limits::default(), Limits::lowered_to)
 }
 

@@ -148,7 +148,13 @@ fn check_participant(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId
         }
     }
 
-    let mut remembered = disk.remembered.iter();
+    // A node answers inquiries from its memory, and from its disk after a restart.
+    let is_known_commit = |txn: &&TxnId| {
+        let shown = cluster.shown(node);
+        shown.is_some_and(|machine| machine.decision(**txn) == Some(true))
+    };
+    let in_memory = cluster.ghost().of.keys().filter(is_known_commit);
+    let mut remembered = disk.remembered.iter().chain(in_memory);
     match remembered.find(|txn| !has_committed(cluster, **txn, txn.coordinator)) {
         Some(txn) => Err(format!(
             "{node} has committed {txn}, but its coordinator has not"

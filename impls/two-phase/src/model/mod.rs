@@ -46,11 +46,11 @@ settings! {
     SKEW = "skew", 0 in 0..=1:
         "0 for transactions that append to both keys; 1 for transactions that read one key and \
          append to the other, in turn";
-    KINDS = "kinds", 0 in 0..=11:
+    KINDS = "kinds", 0 in 0..=12:
         "0 for transactions of one kind; 1 to 3 for three kinds in turn, beginning with this one: \
          1 appends to a key twice, between two reads, 2 writes to three keys, 3 also subtracts \
          from a number that has a lower limit; from 4 on, each value is another mix of reads and \
-         writes";
+         writes; with 12, the first two transactions cannot be executed";
     LIMIT = "limit", 0 in 0..=255:
         "most operations in a transaction; 0 for the limit of a server";
 }
@@ -62,6 +62,9 @@ const NUMBER_KEY: Key = 3;
 
 /// From this value on, [`KINDS`] are mixes.
 const MIXED: u8 = 4;
+
+/// The mix that begins with a write to a list, and a sum that overflows.
+const DOOMED: u8 = 12;
 
 /// The number that a planned transaction appends, which identifies it.
 fn txn_marker(operation: usize) -> i64 {
@@ -143,6 +146,11 @@ impl TwoPhaseSystem {
         let value = txn_marker(index);
         let append = |key| Operation::Append { key, value };
         let [one, other] = KEYS;
+        match (self.kinds(), index) {
+            (DOOMED, 0) => return vec![append(one), Operation::Write { key: one, value }],
+            (DOOMED, 1) => return vec![append(other), add(i64::MAX, None), add(i64::MAX, None)],
+            _ => {}
+        }
         if self.kinds() >= MIXED {
             return mixed_txn(self.kinds(), index);
         }
@@ -358,7 +366,7 @@ impl ModelSystem for TwoPhaseSystem {
             nodes: &[3, 3, 2, 4, 5],
             settings: &[
                 ("skew", &[0, 1]),
-                ("kinds", &[0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]),
+                ("kinds", &[0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]),
                 ("limit", &[0, 0, 0, 0, 0, 0, 0, 2]),
             ],
             ..SeedParams::USUAL

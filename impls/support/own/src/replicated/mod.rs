@@ -24,7 +24,7 @@ use tribunal_machine::weight::Weigh;
 use tribunal_raft::{self as raft, Command, Raft};
 use tribunal_runtime::systems::ServerMachine;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
-use tribunal_search::system::Growth;
+use tribunal_search::system::{Growth, Judgement};
 
 pub(crate) use self::bounds::FIXES;
 use self::bounds::{Load, one_message};
@@ -62,6 +62,22 @@ pub fn log_growth(setup: &Setup) -> Growth {
     } else {
         Growth::Recoverable
     }
+}
+
+/// For [`Protocol::left_behind`]: nodes that have reached the same position have the same [`Protocol::copy`],
+/// which a run demands too.
+#[doc(hidden)] // for the built-in systems
+pub fn copies_agree<P: Protocol>(cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
+    let copies = core.iter().filter_map(|node| cluster.shown(*node)?.copy());
+    let mut digests = BTreeMap::new();
+    for (position, digest) in copies {
+        if *digests.entry(position).or_insert(digest) != digest {
+            return Err(format!(
+                "two nodes have different copies after {position} entries"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// A call in the log.
