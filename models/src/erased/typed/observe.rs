@@ -30,6 +30,9 @@ const LONG_HISTORY_LIMITS: Limits = Limits {
 /// The most open operations of a history that a debug build judges twice.
 const COMPARED_OPEN_MAX: usize = 6;
 
+/// Up to so many open and failed operations, every order of them can be tried within a second.
+const FAILED_OPEN_MAX: usize = 8;
+
 impl<S: ModelSystem> DynObserver for TypedSystem<S> {
     fn is_initial(&self, ghost: &AnyValue) -> bool {
         *ghost.get::<S::Ghost>() == S::Ghost::default()
@@ -223,7 +226,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         linearizable.map(|property| Violation::new(property, why))
     }
 
-    /// `None` if the search for an order of a long history gave up.
+    /// `None` if the search for an order gave up.
     fn check_history(
         &self,
         history: &HistoryOf<S>,
@@ -254,7 +257,10 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
 
         let object = S::Object::specification();
-        if !history.is_long() {
+        // A seed may have dozens of failed operations. If they count as open, only a search with a limit ends.
+        let open = timed.iter().filter(|it| it.completed.is_none()).count();
+        let is_too_open = mode == HistoryMode::FailedAreOpen && open > FAILED_OPEN_MAX;
+        if !history.is_long() && !is_too_open {
             return Some(is_linearizable_small(&object, &timed));
         }
         match check_calls(&object, &timed, &LONG_HISTORY_LIMITS) {
