@@ -2,7 +2,7 @@
 //! single guarded expression, which uses its variant of [`Wrong`].
 
 use tribunal_machine::bugs::{
-    ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, STAGED,
+    ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, SEEDS, STAGED,
     STAGED_AND_RUN, wrong_versions,
 };
 
@@ -128,9 +128,10 @@ wrong_versions! {
             check_args: "--profile tail",
         }
         ObserversInEpochQuorum = "observers-in-epoch-quorum" {
-            about: "observers count towards the quorum that chooses an epoch; not shown: two leaders in one epoch require five voters; a scripted test shows an epoch that observers have chosen",
+            about: "observers count towards the quorum that chooses an epoch, so two leaders can have the same one",
             source: "ZOOKEEPER-2959 (apache/zookeeper#438, #503)",
-            property: "Leadership",
+            property: "Counted Quorums Exist",
+            check_args: "--profile observers --prefix start --property 'Counted Quorums Exist'",
         }
         "partial-multi-in-snapshot" {
             about: "a snapshot that is taken during a transaction with several parts contains only some of them; not shown: here, a transaction is applied in one step",
@@ -194,9 +195,10 @@ wrong_versions! {
             check_args: "--profile deposed",
         }
         VoteOrderNotTotal = "vote-order-not-total" {
-            about: "votes with equal zxids are compared by node name, whatever their epochs are; not shown: equal zxids mean equal histories, so every winner is safe; two nodes may outbid each other forever, but only in more rounds than a check covers",
+            about: "votes with equal zxids are compared by node name, whatever their epochs are, so two nodes may outbid each other forever",
             source: "ZOOKEEPER-1419 (through SandTable ZooKeeper#1)",
-            property: "Leader Log Completeness",
+            property: "Nothing Goes Back",
+            hosts: SEEDS,
         }
         "wrong-trunc-from-readonly-start" {
             about: "after a read-only start, the bounds of the leader's log are in the wrong order, so followers truncate committed transactions; not shown: there is no read-only mode here",

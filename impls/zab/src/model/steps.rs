@@ -1,6 +1,7 @@
 //! The properties of a single step. They reveal a mistake long before it does harm.
 
 use crate::Zab;
+use crate::election::{Election, Standing};
 
 use super::{Scope, ZabModel};
 use tribunal_machine::NodeId;
@@ -13,7 +14,7 @@ pub(super) fn property<A: Scope>() -> Property<ZabModel<A>> {
         MONOTONIC,
         "the promised epoch, the current epoch and the deliveries of a node never go back, \
                 and zxids rise along its history (acceptedEpoch, currentEpoch and lastCommitted of \
-                ZooKeeper's specification)",
+                ZooKeeper's specification); within a round, its vote only gets better (Medeiros 2012, §4.2)",
     )
 }
 
@@ -39,6 +40,8 @@ fn check(before: &Zab, after: &Zab) -> Judgement {
         let (was, is) = (before.committed(), after.committed());
         return Err(format!("delivered up to {was}, but now only up to {is}"));
     }
+    vote_gets_better(&before.election, &after.election)?;
+
     let mut last = after.history().base();
     for txn in after.history().txns() {
         let (zxid, promised) = (txn.zxid, is.epoch);
@@ -50,4 +53,17 @@ fn check(before: &Zab, after: &Zab) -> Judgement {
         last = zxid;
     }
     Ok(())
+}
+
+/// Otherwise two nodes could outbid each other forever.
+fn vote_gets_better(before: &Election, after: &Election) -> Judgement {
+    let is_looking = |election: &Election| election.standing() == Standing::Looking;
+    let is_same_round = is_looking(before) && is_looking(after) && before.round() == after.round();
+    match before.vote().zip(after.vote()) {
+        Some((was, is)) if is_same_round && is < was => Err(format!(
+            "voted for {was:?} in round {}, and then for {is:?}, which is worse",
+            after.round()
+        )),
+        _ => Ok(()),
+    }
 }
