@@ -380,7 +380,7 @@ fn a_valid_check_fits_on_one_screen_and_its_tables_are_behind_verbose() {
     );
     for part in [
         "2,109",
-        " hold, 7 not tested",
+        " hold, 9 not tested",
         "verdict: valid in",
         "never happened: ",
     ] {

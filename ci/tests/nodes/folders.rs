@@ -63,16 +63,25 @@ async fn a_node_that_has_lost_its_folder_ends_and_names_the_way_back() {
 
 #[tokio::test]
 async fn a_node_with_an_empty_folder_reads_nothing_before_it_has_heard_from_a_peer() {
-    for system in ["mvcc", "two-phase"] {
+    let transaction = r#"{"type": "txn", "txn": [["r", 1, null]]}"#;
+    for (system, setting, read) in [
+        ("mvcc", None, transaction),
+        ("two-phase", None, transaction),
+        (
+            "erasure",
+            Some("--set=keepers=1"),
+            r#"{"type": "read", "key": 1}"#,
+        ),
+    ] {
         let mut cluster = Cluster::new(system, 2);
-        let read = r#"{"type": "txn", "txn": [["r", 1, null]]}"#;
+        cluster.arguments.extend(setting);
         cluster.start(1);
         let refusal = cluster.ask(1, read).await;
         let why = refusal["text"].as_str().unwrap_or_default();
         assert!(why.contains("empty folder"), "{refusal:?}");
 
         cluster.start(2);
-        let is_served = async || (cluster.ask(1, read).await["type"] == "txn_ok").then_some(());
+        let is_served = async || (cluster.ask(1, read).await["type"] != "error").then_some(());
         until("it serves", is_served).await;
     }
 }

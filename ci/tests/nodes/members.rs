@@ -39,6 +39,11 @@ async fn a_single_node_hands_its_data_to_one_that_joins_but_not_to_new_peers() {
     }
     let read = json!({"type": "read", "key": 1});
     assert_eq!(succeed(&cluster, 2, read.clone()).await["value"], 7);
+    let reason = "stepped down: it was removed from the cluster";
+    until(reason, async || {
+        cluster.said(1).contains(reason).then_some(())
+    })
+    .await;
 
     // It stays a node that has joined, whatever its command line says.
     cluster.kill(1);
@@ -46,4 +51,61 @@ async fn a_single_node_hands_its_data_to_one_that_joins_but_not_to_new_peers() {
     cluster.arguments.clear();
     cluster.start(2);
     assert_eq!(succeed(&cluster, 2, read).await["value"], 7);
+}
+
+/// Repeats a change of n4's membership at every node, until a leader accepts it.
+async fn change_n4(cluster: &Cluster, change: &str) {
+    let address = cluster.plan(4).peer_listen;
+    let body = json!({"type": "reconfigure", "change": change, "node": "n4", "address": address});
+    until(change, async || {
+        let reply = cluster.ask(cluster.leader().await, &body.to_string()).await;
+        (reply["type"] != "error").then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_node_that_missed_an_addition_follows_the_new_node_and_keeps_its_address() {
+    // No founder has the address of n4 on its command line, and n3 is down while n4 is added.
+    let mut cluster = Cluster::new("raft", 4);
+    for founder in &mut cluster.plans[..3] {
+        founder.peers.remove(&4);
+    }
+    cluster.start(1);
+    cluster.start(2);
+    cluster.arguments = vec!["--join"];
+    cluster.start(4);
+    cluster.arguments.clear();
+    change_n4(&cluster, "add-learner").await;
+    change_n4(&cluster, "promote").await;
+
+    until("n4 leads", async || {
+        let leader = cluster.leader().await;
+        if leader != 4 {
+            cluster
+                .ask(leader, r#"{"type": "transfer", "to": "n4"}"#)
+                .await;
+        }
+        (leader == 4).then_some(())
+    })
+    .await;
+    cluster.start(3);
+    assert_eq!(cluster.digests().await.len(), 4);
+
+    // Only snapshots have the address now, and a majority needs n4.
+    for node in cluster.numbers() {
+        succeed(&cluster, node, json!({"type": "compact"})).await;
+    }
+    cluster.numbers().for_each(|node| cluster.kill(node));
+
+    // A --peer is accepted for a node that the log has added.
+    let address = cluster.plan(4).peer_listen;
+    cluster.plans[1].peers.insert(4, address);
+    (2..=4).for_each(|node| cluster.start(node));
+    let write = r#"{"type": "write", "key": 1, "value": 7}"#;
+    until("a write succeeds", async || {
+        let reply = cluster.ask(cluster.leader().await, write).await;
+        (reply["type"] == "write_ok").then_some(())
+    })
+    .await;
 }

@@ -154,6 +154,12 @@ wrong_versions! {
             property: "A Healthy Leader Stays",
             hosts: SEEDS,
         }
+        "joiner-compacts-without-members" {
+            about: "a node that joins takes a snapshot before its log has told it the members; whoever installs that snapshot forgets them",
+            source: "own: Tribunal's Raft in 0.6.0",
+            property: "Snapshot Integrity",
+            check_args: "--profile joining",
+        }
         "joint-checks-first-config-only" {
             about: "to find out whether it is the only member, a node checks only the first half of a joint membership; not shown: joint consensus is not implemented; the membership changes one server at a time",
             source: "openraft commit 6c0ccaf3",
@@ -169,12 +175,6 @@ wrong_versions! {
                 --nodes 3 --time 20s --faults crash-at --targets crash-at:all \
                 --crash-after early-answer --fault-interval 900ms --fault-lasts 250ms \
                 --disk-jitter 60ms --election-timeout 200ms --concurrency 20",
-        }
-        "joiner-compacts-without-members" {
-            about: "a node that joins takes a snapshot before its log has told it the members; whoever installs that snapshot forgets them",
-            source: "own: Tribunal's Raft in 0.6.0",
-            property: "Snapshot Integrity",
-            check_args: "--profile joining",
         }
         "learner-ahead-of-voters" {
             about: "a new leader sends its first entry to a learner before it is committed; the learner then refuses a voter that has its promotion, but cannot stand itself",

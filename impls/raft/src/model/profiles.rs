@@ -38,6 +38,7 @@ pub(super) fn whole() -> Vec<Profile> {
         .with(Limit::Changes, 2)
         .with(Limit::Compactions, 1)
         .with(Limit::Timers, 1);
+    let withdrawn = set(nodes(4).with(Limit::Changes, 1), &SPARES, 1);
     let alone = clients(2, 1).with_nodes(1);
     let missed = asks(3, 1).with(Limit::Timers, 1);
     let asked = asks(3, 1).with(Limit::Reads, 2);
@@ -111,6 +112,9 @@ pub(super) fn whole() -> Vec<Profile> {
             .finds("a majority cannot elect a leader after a membership change"),
         Profile::new("joining", set(set(joining, &SPARES, 1), &BATCH, 1))
             .finds("a new node, or its address, is not known as the log has it"),
+        Profile::new("withdrawn", withdrawn)
+            .behind("elected")
+            .finds("an address stays although a later leader has replaced its entry"),
         Profile::new("answers", asked)
             .behind("elected")
             .finds("a client never receives a response"),

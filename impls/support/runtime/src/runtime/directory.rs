@@ -182,3 +182,51 @@ impl Directory {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ADDED: NodeId = NodeId(4);
+
+    fn address(port: u16) -> SocketAddr {
+        ([127, 0, 0, 1], port).into()
+    }
+
+    fn roster(port: u16) -> Roster {
+        Roster {
+            addresses: [(ADDED, address(port))].into(),
+            ..Roster::default()
+        }
+    }
+
+    fn directory(given: &[(NodeId, SocketAddr)]) -> Directory {
+        let known = KnownMembers::new(Members::default(), Some(roster(9)));
+        Directory::new(NodeId(1), given.iter().copied().collect(), Some(known))
+    }
+
+    #[test]
+    fn a_peer_is_also_dialled_where_it_says_it_is_but_that_is_not_passed_on() {
+        let directory = directory(&[]);
+        let theirs = Members::default().with_roster(Some(&roster(4)));
+        directory.note_greeting(NodeId(2), &theirs).unwrap();
+        assert_eq!(directory.addresses()[&ADDED], [address(9)]);
+
+        directory.note_greeting(ADDED, &theirs).unwrap();
+        assert_eq!(directory.addresses()[&ADDED], [address(4), address(9)]);
+        let greeting = directory.members().unwrap();
+        assert_eq!(greeting.address_of(ADDED), Some(address(9)));
+    }
+
+    #[test]
+    fn an_address_ends_with_its_entry_unless_the_command_line_has_it() {
+        for (given, left) in [
+            (vec![], None),
+            (vec![(ADDED, address(7))], Some(vec![address(7)])),
+        ] {
+            let directory = directory(&given);
+            assert!(directory.follow(None));
+            assert_eq!(directory.addresses().remove(&ADDED), left);
+        }
+    }
+}
