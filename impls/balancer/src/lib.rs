@@ -385,6 +385,7 @@ impl Protocol for Balancer {
         QUEUE_LIMIT,
         BATCH_LIMIT,
     ];
+    const UNSEARCHED: Option<&'static str> = Some("calls so large that their repetition must wait");
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn folder_guard(setup: &Setup) -> FolderGuard {

@@ -467,6 +467,9 @@ impl Protocol for Files {
         QUEUE_LIMIT,
         BATCH_LIMIT,
     ];
+    const UNSEARCHED: Option<&'static str> = Some(
+        "calls so large that their repetition must wait, reads that fill a queue with their bytes",
+    );
     const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
 
     fn folder_guard(setup: &Setup) -> FolderGuard {

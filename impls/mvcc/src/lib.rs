@@ -332,6 +332,7 @@ impl Protocol for Mvcc {
     const NOTES_WHO_ANSWERS: bool = true;
     const SPANS_REQUESTS: bool = true;
     const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT, QUEUE_LIMIT, BATCH_LIMIT, STEPWISE];
+    const UNSEARCHED: Option<&'static str> = Some("calls so large that their repetition must wait");
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn folder_guard(_: &Setup) -> FolderGuard {

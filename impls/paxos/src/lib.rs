@@ -86,7 +86,7 @@
 //! | clients use one key; with `limit`, further clients write others | any number of keys |
 //! | a lagging node gets 2 values in a message | it gets up to 4,096, within about 128 KiB |
 //! | the session of a client that retries is open from the start, and never runs out | clients open them, and a node keeps 4,096 |
-//! | quorums are numbers of nodes | they can also be grids and weights |
+//! | quorums are numbers of nodes, a grid with two columns, or one set of weights | any grid, and any weights |
 //!
 //! The four properties that end in *Are True* compare what a node believes with the disks of the
 //! others. A false belief would end a search before a seeded bug does its harm. So with most seeded

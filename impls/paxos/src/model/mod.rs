@@ -51,8 +51,8 @@ pub struct PaxosSystem {
 
 settings! {
     const SETTINGS = [
-        PHASE_1 = "phase1", 0 in 0..=9:
-            "number of nodes in a quorum of phase 1; 0 for a majority, or for the number that fits phase2";
+        PHASE_1 = "phase1", 0 in 0..=11:
+            "number of nodes in a quorum of phase 1; 0 for a majority, or for the number that fits phase2; 10 for a grid with rows of two; 11 for weights, with n1 counting twice";
         PHASE_2 = "phase2", 0 in 0..=9:
             "number of nodes in a quorum of phase 2; 0 for a majority, or for the number that fits phase1";
         WINDOW = "window", 1 in 1..=255:
@@ -135,6 +135,21 @@ fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     }
 }
 
+/// The values of [`PHASE_1`] that stand for other rules than a number of nodes.
+const GRID: usize = 10;
+const WEIGHTS: usize = 11;
+
+/// A quorum has more than half of the weight.
+fn first_counts_twice(nodes: u8) -> Rule {
+    let weight = |id| (NodeId(id), if id == 1 { 2 } else { 1 });
+    let needed = u64::from(nodes).div_ceil(2) + 1;
+    Rule::Weights {
+        weights: (1..=nodes).map(weight).collect(),
+        one: needed,
+        two: needed,
+    }
+}
+
 fn quorums(bounds: &Bounds) -> Result<Quorums, QuorumError> {
     let size = |setting: &Setting| usize::from(bounds.setting(SETTINGS, setting.name));
     let count = usize::from(bounds.nodes);
@@ -142,6 +157,8 @@ fn quorums(bounds: &Bounds) -> Result<Quorums, QuorumError> {
     let counts = |one, two| Rule::Counts { one, two };
     let rule = match (size(&PHASE_1), size(&PHASE_2)) {
         (0, 0) => Rule::Majority,
+        (GRID, _) => Rule::Grid { columns: 2 },
+        (WEIGHTS, _) => first_counts_twice(bounds.nodes),
         (one, 0) => counts(one, rest(one)),
         (0, two) => counts(rest(two), two),
         (one, two) => counts(one, two),
@@ -161,7 +178,7 @@ impl ModelSystem for PaxosSystem {
     /// They take about as long as the written searches.
     const GENERATED_STATES: Option<u64> = Some(7_500_000);
     const UNSEARCHED: Option<&'static str> =
-        Some("a second key, sessions that run out, batches above 2, grid and weighted quorums");
+        Some("reads of a second key, retries after the end of a session, batches above 2");
     const HAS_LONG_SEEDS: bool = true;
 
     fn default_bounds() -> Bounds {
@@ -220,6 +237,10 @@ impl ModelSystem for PaxosSystem {
 
     fn refuses(bounds: &Bounds) -> Option<String> {
         let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+        if usize::from(set(&PHASE_1)) >= GRID && set(&PHASE_2) > 0 {
+            return Some("a grid or weights decide both phases; leave out phase2".to_owned());
+        }
+
         let disjoint = quorums(bounds).err().map(|why| why.to_string());
         let lease = u64::from(set(&LEASE));
         let least = lease.saturating_sub(u64::from(set(&SHORTER)));
@@ -353,7 +374,7 @@ impl ModelSystem for PaxosSystem {
     fn draws() -> SeedParams {
         SeedParams {
             settings: &[
-                ("phase1", &[0, 0, 0, 1, 2]),
+                ("phase1", &[0, 0, 0, 0, 0, 0, 1, 1, 2, 2, 10, 11]),
                 ("window", &[1, 2, 8, 8]),
                 ("lease", &[0, 0, 4]),
                 ("skew", &[0, 0, 9]),

@@ -196,7 +196,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
     const GENERATED_STATES: Option<u64> = Some(features::BUDGET);
-    const UNSEARCHED: Option<&'static str> = Some("a second key, sessions that run out");
+    const UNSEARCHED: Option<&'static str> =
+        Some("reads of a second key, retries after the end of a session");
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {

@@ -201,8 +201,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         Some(_) => None,
     };
     const UNSEARCHED: Option<&'static str> = Some(
-        "a second key, sessions that run out, most pairs with settle-late, most links that break \
-         during a disk write",
+        "reads of a second key, retries after the end of a session, most pairs with settle-late, most \
+         links that break during a disk write",
     );
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
