@@ -93,7 +93,8 @@ impl Gateway {
 #[cfg(test)]
 mod tests {
     use std::io::BufRead;
-    use std::net::TcpListener;
+    use std::net::{Shutdown, TcpListener};
+    use std::os::fd::OwnedFd;
 
     use serde_json::json;
 
@@ -117,6 +118,11 @@ mod tests {
                     .unwrap();
                 write!(stream, "HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\n7").unwrap();
             }
+
+            // A process that another test is starting may have a copy of the socket, which would
+            // keep it listening after a mere close.
+            let listening = TcpStream::from(OwnedFd::from(server));
+            listening.shutdown(Shutdown::Both).unwrap();
         });
         let mut post = || gateway.post_to("/v3/kv/put", &json!({}));
         assert_eq!(
