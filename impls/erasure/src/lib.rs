@@ -698,7 +698,9 @@ impl Protocol for Erasure {
                 self.update_members(host);
                 self.repair(host);
             }
-            Timer::Again if !self.pace.0.repeats() => host.set_timer(Timer::Again, Span::Retry),
+            Timer::Again if !self.pace.0.repeats(host.setup()) => {
+                host.set_timer(Timer::Again, Span::Retry)
+            }
             Timer::Again => {
                 let numbers: Vec<u64> = self.operations.keys().copied().collect();
                 for number in numbers {

@@ -42,8 +42,9 @@ impl Pace {
     }
 
     /// Counts an expiry of the timer, and returns whether questions are repeated now.
-    pub(super) fn repeats(&mut self) -> bool {
-        let is_due = self.expiries >= EXPIRIES_MAX.min(self.units / UNITS_PER_EXPIRY);
+    pub(super) fn repeats(&mut self, setup: &Setup) -> bool {
+        let wanted = self.units / batch_length(UNITS_PER_EXPIRY, setup);
+        let is_due = self.expiries >= wanted.min(batch_length(EXPIRIES_MAX, setup));
         self.expiries = if is_due { 0 } else { self.expiries + 1 };
         is_due
     }
