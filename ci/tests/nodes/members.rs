@@ -28,15 +28,17 @@ async fn a_single_node_hands_its_data_to_one_that_joins_but_not_to_new_peers() {
 
     cluster.plans[0].peers.clear();
     cluster.start(1);
+    let address = cluster.plan(2).peer_listen;
+    let reconfigure = |change, node| json!({"type": "reconfigure", "change": change, "node": node, "address": address});
+
+    // The founder serves while the new node is not there yet.
+    succeed(&cluster, 1, reconfigure("add-learner", "n2")).await;
+    succeed(&cluster, 1, json!({"type": "write", "key": 2, "value": 8})).await;
+
     cluster.arguments = vec!["--join"];
     cluster.start(2);
-
-    let address = cluster.plan(2).peer_listen;
-    for (change, node) in [("add-learner", "n2"), ("promote", "n2"), ("remove", "n1")] {
-        let body =
-            json!({"type": "reconfigure", "change": change, "node": node, "address": address});
-        succeed(&cluster, 1, body).await;
-    }
+    succeed(&cluster, 1, reconfigure("promote", "n2")).await;
+    succeed(&cluster, 1, reconfigure("remove", "n1")).await;
     let read = json!({"type": "read", "key": 1});
     assert_eq!(succeed(&cluster, 2, read.clone()).await["value"], 7);
     let reason = "stepped down: it was removed from the cluster";

@@ -1,7 +1,7 @@
 //! Requests of clients. Only a leader accepts them. Other nodes name the leader, or report that the
 //! request will never take effect.
 
-use super::roster::addition_in;
+use super::roster::Addition;
 use super::{Command, Config, Raft, Request, Role, Step, Wrong};
 use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::Answer;
@@ -25,8 +25,8 @@ impl Raft {
             _ if self.is_transferring() => {
                 step.answer(id, Outcome::Never("leadership is being transferred".into()));
             }
-            Request::Call(call) => match addition_in(&call) {
-                Some((node, address)) => self.on_addition(id, node, address, step),
+            Request::Call(call) => match Addition::of(&call) {
+                Some(addition) => self.on_addition(id, addition, step),
                 None => self.propose(Command::Call(call), Some(id), step),
             },
             Request::Reconfigure(change) => self.on_reconfigure(id, change, step),

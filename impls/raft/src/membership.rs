@@ -14,12 +14,12 @@
 //! A leader that removes itself leads until this is committed, but does not count (diss. §4.2.2).
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::bugs::{COMPACTS_WITHOUT_MEMBERS, IGNORES_SILENCE, KEEPS_REFUSED_ADDRESS, NEEDS_LEVEL};
+use super::roster::Addition;
 use super::{Command, Config, PeerProgress, Raft, Role, Step, Wrong};
 use tribunal_machine::machine::{Members, NodeId, Outcome, RequestId};
 use tribunal_machine::quorum::majority;
@@ -220,17 +220,11 @@ impl Raft {
     }
 
     /// Adds a learner, with its address in the entry before.
-    pub(super) fn on_addition(
-        &mut self,
-        id: RequestId,
-        node: NodeId,
-        address: SocketAddr,
-        step: &mut Step<'_>,
-    ) {
+    pub(super) fn on_addition(&mut self, id: RequestId, addition: Addition, step: &mut Step<'_>) {
         // The address of a refused change may be a typing error, and would replace that of a member.
-        let (change, config) = (Change::AddLearner(node), step.config);
+        let (change, config) = (Change::AddLearner(addition.node), step.config);
         if self.next_membership(change, config).is_ok() || config.has_bug(KEEPS_REFUSED_ADDRESS) {
-            self.propose(self.roster_with(node, address, config), None, step);
+            self.propose(self.roster_with(addition, config), None, step);
         }
         self.on_reconfigure(id, change, step);
     }

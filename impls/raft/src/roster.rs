@@ -8,11 +8,12 @@
 //! The released types of requests, entries and parts can get no new variant. So these values travel as
 //! the bytes of another object, behind a tag.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::{Command, Config, Log, Raft, Request, Snapshot};
 use tribunal_machine::NodeId;
@@ -30,18 +31,38 @@ fn decode<T: DeserializeOwned>(tag: &[u8], bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes.strip_prefix(tag)?).ok()
 }
 
-impl Request {
-    /// Like [`Change::AddLearner`](crate::Change), for a node whose address the members do not know yet.
-    pub fn add_learner_at(node: NodeId, address: SocketAddr) -> Request {
-        Request::Call(Call::Other(encode(ADDITION_TAG, &(node, address))))
+/// A request to add a learner with its address.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Addition {
+    pub(super) node: NodeId,
+    pub(super) address: SocketAddr,
+    /// The founders as the host knows them. They count only for a leader that has joined, and has no roster.
+    pub(super) founders: BTreeSet<NodeId>,
+}
+
+impl Addition {
+    pub(super) fn of(call: &Call) -> Option<Addition> {
+        match call {
+            Call::Other(bytes) => decode(ADDITION_TAG, bytes),
+            _ => None,
+        }
+    }
+
+    pub(super) fn into_request(self) -> Request {
+        Request::Call(Call::Other(encode(ADDITION_TAG, &self)))
     }
 }
 
-/// The node and the address of a [`Request::add_learner_at`].
-pub(super) fn addition_in(call: &Call) -> Option<(NodeId, SocketAddr)> {
-    match call {
-        Call::Other(bytes) => decode(ADDITION_TAG, bytes),
-        _ => None,
+impl Request {
+    /// Like [`Change::AddLearner`](crate::Change), for a node whose address the members do not know yet.
+    pub fn add_learner_at(node: NodeId, address: SocketAddr) -> Request {
+        let founders = BTreeSet::new();
+        Addition {
+            node,
+            address,
+            founders,
+        }
+        .into_request()
     }
 }
 
@@ -74,19 +95,15 @@ pub(super) fn latest_roster(snapshot: &Snapshot, log: &Log) -> Option<Roster> {
 }
 
 impl Raft {
-    /// The command that gives a node this address.
-    pub(super) fn roster_with(
-        &self,
-        node: NodeId,
-        address: SocketAddr,
-        config: &Config,
-    ) -> Command {
-        let first = || Roster {
-            founders: config.voters.clone(),
-            ..Roster::default()
-        };
-        let mut roster = self.roster.0.as_deref().map_or_else(first, Roster::clone);
-        roster.addresses.insert(node, address);
+    /// The command that gives a new node its address.
+    pub(super) fn roster_with(&self, addition: Addition, config: &Config) -> Command {
+        let mut roster = self.roster.0.as_deref().cloned().unwrap_or_default();
+        if roster.founders.is_empty() {
+            let known = Some(config.voters.clone()).filter(|voters| !voters.is_empty());
+            roster.founders = known.unwrap_or(addition.founders);
+        }
+
+        roster.addresses.insert(addition.node, addition.address);
         Command::Call(Call::Other(encode(ROSTER_TAG, &roster)))
     }
 

@@ -16,6 +16,7 @@ use crate::bugs::{
     COMPACTS_AT_ONCE, COMPACTS_WITHOUT_MEMBERS, IGNORES_SILENCE, LATER_BUGS, LEARNER_AHEAD,
     NEEDS_LEVEL, NEVER_STANDS, ORDERS_BLINDLY, REFUSAL_CONFIRMS, REPEATS_BLINDLY, UNBOUNDED,
 };
+use crate::roster::Addition;
 use crate::{BUGS, Change, Config, Message, Raft, Request, Wrong};
 use serde_json::Value as Json;
 use tribunal_machine::later_bugs::LaterBug;
@@ -79,13 +80,24 @@ fn parse_reconfiguration(body: &Body) -> Result<Request, Refusal> {
         return Ok(Request::Reconfigure(change));
     };
 
-    match address.as_str().and_then(|text| text.parse().ok()) {
-        Some(address) => Ok(Request::add_learner_at(node, address)),
-        None => Err(Refusal::malformed(
-            "an address such as 127.0.0.1:7004",
-            "address",
-        )),
-    }
+    let expected = || Refusal::malformed("an address such as 127.0.0.1:7004", "address");
+    let address = address.as_str().and_then(|text| text.parse().ok());
+
+    // The host fills this field in, whatever the client has sent.
+    let founders = body
+        .get("founders")
+        .and_then(Json::as_array)
+        .into_iter()
+        .flatten();
+    let addition = Addition {
+        node,
+        address: address.ok_or_else(expected)?,
+        founders: founders
+            .filter_map(Json::as_str)
+            .filter_map(NodeId::named)
+            .collect(),
+    };
+    Ok(addition.into_request())
 }
 
 fn parse_change(body: &Body) -> Result<Change, Refusal> {

@@ -11,8 +11,7 @@ use crate::machine::NodeId;
 /// from others by the founders.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Roster {
-    /// The first voters. Empty if the first leader that added a node did not know them, because it had
-    /// joined under release 0.6.0.
+    /// The first voters. They may be unknown in a cluster that was founded under release 0.5.0.
     pub founders: BTreeSet<NodeId>,
     /// The address on which each added node listens for its peers. A removed node keeps its address,
     /// because it must still hear of its removal.

@@ -218,7 +218,7 @@ fn parse_call(
     }))
 }
 
-/// The host compares the address of a new node with its command line.
+/// The host must see a request that adds a node, because it knows the command line.
 fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
     let text = |field| body.get(field).and_then(Json::as_str);
     let adds = kind == "reconfigure" && text("change") == Some("add-learner");
@@ -226,11 +226,8 @@ fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
         return ClientCall::Request(request);
     };
 
-    ClientCall::Add {
-        request,
-        node,
-        address: text("address").and_then(|address| address.parse().ok()),
-    }
+    let body = body.clone();
+    ClientCall::Add { node, body }
 }
 
 /// The place where the node should crash: `after` which output, `of` which kind if given, and its

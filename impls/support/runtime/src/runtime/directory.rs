@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde_json::Value as Json;
 use tokio::sync::{mpsc, watch};
 use tribunal_machine::NodeId;
 use tribunal_machine::roster::Roster;
@@ -17,7 +18,7 @@ use tribunal_machine::roster::Roster;
 use super::founders::Members;
 use super::outbox::Outbox;
 use super::sessions::SessionOffer;
-use crate::service::{Code, Refusal};
+use crate::service::{Body, Code, Refusal};
 
 #[derive(Clone)]
 pub(super) struct PeerQueues {
@@ -95,6 +96,10 @@ impl Directory {
         addresses
     }
 
+    pub(super) fn has_given_peers(&self) -> bool {
+        !self.given.is_empty()
+    }
+
     /// Changes whenever the roster does, or a peer of a cluster that can change has greeted this node.
     pub(super) fn news(&self) -> watch::Receiver<()> {
         self.news.subscribe()
@@ -153,12 +158,26 @@ impl Directory {
         true
     }
 
+    /// Adds to a request for a new node what only the command line and the folder know: its address, if the
+    /// log needs one, and the founders, which a node that has joined under release 0.6.0 has in no log.
+    pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
+        let text = body.get("address").and_then(Json::as_str);
+        let address = text.and_then(|text| text.parse().ok());
+        self.check_address(node, address)?;
+        let Some(members) = self.members() else {
+            return Ok(());
+        };
+
+        if let Some(given) = self.given.get(&node).filter(|_| !members.has(node)) {
+            body.insert("address".into(), given.to_string().into());
+        }
+        let founders = members.origin().iter().map(NodeId::to_string);
+        body.insert("founders".into(), founders.collect());
+        Ok(())
+    }
+
     /// Checks that this node would have an address for one that is to be added.
-    pub(super) fn check_address(
-        &self,
-        node: NodeId,
-        address: Option<SocketAddr>,
-    ) -> Result<(), Refusal> {
+    fn check_address(&self, node: NodeId, address: Option<SocketAddr>) -> Result<(), Refusal> {
         let refused = |why: String| Refusal::new(Code::MALFORMED_REQUEST, why);
         let Some(address) = address else {
             let is_added = self
@@ -216,6 +235,26 @@ mod tests {
         assert_eq!(directory.addresses()[&ADDED], [address(4), address(9)]);
         let greeting = directory.members().unwrap();
         assert_eq!(greeting.address_of(ADDED), Some(address(9)));
+    }
+
+    #[test]
+    fn an_addition_gets_the_founders_and_an_address_that_only_the_command_line_has() {
+        let (founder, new) = (NodeId(2), NodeId(5));
+        let directory = directory(&[(founder, address(2)), (new, address(5))]);
+        directory.follow(Some(&Roster {
+            founders: [founder].into(),
+            ..roster(4)
+        }));
+        let completed = |node| {
+            let mut body = Body::new();
+            directory.complete_addition(node, &mut body).ok()?;
+            Some(Json::Object(body).to_string())
+        };
+
+        let with_address = r#"{"address":"127.0.0.1:5","founders":["n2"]}"#;
+        assert_eq!(completed(new).unwrap(), with_address);
+        assert_eq!(completed(founder).unwrap(), r#"{"founders":["n2"]}"#);
+        assert_eq!(completed(NodeId(6)), None);
     }
 
     #[test]

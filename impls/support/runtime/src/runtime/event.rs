@@ -1,9 +1,8 @@
-use std::net::SocketAddr;
-
 use tribunal_machine::NodeId;
 
 use super::client_server::ReplyTo;
 use super::crash::CrashPoint;
+use crate::service::Body;
 use crate::untyped::BoxValue;
 
 pub(super) enum HostEvent {
@@ -22,12 +21,8 @@ pub(super) enum HostEvent {
 pub(super) enum ClientCall {
     /// A request to the machine.
     Request(BoxValue),
-    /// A request to the machine that adds a node, perhaps with its address.
-    Add {
-        request: BoxValue,
-        node: NodeId,
-        address: Option<SocketAddr>,
-    },
+    /// A request to the machine that adds a node, which the host may have to complete.
+    Add { node: NodeId, body: Body },
     /// A request for the node's status.
     Status,
     /// A harness sets the place where the node should crash, or removes it.

@@ -59,9 +59,11 @@ pub(super) struct KnownFolders {
 }
 
 impl KnownFolders {
-    /// Reads the ids, or gives the folder its own.
+    /// Reads the ids, or gives the folder its own. A node without peers must take an empty folder for its
+    /// first, because it may be the only one.
     pub(super) fn open(
         journal: &DynJournal,
+        has_peers: bool,
         guard: FolderGuard,
         settings: StoredSettings,
     ) -> Result<Self, NodeError> {
@@ -70,7 +72,7 @@ impl KnownFolders {
             Some(ids) => ids,
             None => {
                 let own = FolderId(SysRng.try_next_u64().map_err(io::Error::other)?);
-                let ids = FolderIds::new(own, journal.is_empty());
+                let ids = FolderIds::new(own, journal.is_empty() && has_peers);
                 folder.store(FOLDERS, &ids).map_err(NodeError::Disk)?;
                 ids
             }

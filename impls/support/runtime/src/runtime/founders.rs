@@ -110,13 +110,23 @@ impl Members {
             ));
         }
 
-        let is_known = |node| self.founders.contains(node) || self.added.contains_key(node);
-        let stranger = claimed.founders.iter().find(|node| !is_known(node))?;
+        let stranger = claimed.founders.iter().find(|node| !self.has(**node))?;
         Some(format!(
             "its cluster was founded by {founders}, and --peer cannot add {stranger} to it. Leave \
              that out, start {stranger} with --join, and add it with a `reconfigure` request \
              (docs/reference/systems.md)"
         ))
+    }
+
+    /// Whether the node is a founder, or has been added.
+    pub(super) fn has(&self, node: NodeId) -> bool {
+        self.founders.contains(&node)
+            || self.origin.contains(&node)
+            || self.added.contains_key(&node)
+    }
+
+    pub(super) fn origin(&self) -> &BTreeSet<NodeId> {
+        &self.origin
     }
 
     /// Whether the node has joined, and does not know its cluster yet.

@@ -19,7 +19,6 @@ mod dispatch;
 pub(super) mod scripted;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -274,11 +273,10 @@ impl MachineHost {
     fn on_call(&mut self, origin: ReplyTo, call: ClientCall) {
         match call {
             ClientCall::Request(request) => self.on_request(origin, request),
-            ClientCall::Add {
-                request,
-                node,
-                address,
-            } => self.on_addition(origin, request, node, address),
+            ClientCall::Add { node, body } => match self.addition(node, body) {
+                Ok(request) => self.on_request(origin, request),
+                Err(refusal) => origin.reply(Err(refusal)),
+            },
             ClientCall::Status => self.status_queue.push_back(StatusRequest {
                 after: self.gate.mark(),
                 origin,
@@ -312,15 +310,9 @@ impl MachineHost {
         self.step(DynInput::Request { id, request });
     }
 
-    /// Passes on a request to add a node, unless its address is missing or contradicts the command line, which
-    /// the machine does not know.
-    fn on_addition(
-        &mut self,
-        origin: ReplyTo,
-        request: BoxValue,
-        node: NodeId,
-        address: Option<SocketAddr>,
-    ) {
+    /// The request to add a node, unless its address is missing or contradicts the command line, which the
+    /// machine does not know.
+    fn addition(&self, node: NodeId, mut body: Body) -> Result<BoxValue, Refusal> {
         let View { leads, members, .. } = self.machine.view();
         let is_new = members.is_some_and(|members| {
             let is_member = members.voters.contains(&node) || members.learners.contains(&node);
@@ -328,11 +320,10 @@ impl MachineHost {
         });
 
         // In any other case, the machine has the better reason to refuse.
-        let may_be_accepted = leads && is_new;
-        if may_be_accepted && let Err(refusal) = self.peers.check_address(node, address) {
-            return origin.reply(Err(refusal));
+        if leads && is_new {
+            self.peers.complete_addition(node, &mut body)?;
         }
-        self.on_request(origin, request);
+        (self.served.request)("reconfigure", &body)
     }
 
     fn step(&mut self, input: DynInput) {

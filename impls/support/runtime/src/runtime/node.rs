@@ -70,7 +70,8 @@ impl Setup {
         let (role, config) = configured.map_err(|why| NodeError::Options { node, why })?;
 
         founding.settings.settle(journal, node)?;
-        let folders = KnownFolders::open(journal, founding.guard, founding.settings)?;
+        let has_peers = !options.peers.is_empty();
+        let folders = KnownFolders::open(journal, has_peers, founding.guard, founding.settings)?;
         let known = founding
             .claimed
             .can_change

@@ -39,7 +39,7 @@ use super::incarnations::PeerIncarnations;
 use super::outbox::{Outbox, WhenFull};
 use super::sessions::{self, SessionOffer};
 use super::wire::{Greeting, HelloReply, PeerIdentity, SessionName};
-use crate::service::Refusal;
+use crate::service::{Body, Refusal};
 use crate::untyped::MachineType;
 
 /// The pause before connecting again. A healed link counts only from its first message.
@@ -189,13 +189,9 @@ impl PeerLinks {
         }
     }
 
-    /// Checks that there could be a link to a node that is to be added.
-    pub(super) fn check_address(
-        &self,
-        node: NodeId,
-        address: Option<SocketAddr>,
-    ) -> Result<(), Refusal> {
-        self.hub.directory.check_address(node, address)
+    /// Checks that there could be a link to a node that is to be added, and completes the request.
+    pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
+        self.hub.directory.complete_addition(node, body)
     }
 
     /// Links to the nodes that the machine has added.
@@ -213,8 +209,7 @@ impl PeerLinks {
     /// greeted it since.
     pub(super) fn holds_clients(&self) -> bool {
         let folders = self.hub.folders.as_ref();
-        folders.is_some_and(|it| it.lock().holds_clients())
-            && !self.hub.directory.addresses().is_empty()
+        folders.is_some_and(|it| it.lock().holds_clients()) && self.hub.directory.has_given_peers()
     }
 
     /// Waits until the kernel has all messages to all peers.
@@ -280,9 +275,16 @@ async fn dial_one_of(
     addresses: &[SocketAddr],
     failures: usize,
 ) -> Result<OutLink, DialError> {
-    match failures.checked_rem(addresses.len()) {
-        Some(turn) => dial(hub, peer, addresses[turn], None).await,
-        None => std::future::pending().await,
+    match addresses {
+        [] => std::future::pending().await,
+        [only] => dial(hub, peer, *only, None).await,
+        // Whatever listens at a wrong address may never answer the greeting.
+        several => {
+            let dialled = dial(hub, peer, several[failures % several.len()], None);
+            timeout(hub.silence_max, dialled)
+                .await
+                .map_err(io::Error::from)?
+        }
     }
 }
 
