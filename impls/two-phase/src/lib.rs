@@ -475,11 +475,12 @@ impl Machine for TwoPhase {
         self.outstanding.drain(..count.min(self.outstanding.len()));
     }
 
-    /// Every node has different keys, so there are no replicas, and no single order of decisions.
+    /// A transaction on the node's own keys needs no peer.
     fn folder_guard(_: &Config) -> FolderGuard {
         FolderGuard::HoldsClients
     }
 
+    /// Every node has different keys, so there are no replicas, and no single order of decisions.
     fn view(&self, _config: &Config) -> View {
         let is_decided = |it: &&CoordinatorState| matches!(it, CoordinatorState::Committed { .. });
         let undecided = self.coordinated.values().filter(|it| !is_decided(it));
