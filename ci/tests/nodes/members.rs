@@ -34,6 +34,11 @@ async fn a_single_node_hands_its_data_to_one_that_joins_but_not_to_new_peers() {
     // The founder serves while the new node is not there yet.
     succeed(&cluster, 1, reconfigure("add-learner", "n2")).await;
     succeed(&cluster, 1, json!({"type": "write", "key": 2, "value": 8})).await;
+    let silence = format!("peer not reached peer=n2 addresses=[{address}]");
+    until(&silence, async || {
+        cluster.said(1).contains(&silence).then_some(())
+    })
+    .await;
 
     cluster.arguments = vec!["--join"];
     cluster.start(2);

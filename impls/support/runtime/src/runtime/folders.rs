@@ -116,13 +116,16 @@ impl KnownFolders {
 /// The error with which a node ends once `peer` has shown that its folder is lost.
 pub(super) fn lost_folder_error(node: NodeId, peer: NodeId, can_be_replaced: bool) -> NodeError {
     let remedy = if can_be_replaced {
-        format!("or remove {node} from the cluster, and add a node with a new number")
+        format!(
+            "or, if a majority of the voters is left, remove {node} from the cluster, and add a node \
+             with a new number and an empty folder"
+        )
     } else {
         format!("or go on without {node}; a new cluster needs empty folders on all nodes")
     };
     let why = format!(
         "{peer} knows it with another data folder, so it has lost its data. Start it with that folder, \
-         {remedy} (docs/reference/systems.md)"
+         {remedy} (docs/reference/systems.md#a-lost-folder)"
     );
     NodeError::Options { node, why }
 }

@@ -235,6 +235,7 @@ impl PeerLinks {
 async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
     let mut news = hub.directory.news();
     let (mut failures, mut refusal) = (0, None);
+    let mut has_logged_silence = false;
     loop {
         news.mark_unchanged();
         let addresses = hub.directory.addresses().remove(&peer).unwrap_or_default();
@@ -244,6 +245,7 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
             dialled = dial_one_of(&hub, peer, &addresses, failures) => dialled,
             () = await_other_addresses(&hub, peer, &addresses) => {
                 failures = 0;
+                has_logged_silence = false;
                 continue;
             }
         };
@@ -251,6 +253,7 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
         match dialled {
             Ok(mut link) => {
                 refusal = None;
+                has_logged_silence = false;
                 tracing::info!(%peer, "link up");
                 let why = link.send_all(&outbox).await;
                 tracing::info!(%peer, %why, "link lost");
@@ -258,6 +261,15 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
             }
             Err(error) => {
                 failures += 1;
+
+                // A mistyped address shows nowhere else.
+                if let DialError::Io(why) = &error
+                    && !has_logged_silence
+                {
+                    has_logged_silence = true;
+                    tracing::info!(%peer, ?addresses, %why, "peer not reached");
+                }
+
                 tokio::select! {
                     biased;
                     () = error.back_off(peer, &mut refusal) => {}

@@ -138,7 +138,10 @@ impl DataFolder {
         let (found_kind, owner, number) =
             parsed.map_err(|_| damaged(preamble, "its preamble is unknown"))?;
         if owner != self.identity {
-            let found = format!("data of {owner}, not of {}", self.identity);
+            let found = format!(
+                "data of {owner}, not of {}; give each node its own --data, and a new one an empty folder",
+                self.identity
+            );
             return Err(JournalError::foreign(&path, found));
         }
         if found_kind != kind {
