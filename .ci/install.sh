@@ -114,6 +114,21 @@ install_languages() {
     fi
 }
 
+# Debian has llvm-22, but the Ubuntu of the workflows does not.
+install_llvm() {
+    local tools=$PWD/target/llvm
+    if has llvm-cov-22; then
+        return
+    fi
+    if apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq llvm-22; then
+        return
+    fi
+
+    [ -x "$tools/bin/llvm-cov-22" ] || micromamba create --yes --quiet --prefix "$tools" \
+        --channel conda-forge llvm-tools-22 || not_installed llvm-22
+    PATH=$tools/bin:$PATH
+}
+
 install_for() { # install_for STEP…
     local name missing
     mapfile -t missing < <(for name in "$@"; do missing_for "$name"; done | sort --unique)
@@ -131,6 +146,7 @@ install_for() { # install_for STEP…
             install_languages
             ;;
         core | campaigns | findings) install_plain_python ;;
+        coverage) install_llvm ;;
         guide)
             install_plain_python
             install_compose

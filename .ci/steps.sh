@@ -43,7 +43,7 @@ step_lints() {
     if has shellcheck; then
         shellcheck ci/tests/compose/*.sh ci/tests/compose/*/*.sh
         shellcheck --external-sources ci/{action,archive,release} ci/image/*.sh \
-            .ci/{api,bare,repository,run,slurm,try-release} .ci/*.sh .ci/release/* docs/make-pictures
+            .ci/{api,bare,repository,run,slurm,try-release} .ci/*.sh .ci/coverage/instrument .ci/release/* docs/make-pictures
     else
         echo "skipped: shellcheck is not installed"
     fi
@@ -233,6 +233,15 @@ step_classics() {
 step_regression() {
     use_release
     suite regression --compare
+}
+
+# The lines of the state machines that no check and no seed executes, against their list.
+step_coverage() {
+    if ! has llvm-cov-22; then
+        echo "skipped: the coverage of the state machines, which needs Debian's llvm-22"
+        return
+    fi
+    python3 -B .ci/coverage/measure.py
 }
 
 # The manual's recipe on a real Slurm, with a requeue in the middle.

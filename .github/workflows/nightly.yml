@@ -10,7 +10,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [all, textbook, classics, regression, new-seeds, slurm]
+        step: [all, textbook, classics, regression, new-seeds, coverage, slurm]
     uses: ./.github/workflows/step.yml
     with:
       step: ${{ matrix.step }}
