@@ -34,6 +34,18 @@ fn a_violation_is_named_before_its_path_is_shortened() {
     assert!(steps(&answered(&words).1) < steps(&report));
 }
 
+/// The first seed that fails with this bug only shows a node that never catches up.
+#[test]
+fn a_node_of_files_that_trusts_its_empty_folder_destroys_files() {
+    let words = ["simulate", "files", "--bug", "trusts-an-empty-folder"];
+    let seed = ["--seed", "17", "--shorten", "1ns"];
+
+    let (code, report, stderr) = answered(&[words, seed].concat());
+
+    assert_eq!(code, 1, "{report}");
+    assert!(stderr.contains("violates Names Lead to Chunks"), "{stderr}");
+}
+
 #[test]
 fn a_refutation_ends_in_the_command_that_repeats_it() {
     let seeds = [

@@ -13,9 +13,7 @@ use tribunal_raft::model::RaftSystem;
 use tribunal_search::coverage::ActionKind;
 use tribunal_search::object::NoObject;
 use tribunal_search::report::{PropertyKind, PropertyReport, PropertyResult, Verdict};
-use tribunal_search::simulate::{
-    ExtraOptions, Fault, PROGRESS, Progress, Report, audit, simulate, trace,
-};
+use tribunal_search::simulate::{Fault, PROGRESS, Progress, Report, audit, simulate, trace};
 use tribunal_search::system::{ClientOp, Goal, Property, SeedParams};
 use tribunal_search::{Bounds, Cluster, Limit, ModelSystem, Seeds, SimulateOptions};
 use tribunal_two_phase::model::TwoPhaseSystem;
@@ -107,20 +105,6 @@ const FOUND: [(&str, &str); 6] = [
 fn a_leader_whose_promotion_and_removal_are_both_open_need_not_step_down() {
     let report = shipped("raft", &only_seed(None, 1_799_073_373_603));
     assert!(report.failing.is_none(), "{report:?}");
-}
-
-/// The first seed that fails with this bug only shows a node that never catches up.
-#[test]
-fn a_node_of_files_that_trusts_its_empty_folder_destroys_files() {
-    let options = only_seed(Some("trusts-an-empty-folder"), 17);
-    let mut extra = ExtraOptions::default();
-    extra.shortening = Some(Duration::ZERO);
-
-    let report = named("files")
-        .simulate_with_extras(&options, extra, &mut |_| ControlFlow::Continue(()))
-        .expect("a simulation");
-
-    assert_eq!(violated(&report).name, "Names Lead to Chunks");
 }
 
 #[test]
