@@ -64,14 +64,11 @@ async fn a_node_that_has_lost_its_folder_ends_and_names_the_way_back() {
 #[tokio::test]
 async fn a_node_with_an_empty_folder_reads_nothing_before_it_has_heard_from_a_peer() {
     let transaction = r#"{"type": "txn", "txn": [["r", 1, null]]}"#;
-    for (system, setting, read) in [
-        ("mvcc", None, transaction),
-        ("two-phase", None, transaction),
-        (
-            "erasure",
-            Some("--set=keepers=1"),
-            r#"{"type": "read", "key": 1}"#,
-        ),
+    let plain_read = r#"{"type": "read", "key": 1}"#;
+    for (system, setting, read, served) in [
+        ("mvcc", None, transaction, "txn_ok"),
+        ("two-phase", None, transaction, "txn_ok"),
+        ("erasure", Some("--set=keepers=1"), plain_read, "read_ok"),
     ] {
         let mut cluster = Cluster::new(system, 2);
         cluster.arguments.extend(setting);
@@ -81,7 +78,7 @@ async fn a_node_with_an_empty_folder_reads_nothing_before_it_has_heard_from_a_pe
         assert!(why.contains("empty folder"), "{refusal:?}");
 
         cluster.start(2);
-        let is_served = async || (cluster.ask(1, read).await["type"] != "error").then_some(());
+        let is_served = async || (cluster.ask(1, read).await["type"] == served).then_some(());
         until("it serves", is_served).await;
     }
 }
