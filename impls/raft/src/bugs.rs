@@ -62,8 +62,7 @@ wrong_versions! {
             about: "a follower does not check which snapshot a chunk belongs to, and installs the beginning of one snapshot with the end of another",
             source: "own: no published case found; in the paper (§7, Figure 13), only the offset distinguishes the chunks of InstallSnapshot",
             property: "Snapshot Integrity",
-            // With instant disk writes, `pieces` alone does not show it.
-            check_args: "--profile pieces --timers 2",
+            check_args: "--profile pieces",
         }
         CommitEarlierTermByCounting = "commit-earlier-term-by-counting" {
             about: "the leader commits every entry that a majority holds, even one of an earlier \
