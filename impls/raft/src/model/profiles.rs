@@ -30,6 +30,8 @@ pub(super) fn whole() -> Vec<Profile> {
         .with(Limit::Compactions, 2)
         .with(Limit::Changes, 3);
     let pieces = set(set(set(pieces, &SPARES, 1), &CHUNK, 1), &SESSIONS, 2);
+    // One append must hold a leader's first entry, and the address and the addition of a learner.
+    let pieces = set(pieces, &BATCH, 3);
     let late_snapshot = asks(4, 1)
         .with(Limit::Crashes, 1)
         .with(Limit::Compactions, 1);
