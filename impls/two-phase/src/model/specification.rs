@@ -63,7 +63,7 @@ impl Specification for StoreSpec {
                     let Value::Number(number) = held else {
                         return None;
                     };
-                    *number += amount;
+                    *number = number.checked_add(*amount)?;
                     if at_least.is_some_and(|least| *number < least) {
                         return None;
                     }
@@ -75,9 +75,38 @@ impl Specification for StoreSpec {
                         return None;
                     }
                 }
-                Operation::Write { .. } => unreachable!("no planned transaction has one"),
+                Operation::Write { key, value } => {
+                    if let Some(Value::List(_)) = state.insert(*key, Value::Number(*value)) {
+                        return None;
+                    }
+                }
             }
         }
         Some(state)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A checker tries a transaction whose outcome is unknown, even one that the store must abort.
+    #[test]
+    fn a_transaction_that_must_abort_takes_no_effect() {
+        let append = Operation::Append { key: 1, value: 1 };
+        let write = Operation::Write { key: 1, value: 2 };
+        let add = Operation::Add {
+            key: 1,
+            amount: i64::MAX,
+            at_least: None,
+        };
+        let step = |call: &[&Operation]| {
+            let call = call.iter().copied().cloned().collect();
+            StoreSpec.step(&StoreSpec.initial(), &call, None)
+        };
+
+        assert_eq!(step(&[&write]), Some([(1, Value::Number(2))].into()));
+        assert_eq!(step(&[&append, &write]), None);
+        assert_eq!(step(&[&add, &add]), None);
     }
 }
