@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use tempfile::TempDir;
 use tribunal_machine::{Machine, NodeId};
 use tribunal_paxos::Paxos;
 use tribunal_raft::Raft;
@@ -16,16 +17,22 @@ use tribunal_runtime::trace::line::{Fingerprint, hash_of};
 use tribunal_two_phase::TwoPhase;
 use tribunal_zab::Zab;
 
+/// Copies a data folder, because opening a journal changes it.
+fn copy_of(data: &Path) -> TempDir {
+    let copy = tempfile::tempdir().unwrap();
+    for file in fs::read_dir(data).unwrap() {
+        let file = file.unwrap();
+        fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+    }
+    copy
+}
+
 /// `found` is the fingerprint of what the earlier version itself found in the
 /// folder.
 fn reads<M: Machine>(system: &str, found: u64) {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kept");
     let kept = tests.join(system);
-    let data = tempfile::tempdir().unwrap();
-    for file in fs::read_dir(kept.join("data")).unwrap() {
-        let file = file.unwrap();
-        fs::copy(file.path(), data.path().join(file.file_name())).unwrap();
-    }
+    let data = copy_of(&kept.join("data"));
     let identity = Identity::new::<M>("kept", NodeId(1));
     let journal = Journal::<M>::open(data.path(), &identity, CHECKPOINT_BYTES).unwrap();
     assert_eq!(journal.recovery().incarnation, 3);
@@ -43,6 +50,18 @@ fn reads<M: Machine>(system: &str, found: u64) {
 #[test]
 fn a_folder_of_raft_is_read_whole() {
     reads::<Raft>("raft", 0x3702_9aef_c368_3e81);
+}
+
+#[test]
+fn a_folder_of_layout_2_is_read_whole() {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kept");
+    let data = copy_of(&tests.join("runs-0.6.0/raft/nodes/1/data"));
+    let identity = Identity::new::<Raft>("kept", NodeId(1));
+    let journal = Journal::<Raft>::open(data.path(), &identity, CHECKPOINT_BYTES).unwrap();
+
+    assert_eq!(journal.recovery().incarnation, 3);
+    let found_by_its_release = Fingerprint(0x6cb3_442d_e47e_96b7);
+    assert_eq!(hash_of(journal.durable()), found_by_its_release);
 }
 
 #[test]
