@@ -182,15 +182,18 @@ impl Object for Tree {
         let text = format!("{} ", number + 1);
         let [a, b, folder, inside] = ["a", "ab", "f", "f/a"].map(str::to_owned);
         let rename = |from, to| TreeCall::Rename { from, to };
+
+        // Every second round has calls that must fail: a missing folder, the root, and the wrong
+        // kind of entry.
+        let has_failures = number / 16 % 2 == 1;
         match number % 16 {
-            // Every second time, calls that must fail: a missing folder, the root, and the other kind of entry.
-            0 if number % 32 == 16 => rename(a, "g/a".to_owned()),
-            4 if number % 32 == 20 => rename(a, folder),
-            6 if number % 32 == 22 => TreeCall::Create("g/a".to_owned()),
-            7 if number % 32 == 23 => TreeCall::Delete(String::new()),
-            5 if number % 32 == 21 => TreeCall::Append { path: folder, text },
-            8 if number % 32 == 24 => TreeCall::List(a),
-            11 if number % 32 == 27 => TreeCall::Read(folder),
+            0 if has_failures => rename(a, "g/a".to_owned()),
+            4 if has_failures => rename(a, folder),
+            6 if has_failures => TreeCall::Create("g/a".to_owned()),
+            7 if has_failures => TreeCall::Delete(String::new()),
+            5 if has_failures => TreeCall::Append { path: folder, text },
+            8 if has_failures => TreeCall::List(a),
+            11 if has_failures => TreeCall::Read(folder),
             1 => rename(a, b),
             3 => TreeCall::MakeFolder(folder),
             4 => rename(folder, inside),

@@ -34,10 +34,10 @@ fn knows_members<A: Scope>(
 ) -> Judgement {
     // Only spares have addresses, and the search through a log takes time.
     let founders = system.first_voters();
-    let Some(node) = cluster
-        .shown(id)
-        .filter(|_| founders.len() < cluster.size())
-    else {
+    if founders.len() == cluster.size() {
+        return Ok(());
+    }
+    let Some(node) = cluster.shown(id) else {
         return Ok(());
     };
 

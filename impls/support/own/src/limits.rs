@@ -59,9 +59,14 @@ pub(crate) fn batch_bytes(usual: u64, setup: &Setup) -> u64 {
 /// The limits of an embedded Raft. It has one number for its queues and its batches, and a queue that is shorter
 /// than those before it would make them overflow. So it takes the greater of the two settings.
 pub(crate) fn log_limits(setup: &Setup) -> Limits {
-    let items = batch_length(usize::MAX, setup).max(queue_length(usize::MAX, setup));
-    let items = u8::try_from(items);
-    items.map_or(Limits::default(), Limits::lowered_to)
+    let batch = batch_length(usize::MAX, setup);
+    let queue = queue_length(usize::MAX, setup);
+
+    // A number that does not fit a byte is no lowered limit.
+    match u8::try_from(batch.max(queue)) {
+        Ok(items) => Limits::lowered_to(items),
+        Err(_) => Limits::default(),
+    }
 }
 
 /// Whether a node of `P` must refuse a request, because requests with these sizes in bytes are waiting.

@@ -79,13 +79,10 @@ impl Directory {
         let mut addresses: BTreeMap<NodeId, Vec<SocketAddr>> = BTreeMap::new();
         if let Some(known) = &self.known {
             let known = known.lock();
-            let members = known.members();
-            for (peer, address) in known
-                .return_addresses
-                .clone()
-                .into_iter()
-                .chain(members.added())
-            {
+            for (peer, address) in &known.return_addresses {
+                addresses.entry(*peer).or_default().push(*address);
+            }
+            for (peer, address) in known.members().added() {
                 addresses.entry(peer).or_default().push(address);
             }
         }
