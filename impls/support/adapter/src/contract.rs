@@ -30,10 +30,11 @@ pub struct Contract {
     #[serde(deserialize_with = "nonzero_span")]
     pub clocks_within: Option<Duration>,
     /// The number of nodes whose files the fault `damage` may corrupt in a run, one after the
-    /// other; `"one"` by default.
+    /// other; `"one"` by default. `"minority"` means a fixed minority, and `"all"` suits a system
+    /// that repairs each node in time.
     pub damaged_nodes: Option<Extent>,
-    /// `true` if a node may lose its whole data folder and return under its old name. The default
-    /// is `false`.
+    /// `true` if a node may lose its whole data folder. The node then repeats its `prepare`
+    /// commands, and returns under its old name. The default is `false`.
     pub loses_disks: bool,
 }
 

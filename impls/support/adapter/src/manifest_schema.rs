@@ -109,12 +109,15 @@ pub struct ManifestSchema {
     /// The table of the faults that the system claims to survive.
     #[serde(default)]
     pub contract: Contract,
-    /// The table of settings, each with its default value as a string.
+    /// The table of settings, each with its default value as a string. `{set:NAME}` inserts a
+    /// setting anywhere in the manifest, and `--set NAME=VALUE` changes it.
     ///
     /// Once the manifest is read, it has the chosen values.
     #[serde(default)]
     pub settings: Settings,
-    /// The table of other values of settings, from which a soak chooses.
+    /// Other values of settings, from which each run of a soak chooses:
+    /// `snapshot-count = [1000, 100]`. The system must be correct with all of them. Not allowed
+    /// with `compose`.
     #[serde(default)]
     pub vary: BTreeMap<String, OtherValues>,
     /// A table `[fault.NAME]` for each fault of your own.
@@ -133,6 +136,11 @@ pub struct ManifestSchema {
     /// The table of the commands that remove and add a member.
     pub membership: Option<MembershipTable>,
     /// The table of the commands that an operator runs on a live node.
+    ///
+    /// Each command runs once before the workload, and the run ends with an error if a command
+    /// fails at every node. Most kills, terminations and power losses then come during or just
+    /// after a command. `crashes` runs each command once between its writes, and cuts the power at
+    /// each of its syncs.
     #[serde(default)]
     pub maintenance: BTreeMap<Name, Command<Template>>,
     /// The text of the file, to read it again with other settings.
@@ -180,9 +188,11 @@ pub struct NodeAddress {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultTable {
-    /// The command that injects the fault: `["ssh", "{address}", "cut-links", "on"]`. Required.
+    /// The command that injects the fault: `["ssh", "{address}", "cut-links", "on"]`. Both commands
+    /// run for each target if one of them refers to a node, and otherwise once. Required.
     pub install: Command<Template>,
-    /// The command that ends the fault. Required.
+    /// The command that ends the fault. It must exit with 0, and the nodes must respond within
+    /// `limits.restart`, or the run is unknown. Required.
     pub heal: Command<Template>,
 }
 

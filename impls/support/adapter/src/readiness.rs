@@ -114,7 +114,9 @@ struct ProbeFields {
     tcp: Option<u16>,
     /// A line to send to the port in `tcp`: `{ tcp = 7000, send = "role", answer = "^leader" }`.
     send: Option<String>,
-    /// A regular expression that the first line of the response to `send` must match.
+    /// A regular expression that the first line of the response to `send` must match. If it
+    /// captures a `term`, as `'^leader (?<term>\d+)'` does, the nemesis prefers the leader with the
+    /// highest one. A term is decimal, or begins with `0x`.
     answer: Option<Pattern>,
     /// Passes if a GET of this port and path succeeds: `{ http = "7000/health" }`. With
     /// `"/health"`, it uses the first port.
@@ -123,7 +125,7 @@ struct ProbeFields {
     /// certificate, and sends none.
     https: Option<PortAndPath>,
     /// Passes if the node has printed a matching line since its last start:
-    /// `{ log = "ready to serve" }`.
+    /// `{ log = "ready to serve" }`. It can capture a `term` too.
     log: Option<Pattern>,
     /// Passes if this command exits with 0. It runs in the manifest's folder. Each probe starts a
     /// process, so prefer the other kinds.

@@ -17,40 +17,53 @@ const MEMBER: &str = "{member}";
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct ClusterTable {
-    /// A host name for each node, beginning with n1: `["db1", "db2", "db3"]`. It also sets the
+    /// A host name for each node, beginning with n1: `["db1", "db2", "db3"]`. The driver receives
+    /// these in place of addresses, while JSON, folders and flags keep `n1`. It also sets the
     /// default number of nodes.
     pub hosts: Vec<HostName>,
-    /// A command, or a list of commands, to run once when all nodes are ready.
+    /// A command, or a list of commands, to run once in the manifest's folder, with the
+    /// placeholders of n1. It waits until all nodes are ready, so `ready` must not depend on it.
     pub setup: CommandList,
 }
 
 /// The next version of the system.
+///
+/// Each step of an upgrade waits until the previous node is ready. The workload runs up to 10 s
+/// longer to finish the steps, and the report names the nodes that were never upgraded.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpgradeTable {
-    /// The values of settings with which a node runs the new version: `{ version = "1.5" }`.
-    /// Required.
+    /// The values of settings with which a node runs the new version: `{ version = "1.5" }`, for a
+    /// `command` such as `"/opt/mydb-{set:version}/bin/mydb"`. Required.
     pub to: Settings,
     /// `true` if an upgraded node may return to the old version. The default is `false`.
+    ///
+    /// Unless all nodes had been upgraded before a rollback, the upgrade then begins again.
     #[serde(default)]
     pub rollback: bool,
 }
 
 /// The commands that change the members of the cluster.
+///
+/// Other faults can hide a command's outcome, so a run repeats it with one member after the other,
+/// for 10 s each. Only one member changes at a time, and only while most of the others are up.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MembershipTable {
     /// The command that removes a node: `["mydb-admin", "--at", "{member}", "remove", "{node}"]`.
-    /// Required.
+    /// The node may then exit, but not crash. Required.
     pub remove: Command<MemberWord>,
-    /// The command that adds the node as a new member, before it starts. Required.
+    /// The command that adds the node as a new member. Before it, the node is killed, its data
+    /// folder is emptied, and `prepare` runs. Required.
     pub add: Command<MemberWord>,
-    /// The values of settings with which the node runs from then on: `{ mode = "join" }`.
+    /// The values of settings with which the node then starts: `{ mode = "join" }`. If it exits, it
+    /// is restarted.
     #[serde(default)]
     pub join: Settings,
-    /// A probe that passes once the node is a full member.
+    /// A probe that passes once the node is a full member. The node must also become ready, and
+    /// respond to the driver.
     pub joined: Option<NodeProbe>,
 }
 

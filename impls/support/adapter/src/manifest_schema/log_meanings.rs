@@ -12,6 +12,8 @@ use crate::readiness::Pattern;
 pub struct LogMeanings(pub Vec<(ClaimKind, Pattern)>);
 
 /// Something that a node can say, and that a correct protocol never contradicts.
+///
+/// A run is unknown if it has more than a million terms, indexes and transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClaimKind {
@@ -19,10 +21,12 @@ pub enum ClaimKind {
     /// only one leader among the nodes of a service.
     Leads,
     /// A node has voted: `'voted for (?<candidate>\S+) in term (?<term>\d+)'`. Each node may vote
-    /// for only one candidate in a term.
+    /// for only one candidate in a term. If only the candidate logs durable votes, also capture
+    /// `voter`; its vote for itself is then ignored.
     Voted,
     /// A node has applied an entry: `'applied (?<value>.+) at index (?<index>\d+)'`. An index must
-    /// have the same value on all nodes of a service.
+    /// have the same value on all nodes of a service. Without shards, a run is unknown if one
+    /// follower logs none for `limits.recovery` while the others do.
     Applied,
     /// A node has decided a transaction:
     /// `'decided (?<decision>commit|abort) for (?<transaction>\S+)'`. A transaction must have the

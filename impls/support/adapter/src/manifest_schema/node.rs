@@ -136,12 +136,20 @@ struct NodeFields {
     /// A probe that passes when the node is ready. By default, the node is ready when its first
     /// port accepts connections.
     ready: Option<NodeProbe>,
-    /// A probe that passes on the leader, so that the nemesis can target it.
+    /// A probe that passes on the leader, so that the nemesis can target it. By default, the leader
+    /// is the node with the highest term in the log pattern `leads`, unless that captures a
+    /// `shard`.
     leader: Option<NodeProbe>,
-    /// A command that prints the node's local state in a fixed order. At the end of a run, it must
-    /// print the same for all replicas.
+    /// A command that prints the node's local state in a fixed order, without times or counters. In
+    /// the end, it must print the same for all replicas, within 60 s each.
     digest: Option<Command<Template>>,
     /// `true` if a node may refuse all clients while other nodes serve. The default is `false`.
+    ///
+    /// Without this key, a run learns before its first fault whether refusals are normal. While a
+    /// node is unreachable, the run writes a sample of keys through the other nodes, because a
+    /// write to another shard is no failover. The sample usually has four consecutive numbers for
+    /// each node. Only the workloads for registers, sets, counters, queues and logs, `list-append`
+    /// and `rw-register` have a sample.
     #[serde(default)]
     standbys: bool,
     /// A command that prints the program's version in its first line, for reports.
@@ -155,15 +163,17 @@ struct NodeFields {
     /// `true` if nodes tell each other their addresses. They then bypass Tribunal's proxies, so
     /// partitions need the virtual network. The default is `false`.
     advertises: Option<bool>,
-    /// The fixed ports of each node on 127.0.0.1, in place of `ports`: `[7001, 7002, 7003]`.
+    /// The fixed ports of each node on 127.0.0.1, in place of `ports`: `[7001, 7002, 7003]`, or
+    /// `[[8081, 7001], [8082, 7002]]` with the clients' port first. It also sets the default number
+    /// of nodes.
     localhost_ports: Option<LocalhostPorts>,
     /// `"lines"` if every message between nodes is one line on a one-way connection. This allows
     /// faults on single messages, with `--net router`.
     messages: Option<MessageFraming>,
     /// Additional environment variables: `{ PYTHONPATH = "{here}" }`.
     environment: Option<BTreeMap<String, Template>>,
-    /// Files that Tribunal writes into the node's folder before its first start:
-    /// `{ "peers.txt" = "{lines:{number} {address}}" }`.
+    /// Files that Tribunal writes into the node's folder before its first start, and again if a
+    /// setting in them changes: `{ "peers.txt" = "{lines:{number} {address}}" }`.
     files: Option<BTreeMap<FileName, Template>>,
     /// The user that a program sees if it refuses to run as root: `"postgres"`. Some containers
     /// forbid this, and `tribunal doctor` reports that.
@@ -178,9 +188,14 @@ struct NodeFields {
     /// that place in the list.
     path: Option<Vec<String>>,
     /// `"on-failure"` restarts a node that fails, and `"always"` also one that exits with 0. By
-    /// default, any exit of a node counts as a crash.
+    /// default, any exit is a crash. With this key, the sixth exit within 10 s is one, unless the
+    /// node may only be missing another node.
+    ///
+    /// So a node restarts any number of times in containers, in a system of several services,
+    /// during the cluster's first start, and during a fault on the network or on another node.
     restarts: Option<Restarts>,
-    /// A command, or a list of commands, to run before the first start of each node.
+    /// A command, or a list of commands, to run before each node's first start. Nodes take turns,
+    /// each in its folder and with its `environment` and `user`.
     prepare: Option<CommandList>,
     /// Other values of settings for the first node of the cluster or service:
     /// `{ mode = "bootstrap" }`.
@@ -196,11 +211,18 @@ struct NodeFields {
     log_sometimes: Option<Vec<Pattern>>,
     /// The table of log patterns for the invariants of the system's protocol.
     log_means: Option<LogMeanings>,
-    /// The signal for a clean shutdown; `"SIGTERM"` by default. For a remote node, it is the
-    /// command that shuts the node down.
+    /// The signal for a clean shutdown; `"SIGTERM"` by default. After it, only the exit code 101 or
+    /// a signal such as SIGSEGV is a crash. For a remote node, it is the command that shuts the
+    /// node down.
     stop: Option<StopField>,
-    /// Log files or globs, relative to the node's folder: `["{data}/logs/*.log"]`. For a remote
-    /// node, it is the command that prints the log.
+    /// Log files or globs, relative to the node's folder: `["logs/*.log"]`. For a remote node, it
+    /// is the command that prints the log.
+    ///
+    /// Files that were last written before the run are skipped. Patterns see a line without its
+    /// escape sequences and control characters, and a line above 16 MiB in parts. Rotated logs,
+    /// such as `app.log.1` or `app-2024-01-01.log.gz`, are followed. Lines can be lost with
+    /// `copytruncate`, if a log is truncated without a copy, or if it is deleted within 50 ms of
+    /// its rotation. If that happens more than once per restart, a run with `log-never` is unknown.
     logs: Option<Vec<Template>>,
     /// The command that starts a remote node with its existing data.
     start: Option<Command<Template>>,

@@ -104,7 +104,9 @@ pub(crate) struct ServiceFields {
     /// `true` for a start-up job, such as a migration. It has one node, which is ready when it has
     /// exited with 0. No fault hits it.
     pub once: bool,
-    /// A third-party system whose keys the service copies: `"etcd"`.
+    /// A third-party system whose nodes and contract the service copies: `"etcd"`. Your own keys
+    /// replace its keys, but add to its `environment`, `files`, `limits`, `contract`, `fault` and
+    /// `maintenance`.
     pub from: Option<String>,
     /// A command, or a list of commands, to run when its nodes are ready, before the services that
     /// depend on it start.
