@@ -1,5 +1,5 @@
-//! The promises of a system: the faults that it survives, and the number of nodes that it can do
-//! without. The names of faults are checked by the reader of a contract.
+//! A system's *contract*: the faults that it claims to survive, and the number of nodes that it can
+//! serve without. The code that uses a contract checks the names of its faults.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -47,7 +47,7 @@ tribunal_histories::named_enum! {
         None = "none",
         /// Any one node.
         One = "one",
-        /// Fewer than half of them.
+        /// Fewer than half of the nodes.
         Minority = "minority",
         /// Every node.
         All = "all",
@@ -60,7 +60,7 @@ tribunal_histories::named_enum! {
 pub struct FaultLimit {
     /// The number of nodes.
     pub extent: Extent,
-    /// Whether only the nodes under this fault count, and not those that others have taken away.
+    /// True if only the nodes under this fault count, and not those that other faults have hit.
     pub is_by_itself: bool,
 }
 
@@ -69,7 +69,7 @@ const BY_ITSELF: &str = ".by-itself";
 const EXTENTS: &str = r#""none", "one", "minority" or "all""#;
 
 impl FaultLimit {
-    /// Its line below `stands`, in TOML.
+    /// Returns the limit's line in the table `stands`, in TOML.
     pub fn to_line(self, fault: &str) -> String {
         let ending = if self.is_by_itself { BY_ITSELF } else { "" };
         format!("{fault}{ending} = \"{}\"", self.extent)
@@ -92,7 +92,7 @@ impl Contract {
         faults.filter_map(|fault| Some((fault.as_str(), self.limit(fault)?)))
     }
 
-    /// `None` if this fault is not listed.
+    /// Returns the limit of a fault, or `None` if it is not listed.
     pub fn limit(&self, fault: &str) -> Option<FaultLimit> {
         Some(FaultLimit {
             extent: *self.stands.get(fault)?,
@@ -120,7 +120,7 @@ impl Contract {
 }
 
 impl Extent {
-    /// The number for a cluster with `nodes` nodes.
+    /// Returns the number of nodes that this means in a cluster of `nodes`.
     pub fn of(self, nodes: usize) -> usize {
         match self {
             Extent::None => 0,
@@ -195,7 +195,7 @@ fn by_fault<'de, D: Deserializer<'de>>(
             let limits = BTreeMap::<String, _>::deserialize(MapAccessDeserializer::new(faults))?;
             let mut contract = Contract::default();
             for (fault, limit) in limits {
-                // In quotes, it would pass for the second key, and limit nothing.
+                // A quoted `"kill.by-itself"` would pass for the second key, and limit nothing.
                 if fault.ends_with(BY_ITSELF) {
                     return Err(de::Error::custom(format!(
                         "expected `{fault}` without quotes"

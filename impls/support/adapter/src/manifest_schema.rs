@@ -1,7 +1,7 @@
 //! The tables and fields of a manifest.
 //!
-//! Nodes run on this machine or elsewhere. The harness starts and stops programs on this machine.
-//! For nodes that run elsewhere, it has their addresses, and commands that control them.
+//! Nodes are local or remote. The harness starts and stops the programs of local nodes itself. For
+//! remote nodes, it has their addresses, and commands that control them.
 //!
 //! These types follow the file. [`crate::service`] groups them by the nodes that they describe.
 
@@ -156,6 +156,7 @@ pub struct ManifestSchema {
     pub(crate) compose_services: String,
 }
 
+/// Refuses the key `service`, which `take_services` removes before serde reads the rest.
 fn read_apart<'de, D: Deserializer<'de>>(_: D) -> Result<Vec<ServiceTable>, D::Error> {
     Err(de::Error::custom("only `Manifest` can read services"))
 }
@@ -165,7 +166,7 @@ fn read_apart<'de, D: Deserializer<'de>>(_: D) -> Result<Vec<ServiceTable>, D::E
 pub enum Nodes {
     /// The default number of nodes.
     Count(u8),
-    /// The nodes run elsewhere, at these addresses, beginning with `n1`.
+    /// The addresses of remote nodes, beginning with `n1`.
     Elsewhere(Vec<NodeAddress>),
     /// The host names of the nodes, from `[cluster]`. They also give the default number.
     Named(Vec<String>),
@@ -173,7 +174,7 @@ pub enum Nodes {
     InStack(Arc<Stack>, usize),
 }
 
-/// The address of a node that runs elsewhere: `10.0.0.1`, `db1.example.org` or `localhost:7001`.
+/// The address of a remote node: `10.0.0.1`, `db1.example.org` or `localhost:7001`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeAddress {
     /// The text in the manifest, which also replaces `{address}`.
@@ -197,7 +198,7 @@ pub struct FaultTable {
 }
 
 impl FaultTable {
-    /// Whether its commands name a node. If so, they run for each target.
+    /// Returns whether the fault's commands name a node. If so, they run for each target.
     pub fn is_of_nodes(&self) -> bool {
         let words = self.install.0.iter().chain(&self.heal.0);
         words.into_iter().any(Template::is_for_one)
@@ -227,7 +228,7 @@ pub struct LimitsTable {
 }
 
 impl LimitsTable {
-    /// These limits, with those of `other` for missing ones.
+    /// Returns these limits, with those of `other` in place of missing ones.
     pub(crate) fn or(&self, other: &LimitsTable) -> LimitsTable {
         LimitsTable {
             start: self.start.or(other.start),
@@ -239,7 +240,7 @@ impl LimitsTable {
     }
 }
 
-/// Declares a type with a check, and a text for what it expects.
+/// Declares a newtype whose values must pass a check. Its error says what was expected.
 macro_rules! checked {
     ($(#[$about:meta])* $name:ident($inner:ty), $fits:expr, $expected:literal) => {
         $(#[$about])*
@@ -372,12 +373,12 @@ impl Nodes {
         named.unwrap_or_else(|| format!("n{node}"))
     }
 
-    /// The address of a node that runs elsewhere.
+    /// The address of a remote node.
     pub fn place(&self, node: NodeNumber) -> Option<&NodeAddress> {
         self.addresses().get(usize::from(node).checked_sub(1)?)
     }
 
-    /// The addresses of the nodes that run elsewhere.
+    /// The addresses of all remote nodes.
     pub(crate) fn addresses(&self) -> &[NodeAddress] {
         match self {
             Nodes::Count(_) | Nodes::Named(_) | Nodes::InStack(..) => &[],
@@ -407,6 +408,7 @@ impl<'de> Deserialize<'de> for Nodes {
                 while let Some((NodeName(node), place)) = fields.next_entry()? {
                     places.insert(node, place);
                 }
+                // The numbers must have no gap, and an empty table lacks n1.
                 let missing =
                     (1..=places.len().max(1) as u8).find(|node| !places.contains_key(node));
                 match missing {
@@ -421,11 +423,12 @@ impl<'de> Deserialize<'de> for Nodes {
     }
 }
 
-/// `n1` and the like.
+/// A node's name as a key of `[nodes]`, such as `n1`.
 struct NodeName(NodeNumber);
 
 parsed_from_text!(NodeName, |text| {
     let digits = text.strip_prefix('n');
+    // `parse` alone would also accept `n01` and `n+1`.
     let digits = digits.filter(|digits| !digits.starts_with(['0', '+']));
     let node = digits.and_then(|digits| digits.parse().ok());
     let in_range = node.filter(|node| (1..=64).contains(node));
@@ -442,6 +445,7 @@ parsed_from_text!(NodeAddress, |text| {
 impl NodeAddress {
     pub(crate) fn parse(text: &str) -> Option<NodeAddress> {
         let (host, port) = match (text.strip_prefix('['), text.split_once(':')) {
+            // An IPv6 address in brackets, as in `[::1]:7000`.
             (Some(rest), _) => {
                 let (host, behind) = rest.split_once(']')?;
                 (host, Some(behind).filter(|behind| !behind.is_empty()))
@@ -462,7 +466,7 @@ impl NodeAddress {
 }
 
 impl ManifestSchema {
-    /// Finds fields that contradict each other. Returns one of them, and how to correct it.
+    /// Finds fields that contradict each other. The error has one such field, and advice.
     pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
         self.check_varied_settings()
             .map_err(|what| ("vary", what))?;
@@ -471,6 +475,7 @@ impl ManifestSchema {
             self.check_service_names(test.texts())
                 .map_err(|what| ("test", what))?;
         }
+        // `check_service_tables` checks the rest of a manifest with services.
         if self.stack.is_some() {
             return Ok(());
         }
@@ -498,7 +503,7 @@ impl ManifestSchema {
             .map_err(|what| ("node", what))
     }
 
-    /// Checks that the services exist which these texts name, as in `{peers@etcd}`.
+    /// Checks that each service exists that these texts name, as in `{peers@etcd}`.
     pub fn check_service_names<'a>(
         &self,
         texts: impl IntoIterator<Item = &'a Template>,
@@ -509,7 +514,7 @@ impl ManifestSchema {
         Ok(())
     }
 
-    /// Whether nodes that run here must be reached by their host names.
+    /// Returns whether any local nodes must be reachable by their host names.
     pub fn needs_host_names(&self) -> bool {
         let is_used_by_tests = self.test.iter().any(TestTable::has_host);
         let mut local = self.services().filter(|service| !service.is_remote());
@@ -524,7 +529,7 @@ impl ManifestSchema {
         self.services().find_map(|service| service.fault(name))
     }
 
-    /// The program that the harness starts for each node that clients use, if it does.
+    /// The program of the nodes that clients use. `None` if they are remote.
     pub fn program(&self) -> Option<&Program> {
         self.client_service().program()
     }

@@ -1,4 +1,4 @@
-//! Checks from outside whether a node is ready, or leads.
+//! Probes, which check from outside whether a node is ready, or whether it leads.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,8 +23,8 @@ use crate::toml_fields::parsed_from_text;
 /// only after the last start.
 pub const START_MARKER: &str = "-- started by tribunal --";
 
-/// What the node itself wrote of a line in its log. A user's pattern, such as `started`, must not match
-/// [`START_MARKER`], which also continues a line that a kill has cut off.
+/// Returns the part of a log line that the node itself wrote. A user's pattern, such as `started`,
+/// must not match [`START_MARKER`], which may also continue a line that a kill has cut off.
 pub fn without_marker(line: &str) -> Option<&str> {
     match line.strip_suffix(START_MARKER) {
         Some("") => None,
@@ -32,27 +32,29 @@ pub fn without_marker(line: &str) -> Option<&str> {
     }
 }
 
+/// The most bytes that a probe reads of a response's first line.
 const STATUS_LINE_MAX: u64 = 1024;
 
-/// The program that asks over TLS. A library for that would slow down every build, for one request.
+/// The program that makes requests over TLS. A TLS library would slow down every build, for one
+/// request.
 pub(crate) const CURL: &str = "curl";
 
-/// A check with a yes or a reason as its result.
+/// A check of one node, which either passes or gives a reason.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeProbe {
-    /// Does it accept connections on this port, or on its first one?
+    /// Passes if the node accepts connections on this port, or on its first port.
     Tcp(Option<u16>),
-    /// Does it answer this line on this port with one that matches this pattern?
+    /// Sends this line to this port, and passes if the response matches the pattern.
     Line(u16, String, Pattern),
-    /// Does it answer a GET of this path with success?
+    /// Passes if a GET of this path succeeds.
     Http(Option<u16>, String),
-    /// The same over TLS, with any certificate.
+    /// Passes if a GET of this path succeeds over TLS, with any certificate.
     Https(Option<u16>, String),
-    /// Has it written a line that matches this pattern since its start?
+    /// Passes if the node has logged a matching line since its start.
     Log(Pattern),
-    /// Does this command exit with 0?
+    /// Passes if this command exits with 0.
     Command(Command<Template>),
-    /// Yes, while its process runs. For a service without a port.
+    /// Passes while the node's process runs. This is for a service without a port.
     Running,
 }
 
@@ -67,22 +69,22 @@ impl Pattern {
         read.map_err(|error| format!("expected a regular expression: {error}"))
     }
 
-    /// Whether it matches a part of this line.
+    /// Returns whether the pattern matches a part of this line.
     pub fn is_match(&self, line: &str) -> bool {
         self.0.is_match(line)
     }
 
-    /// The names of its groups.
+    /// The names of the pattern's groups.
     pub fn group_names(&self) -> impl Iterator<Item = &str> {
         self.0.capture_names().flatten()
     }
 
-    /// Whether it has a group with this name.
+    /// Returns whether the pattern has a group with this name.
     pub fn has_group(&self, name: &str) -> bool {
         self.group_names().any(|it| it == name)
     }
 
-    /// The texts of its named groups, if it matches a part of this line.
+    /// Returns the texts of the named groups, if the pattern matches a part of this line.
     pub fn groups<'a>(&'a self, line: &'a str) -> Option<BTreeMap<&'a str, &'a str>> {
         let found = self.0.captures(line)?;
         Some(
@@ -132,6 +134,7 @@ struct ProbeFields {
     command: Option<Command<Template>>,
 }
 
+/// The value of `http` or `https`, such as `7000/health`. Without a port, the first one is meant.
 struct PortAndPath(Option<u16>, String);
 
 parsed_from_text!(PortAndPath, |text| {
@@ -177,12 +180,12 @@ impl<'de> Deserialize<'de> for NodeProbe {
 }
 
 impl NodeProbe {
-    /// Runs the check for a node. Returns the reason if the result is no.
+    /// Probes a node. Returns the reason if the probe does not pass.
     pub fn ask<'a>(&'a self, context: TemplateContext<'a>) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move { self.probe(context).await.map(drop) })
     }
 
-    /// Its pattern, if that has a group for the term of a leader.
+    /// Returns the probe's pattern, if that captures the term of a leader.
     pub fn term_pattern(&self) -> Option<&Pattern> {
         match self {
             NodeProbe::Line(_, _, pattern) | NodeProbe::Log(pattern)
@@ -194,7 +197,7 @@ impl NodeProbe {
         }
     }
 
-    /// The command that it runs, if the manifest gives one.
+    /// The command that the probe runs, if the manifest gives one.
     pub(crate) fn command(&self) -> Option<&Command<Template>> {
         match self {
             NodeProbe::Command(command) => Some(command),
@@ -207,7 +210,7 @@ impl NodeProbe {
         }
     }
 
-    /// The port that it names.
+    /// The port that the probe names.
     pub(crate) fn port(&self) -> Option<u16> {
         match self {
             NodeProbe::Tcp(port) | NodeProbe::Http(port, _) | NodeProbe::Https(port, _) => *port,
@@ -216,7 +219,7 @@ impl NodeProbe {
         }
     }
 
-    /// The same check at the matching port of this node.
+    /// Returns this probe for the matching port of another node.
     pub(crate) fn for_node(&self, ports: &LocalhostPorts, node: NodeNumber) -> NodeProbe {
         let mut probe = self.clone();
         if let NodeProbe::Tcp(Some(port))
@@ -229,7 +232,7 @@ impl NodeProbe {
         probe
     }
 
-    /// Whether it names no port, and asks at the first one of the node.
+    /// Returns whether the probe names no port, and so uses the node's first port.
     pub(crate) fn needs_first_port(&self) -> bool {
         matches!(
             self,
@@ -243,7 +246,7 @@ impl NodeProbe {
         let reach = |port| context.reach(port).ok_or("no node is meant");
 
         match self {
-            // Whoever asks has started the process, and sees it end.
+            // The caller has started the process, and notices when it exits.
             NodeProbe::Running => {}
             NodeProbe::Tcp(port) => drop(connect(&reach(*port)?).await?),
             NodeProbe::Line(port, line, answer) => {
@@ -263,6 +266,7 @@ impl NodeProbe {
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
+                // Only the lines since the last start count.
                 let own = text.rsplit_once(START_MARKER).map_or(&*text, |it| it.1);
                 let own = own.strip_prefix('\n').unwrap_or(own);
                 let Some(line) = find_line(own.lines(), pattern) else {
@@ -284,8 +288,8 @@ impl NodeProbe {
     }
 }
 
-/// Only a term needs the latest match. A node says early that it is ready, and matching the megabytes
-/// after that line would use up the probe's time.
+/// Finds a matching line. Only a pattern with a term needs the latest match. A node says early that
+/// it is ready, and matching the megabytes after that line would use up the probe's time.
 fn find_line<'a>(
     mut lines: impl DoubleEndedIterator<Item = &'a str>,
     pattern: &Pattern,
@@ -313,7 +317,7 @@ async fn connect((host, port): &HostPort) -> Result<TcpStream, String> {
     connected.map_err(|error| format!("it accepts no connection on {host}:{port}: {error}"))
 }
 
-/// Sends a request, and returns the first line of the answer. Errors call the request `name`.
+/// Sends a request, and returns the first line of the response. Errors call the request `name`.
 async fn exchange(at: &HostPort, request: &str, name: &str) -> Result<String, String> {
     let mut stream = connect(at).await?;
     let mut answer = Vec::new();
@@ -336,10 +340,10 @@ async fn http_get(at: &HostPort, path: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The certificate is not checked: a probe asks whether the node answers, and its clients decide
-/// whom they trust.
+/// Makes a GET over TLS. The certificate is not checked: a probe only asks whether the node
+/// responds, and the node's clients decide whom they trust.
 async fn https_get(at: &HostPort, path: &str, here: &Path) -> Result<(), String> {
-    // Saves a process while the node starts.
+    // Connecting first saves a `curl` process while the node is still starting.
     connect(at).await?;
 
     let url = format!("https://{}{path}", http::authority(at));
@@ -369,7 +373,7 @@ async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
     }
     let printed = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
     let last = printed.trim().lines().last().unwrap_or_default().to_owned();
-    // The probe of a container says all by itself.
+    // A container's probe prints a complete reason, so add no prefix.
     if words
         .get(1..3)
         .is_some_and(|job| job == [CONTAINER_COMMAND, "ready"])

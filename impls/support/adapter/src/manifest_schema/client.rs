@@ -28,9 +28,9 @@ pub struct ClientTable {
     pub needs: String,
     /// The Python modules that the driver imports, and that may be missing.
     pub modules: Vec<String>,
-    /// Whether it takes long texts in place of the numbers that workloads store.
+    /// True if the driver takes long texts in place of the numbers that workloads store.
     pub takes_large_values: bool,
-    /// The workloads from which a soak draws, if the manifest names them.
+    /// The workloads from which a soak chooses, if the manifest names them.
     pub workloads: Vec<String>,
     /// The services that get clients and final reads, if the manifest has services.
     pub services: Vec<String>,
@@ -54,12 +54,12 @@ impl Default for ClientTable {
 }
 
 impl ClientTable {
-    /// Whether the manifest has this table. Otherwise its command is empty.
+    /// Returns whether the manifest has this table. Without it, the command is empty.
     pub fn has_driver(&self) -> bool {
         !self.command.0.is_empty()
     }
 
-    /// The isolation level that transactions must have, if it is known.
+    /// The isolation level that the built-in client asks for, if its protocol has levels.
     pub fn promises(&self) -> Option<&'static str> {
         let access = self.speaks.as_ref()?;
         let takes = protocols::protocol(&access.speaks).ok()?.takes;
@@ -117,6 +117,7 @@ struct ClientFields {
     services: Vec<String>,
 }
 
+/// The value of `speaks`, resolved to its built-in client.
 struct ProtocolName(&'static ClientProtocol);
 
 parsed_from_text!(ProtocolName, |name| protocols::protocol(name).map(Self));
@@ -176,7 +177,7 @@ impl TryFrom<ClientFields> for ClientTable {
     }
 }
 
-/// Returns the value of a key for built-in drivers; an error if this driver would ignore it.
+/// Returns the value of a key for built-in drivers, or an error if this driver would ignore it.
 fn taken_by<T>(
     protocol: Option<&ClientProtocol>,
     key: &str,
@@ -229,6 +230,7 @@ impl ManifestSchema {
             return Err((field, what.to_owned()));
         }
 
+        // A user's driver has no default operations, so the manifest or a model must name them.
         let speaks = self.client.speaks.as_ref();
         let Some(protocol) = speaks.and_then(|it| protocols::protocol(&it.speaks).ok()) else {
             let mut workloads = self.workloads.values();
@@ -245,7 +247,7 @@ impl ManifestSchema {
 
         let known = protocol.operations;
         if self.operations.is_empty() {
-            // A compaction also hits the keys of others, so a manifest must ask for it.
+            // A compaction also hits the keys of other users, so a manifest must ask for it.
             let usual = known.iter().filter(|f| **f != "compact");
             self.operations = usual.map(|f| (*f).to_owned()).collect();
         }

@@ -1,4 +1,5 @@
-//! `[cluster]`, `[upgrade]` and `[membership]`: what an operator does with a cluster.
+//! The tables `[cluster]`, `[upgrade]` and `[membership]`, with which a run sets up, upgrades and
+//! reconfigures a cluster as its operator would.
 
 use serde::{Deserialize, Deserializer, de};
 
@@ -73,6 +74,7 @@ pub struct HostName(pub String);
 
 parsed_from_text!(HostName, |text| {
     let fits = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    // Without a letter, the name could be an IP address.
     let is_name = text.chars().all(fits) && text.contains(|c: char| c.is_ascii_alphabetic());
     if !is_name || text == "localhost" {
         return Err(format!(
@@ -103,7 +105,7 @@ impl MemberWord {
     }
 }
 
-/// Commands that run one after the other. A single one needs no list around it.
+/// Commands that run one after the other. A single command needs no list around it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandList(pub Vec<Command<Template>>);
 
@@ -147,6 +149,7 @@ impl<'de> Deserialize<'de> for CommandList {
             }
         }
 
+        // The items are either all commands, or all words of a single command.
         if words.is_empty() {
             return Ok(CommandList(commands));
         }
@@ -160,7 +163,7 @@ impl<'de> Deserialize<'de> for CommandList {
 }
 
 impl ManifestSchema {
-    /// Gives the nodes their host names. `has_count` is whether the file says how many there are.
+    /// Gives the nodes their host names. `has_count` is true if the file sets the number of nodes.
     pub(crate) fn name_nodes(&mut self, has_count: bool) -> Result<(), (&'static str, String)> {
         let hosts: Vec<String> = self.cluster.hosts.iter().map(|it| it.0.clone()).collect();
         if hosts.is_empty() {
@@ -179,6 +182,7 @@ impl ManifestSchema {
             return Err(("hosts", what));
         }
         for (index, host) in hosts.iter().enumerate() {
+            // The names n1, n2 and so on keep resolving, so no other node may take one of them.
             let is_of = |other: usize| hosts[other] == *host || *host == format!("n{}", other + 1);
             if (0..hosts.len()).any(|other| other != index && is_of(other)) {
                 return Err(("hosts", format!("`{host}` would name two nodes")));
@@ -199,7 +203,8 @@ impl ManifestSchema {
         Ok(())
     }
 
-    /// Checks that the settings exist which some nodes or some starts change.
+    /// Checks that `[settings]` declares each setting that an upgrade, a join, the first node or a
+    /// restart changes.
     pub(super) fn check_settings_of(
         &self,
         service: Service<'_>,

@@ -1,7 +1,8 @@
 //! `compose = "compose.yaml"`: services that a Compose file describes.
 //!
-//! Only Compose can read that file, so a caller does it first, and brings a table for each service.
-//! These are merged into the manifest before it is read, and are then services like any other.
+//! Only Compose can read that file, so the caller asks Compose first, and passes in a table for
+//! each service. These tables are merged into the manifest before it is read. From then on, they
+//! are ordinary services.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -19,7 +20,7 @@ use crate::toml_fields::{self, TomlError};
 /// The hidden command of this program that runs containers, and commands in them.
 pub const CONTAINER_COMMAND: &str = "container";
 
-/// The keys that say how a process starts. The Compose file says that for a container.
+/// The keys that say how a process starts. For a container, only the Compose file may say that.
 const KEYS_OF_PROCESSES: [&str; 12] = [
     "command",
     "environment",
@@ -35,7 +36,7 @@ const KEYS_OF_PROCESSES: [&str; 12] = [
     "user",
 ];
 
-/// The keys of a manifest that decide what Compose reads.
+/// The keys of a manifest that are needed to read its Compose file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ComposeKeys {
@@ -43,14 +44,14 @@ pub struct ComposeKeys {
     pub files: Vec<PathBuf>,
     /// The services that are left out.
     pub without: Vec<String>,
-    /// The usual values of the settings, which are variables for Compose too.
+    /// The default values of the settings, which are also variables for Compose.
     pub settings: Settings,
-    /// The names of the faults that its services add.
+    /// The names of the faults that the manifest's services define.
     pub faults: Vec<String>,
 }
 
 impl ComposeKeys {
-    /// `None` if the manifest has no `compose`.
+    /// Reads these keys from the text of a manifest. Returns `None` if it has no `compose`.
     pub fn read(text: &str) -> Result<Option<ComposeKeys>, TomlError> {
         let mut fields = toml_fields::parse(text)?;
         let Some(compose) = fields.remove("compose") else {
@@ -93,7 +94,7 @@ fn fault_names(fields: &DeTable<'_>) -> Vec<String> {
         .collect()
 }
 
-/// The words that stand for `{container}` or `{container@SERVICE}` at the beginning of a command.
+/// Returns the words that replace `{container}` or `{container@SERVICE}` at the start of a command.
 pub fn container_command(first_word: &str) -> Option<[String; 4]> {
     let folder = match first_word.strip_prefix("{container")?.strip_suffix('}')? {
         "" => "{folder}".to_owned(),
@@ -117,7 +118,7 @@ pub(crate) fn add_compose_services<'a>(
     };
     fields.remove("without");
 
-    // That key stands for all added values in errors.
+    // Errors in the added values point to the key `compose`.
     let place = compose.span();
     let added = toml_fields::parse(described)?.remove("service");
     let Some(DeValue::Table(added)) = added.map(|it| placed_at(it.into_inner(), &place)) else {
@@ -147,7 +148,7 @@ pub(crate) fn add_compose_services<'a>(
     Ok(())
 }
 
-/// A table without a command is meant for a service of the Compose file.
+/// Refuses a table without `command` or `from` unless it names a service of the Compose file.
 fn refuse_unknown_services(own: &DeTable<'_>, added: &DeTable<'_>) -> Result<(), TomlError> {
     let known: Vec<&str> = added.keys().map(|name| &**name.get_ref()).collect();
     for (name, table) in own {
@@ -166,6 +167,7 @@ fn refuse_unknown_services(own: &DeTable<'_>, added: &DeTable<'_>) -> Result<(),
     Ok(())
 }
 
+/// Adds the keys from the Compose file (`usual`) to the manifest's table for that service (`own`).
 fn merge_service<'a>(own: &mut DeTable<'a>, usual: DeTable<'a>) -> Result<(), TomlError> {
     if let Some(key) = own
         .keys()
@@ -179,10 +181,12 @@ fn merge_service<'a>(own: &mut DeTable<'a>, usual: DeTable<'a>) -> Result<(), To
     let once = own.get("once").or(usual.get("once"));
     let is_once = once.and_then(|it| it.get_ref().as_bool()) == Some(true);
     for (key, value) in usual {
+        // A start-up job may not have these keys, so drop those that came from Compose.
         if is_once && KEYS_OF_LASTING_SERVICES.contains(&&**key.get_ref()) {
             continue;
         }
 
+        // The manifest's value wins, except that `limits` and `depends-on` are merged.
         match (
             own.get_mut(&**key.get_ref()).map(Spanned::get_mut),
             value.get_ref(),
@@ -202,7 +206,7 @@ fn merge_service<'a>(own: &mut DeTable<'a>, usual: DeTable<'a>) -> Result<(), To
     Ok(())
 }
 
-/// Gives a value, and all that it contains, this position.
+/// Gives a value, and everything in it, this position in the file.
 fn placed_at<'a>(value: DeValue<'a>, place: &Range<usize>) -> DeValue<'a> {
     let move_value = |value: Spanned<DeValue<'a>>| {
         Spanned::new(place.clone(), placed_at(value.into_inner(), place))
@@ -223,6 +227,7 @@ fn placed_at<'a>(value: DeValue<'a>, place: &Range<usize>) -> DeValue<'a> {
     }
 }
 
+/// Replaces `{container}` and `{container@SERVICE}` in every command below this value.
 fn expand_container_commands(value: &mut Spanned<DeValue<'_>>) {
     let place = value.span();
     match value.get_mut() {

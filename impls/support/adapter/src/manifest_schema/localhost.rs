@@ -62,7 +62,7 @@ impl LocalhostPorts {
         self.0.get(index).map_or(&[], Vec::as_slice)
     }
 
-    /// The port that has the same purpose at this node as `port` has at its owner.
+    /// Returns the port of `node` that has the same position in its list as `port` has in its own.
     pub(crate) fn counterpart(&self, port: u16, node: NodeNumber) -> Option<u16> {
         let mut nodes = self.0.iter();
         let position = nodes.find_map(|ports| ports.iter().position(|it| *it == port))?;
@@ -76,8 +76,8 @@ impl ManifestSchema {
         self.program()?.localhost_ports.as_ref()
     }
 
-    /// Lets these ports decide the number of nodes, unless the file `has_count`, and checks that the
-    /// probes can reach them.
+    /// Checks that the probes name listed ports. Also sets the number of nodes from the list,
+    /// unless the file sets it (`has_count`).
     pub(crate) fn apply_localhost_ports(
         &mut self,
         has_count: bool,

@@ -1,4 +1,6 @@
-//! `[node.log-means]`: the lines in which a node says what it has done in its protocol.
+//! `[node.log-means]`: patterns for the log lines in which a node reports a step of its protocol.
+//! Each matching line is a *claim*, such as "I lead in term 3". A run checks that no two claims
+//! contradict each other.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +37,7 @@ pub enum ClaimKind {
 }
 
 impl ClaimKind {
-    /// Its key in a manifest.
+    /// The key of this kind in a manifest.
     pub fn key(self) -> &'static str {
         match self {
             ClaimKind::Leads => "leads",
@@ -45,7 +47,7 @@ impl ClaimKind {
         }
     }
 
-    /// The name of the group for the thing that may have only one value.
+    /// The name of the group that captures the claim's subject, which may have only one value.
     pub fn subject(self) -> &'static str {
         match self {
             ClaimKind::Leads | ClaimKind::Voted => "term",
@@ -54,7 +56,8 @@ impl ClaimKind {
         }
     }
 
-    /// The name of the group for that value. A leader is the node itself.
+    /// The name of the group that captures the subject's value. `None` for `leads`, whose value is
+    /// the node itself.
     pub fn value(self) -> Option<&'static str> {
         match self {
             ClaimKind::Leads => None,
@@ -73,6 +76,7 @@ impl ClaimKind {
         }
     }
 
+    /// Checks that a pattern has the required groups of this kind, and no unknown ones.
     fn check(self, pattern: &Pattern) -> Result<(), String> {
         let (key, example) = (self.key(), self.example());
         let mut known = Vec::from_iter([self.subject()].into_iter().chain(self.value()));
@@ -98,7 +102,7 @@ impl ClaimKind {
 }
 
 impl LogMeanings {
-    /// The optional group that tells several instances of the protocol in one node apart.
+    /// The optional group that distinguishes several instances of the protocol in one node.
     pub const SHARD: &str = "shard";
     /// The optional group for the node that has voted, in a line of the candidate.
     pub const VOTER: &str = "voter";

@@ -1,4 +1,4 @@
-//! `[node]`: a program that runs here, or the commands for nodes that run elsewhere.
+//! `[node]`: the program of a local node, or the commands that control a remote one.
 //!
 //! [`NodeFields`] has every key. [`local_program`] and [`remote_commands`] take it apart without
 //! `..`, so a new key compiles only when each of them uses or refuses it.
@@ -18,32 +18,32 @@ use crate::settings::Settings;
 use crate::template::Template;
 use crate::toml_fields;
 
-/// How a node runs.
+/// The table `[node]`, after its keys were checked.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "NodeFields")]
 pub struct NodeTable {
     /// The ports for clients and peers; the clients' port comes first.
     pub ports: Vec<u16>,
-    /// The check for whether it is ready.
+    /// The probe that passes when the node is ready.
     pub ready: NodeProbe,
-    /// The check for whether it leads.
+    /// The probe that passes on the leader.
     pub leader: Option<NodeProbe>,
-    /// The command that prints its state, which must be the same at all nodes in the end.
+    /// The command that prints the node's state, which must be the same at all nodes in the end.
     pub digest: Option<Command<Template>>,
-    /// Whether a node may refuse all clients while others serve.
+    /// True if a node may refuse all clients while others serve.
     pub standbys: bool,
-    /// The command that prints the version of its program.
+    /// The command that prints the version of the node's program.
     pub version: Option<Command<Template>>,
     /// The command that installs missing programs.
     pub needs: String,
-    /// Where and how it runs.
+    /// The node's local program, or its remote commands.
     pub runs: Deployment,
 }
 
-/// Where nodes run.
+/// The place where nodes run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Deployment {
-    /// On this machine, as processes of the harness.
+    /// On this host, as processes of the harness.
     Here(Box<Program>),
     /// Elsewhere, controlled by commands.
     Elsewhere(Box<Commands>),
@@ -54,68 +54,68 @@ pub enum Deployment {
 pub struct Program {
     /// The program and its arguments.
     pub command: Command<Template>,
-    /// Whether nodes tell each other their own addresses, which rules out a proxy between them.
+    /// True if nodes tell each other their own addresses, which rules out a proxy between them.
     pub advertises: bool,
     /// The ports of each node, if all of them use 127.0.0.1.
     pub localhost_ports: Option<LocalhostPorts>,
-    /// Whether every message between nodes is a line, so that single ones can be lost.
+    /// True if every message between nodes is a line, so that single messages can be lost.
     pub sends_lines: bool,
     /// Additional environment variables.
     pub environment: BTreeMap<String, Template>,
-    /// Files to write into its folder before it starts, by name.
+    /// Files to write into the node's folder before it starts, by name.
     pub files: BTreeMap<FileName, Template>,
-    /// The user that it sees instead of root.
+    /// The user that the program sees instead of root.
     pub user: Option<String>,
-    /// The signal that shuts it down.
+    /// The signal that shuts the node down.
     pub stop: Option<StopSignal>,
-    /// When it is restarted after it has ended by itself.
+    /// The policy for restarting the node after it has exited by itself.
     pub restarts: Option<Restarts>,
-    /// Log files or patterns for them, in addition to its output.
+    /// Log files or patterns for them, in addition to the node's output.
     pub logs: Vec<Template>,
-    /// Files in its data folder that it can do without.
+    /// The files in the data folder that the fault `damage` may corrupt.
     pub damage: Vec<FilePattern>,
     /// Other programs that the command starts.
     pub programs: Vec<String>,
     /// Folders that are searched for programs, before `PATH` unless `$PATH` is among them.
     pub path: Vec<String>,
-    /// The commands that run before its first start.
+    /// The commands that run before the node's first start.
     pub prepare: CommandList,
     /// The settings that differ for the first node of its service.
     pub on_first_node: Settings,
     /// The settings that differ for every start after the first.
     pub on_restart: Settings,
-    /// Patterns that no line of its logs may match.
+    /// Patterns that no log line may match.
     pub log_never: Vec<Pattern>,
     /// Patterns that some line of the logs should match.
     pub log_sometimes: Vec<Pattern>,
-    /// Patterns for the lines by which the invariants of its protocol are checked.
+    /// Patterns for the log lines from which the protocol's invariants are checked.
     pub log_means: LogMeanings,
 }
 
-/// When a supervisor restarts a node.
+/// The policy by which a supervisor restarts a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Restarts {
-    /// After every end but an exit with 0.
+    /// After every exit, except with the code 0.
     OnFailure,
-    /// After every end.
+    /// After every exit.
     Always,
 }
 
-/// The commands that control a node that runs elsewhere.
+/// The commands that control a remote node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Commands {
-    /// Starts it with its existing data.
+    /// Starts the node with its existing data.
     pub start: Option<Command<Template>>,
-    /// Shuts it down.
+    /// Shuts the node down.
     pub stop: Option<Command<Template>>,
-    /// Kills it.
+    /// Kills the node.
     pub kill: Option<Command<Template>>,
-    /// Pauses it.
+    /// Pauses the node.
     pub pause: Option<Command<Template>>,
-    /// Continues it.
+    /// Resumes the paused node.
     pub resume: Option<Command<Template>>,
-    /// Prints its log.
+    /// Prints the node's log.
     pub logs: Option<Command<Template>>,
 }
 
@@ -234,6 +234,7 @@ struct NodeFields {
     resume: Option<Command<Template>>,
 }
 
+/// The value of `stop`: a signal for a local node, or a command for a remote one.
 enum StopField {
     Signal(StopSignal),
     Command(Command<Template>),
@@ -297,7 +298,7 @@ impl TryFrom<NodeFields> for NodeTable {
     }
 }
 
-/// The keys of `[node]` within a service. It runs here, and may have no port.
+/// The keys of `[node]` within a service. Such a node is local, and may have no port.
 #[derive(Deserialize)]
 #[serde(try_from = "NodeFields")]
 pub(super) struct ServiceNodeTable(pub NodeTable);
@@ -322,6 +323,7 @@ impl TryFrom<NodeFields> for ServiceNodeTable {
 
         let has_probe = fields.ready.is_some();
         let mut table = NodeTable::read(fields)?;
+        // A worker has no port to probe, so by default it is ready while its process runs.
         if table.ports.is_empty() {
             if !has_probe {
                 table.ready = NodeProbe::Running;
@@ -346,7 +348,7 @@ pub(super) fn node_keys() -> &'static [&'static str] {
 }
 
 impl NodeTable {
-    /// Stands in a manifest that has services, until these are read.
+    /// Returns a placeholder for `[node]`, which a manifest with services has until they are read.
     pub(super) fn absent() -> NodeTable {
         NodeTable::read(NodeFields::default()).expect("a node that runs elsewhere needs no key")
     }
@@ -383,7 +385,7 @@ impl NodeTable {
     }
 }
 
-/// Reads the keys of a node that `command` starts here.
+/// Reads the keys of a local node, which `command` starts.
 fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Program, String> {
     let NodeFields {
         // These belong to every node.
@@ -394,7 +396,7 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
         standbys: _,
         version: _,
         needs: _,
-        // The caller has found this one.
+        // The caller has passed this key as `command`.
         command: _,
         advertises,
         localhost_ports,
@@ -448,7 +450,7 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
     })
 }
 
-/// Reads the keys of a node that runs elsewhere.
+/// Reads the keys of a remote node.
 fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
     let NodeFields {
         // These belong to every node.
@@ -459,7 +461,7 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
         standbys: _,
         version: _,
         needs: _,
-        // The caller has found none.
+        // The caller has found no `command`.
         command: _,
         advertises,
         localhost_ports,
@@ -546,7 +548,7 @@ fn refuse_local_key<T>(key: &str, value: Option<T>) -> Result<(), String> {
 }
 
 impl NodeTable {
-    /// Checks that the table fits these nodes. Returns a field, and how to correct it.
+    /// Checks that the table fits these nodes. The error has the wrong field, and advice.
     pub(super) fn check(&self, nodes: &Nodes) -> Result<(), (&'static str, String)> {
         match (nodes, &self.runs) {
             (Nodes::InStack(..), _) => Ok(()),

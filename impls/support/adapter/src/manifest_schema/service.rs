@@ -1,7 +1,7 @@
 //! `[service.NAME]`: one kind of node among several.
 //!
-//! A service has the keys of `[node]`, and those tables that stand next to `[node]` in a manifest
-//! with one kind of node.
+//! A service has the keys of `[node]`. It also has its own copies of the tables that are at the top
+//! level in a manifest with one kind of node, such as `[contract]`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +25,9 @@ use crate::toml_fields::{self, TomlError};
 /// The number of nodes of some services, by their names.
 pub type NodeCounts = BTreeMap<String, u8>;
 
-/// These words stand where a service can, in `--targets` or in a schedule, or name a program's
-/// folder of assertions. A service may have the name of a role, such as `coordinator`, and hides it.
+/// The names that a service cannot have. They already have a meaning in `--targets` or in a
+/// schedule, or name a program's folder of assertions. A service may have the name of a role, such
+/// as `coordinator`, and then hides that role.
 const RESERVED_NAMES: [&str; 9] = [
     "one",
     "minority",
@@ -39,7 +40,7 @@ const RESERVED_NAMES: [&str; 9] = [
     crate::antithesis::DRIVER,
 ];
 
-/// The tables of a manifest with `[node]`, and where a manifest with services has them.
+/// The top-level tables that a manifest with services may not have, each with advice for the error.
 const TABLES_OF_SERVICES: [(&str, &str); 8] = [
     ("node", "make it a [service.NAME] too"),
     ("nodes", "set `nodes` in each service"),
@@ -54,7 +55,7 @@ const TABLES_OF_SERVICES: [(&str, &str); 8] = [
     ("fault", "write [service.NAME.fault.FAULT]"),
 ];
 
-/// The keys that say something about running nodes or faults, which a service with `once` lacks.
+/// The keys about running nodes or faults, which a service with `once` may not have.
 pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 15] = [
     "ready",
     "leader",
@@ -79,7 +80,7 @@ pub(crate) struct ServiceTable {
     pub name: String,
     pub node: NodeTable,
     pub own: ServiceFields,
-    /// Its place among all nodes. Only [`ManifestSchema::lay_out_services`] knows it.
+    /// The service's place among all nodes. Only [`ManifestSchema::lay_out_services`] knows it.
     pub nodes: Nodes,
     /// The positions of the table and of its `depends-on` in the file.
     at: usize,
@@ -152,7 +153,8 @@ pub(crate) fn take_services(fields: &mut DeTable<'_>) -> Result<Vec<ServiceTable
     Ok(services)
 }
 
-/// A misspelt `[node]` or `[service.NAME]` gets a better error than a missing one.
+/// Returns whether a top-level key is unknown. It may be a misspelt `[node]` or `[service.NAME]`,
+/// which gets a better error than a missing table.
 fn is_unknown_table(name: &Spanned<toml::de::DeString<'_>>) -> bool {
     !toml_fields::field_names::<ManifestSchema>().contains(&&**name.get_ref())
 }
@@ -175,7 +177,7 @@ fn expect_table<'a>(value: Spanned<DeValue<'a>>, what: &str) -> Result<DeTable<'
     }
 }
 
-/// The name of a service is also a host name, the name of a folder, and a word in flags.
+/// Checks the name of a service, which is also a host name, a folder's name, and a word in flags.
 fn check_name(name: &str) -> Result<(), String> {
     Name::new(name.to_owned())?;
     if !name.starts_with(|first: char| first.is_ascii_alphabetic()) {
@@ -191,7 +193,7 @@ fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The nearest name that a service can have, for one that another tool has named.
+/// Returns the closest valid name for a service that another tool has named.
 pub fn service_name_for(other: &str) -> String {
     let name = other.replace('.', "-");
     if check_name(&name).is_ok() {
@@ -207,6 +209,7 @@ fn read_service(name: &str, at: usize, table: DeTable<'_>) -> Result<ServiceTabl
     let dependencies_at = table.get("depends-on").map_or(at, |it| it.span().start);
     let nodes_at = table.get("nodes").map_or(at, |it| it.span().start);
 
+    // Split the keys between the two types that read them.
     let (own, node): (DeTable<'_>, DeTable<'_>) = table
         .into_iter()
         .partition(|(key, _)| own_keys.contains(&&**key.get_ref()));
@@ -253,8 +256,8 @@ impl ServiceTable {
 }
 
 impl ManifestSchema {
-    /// Makes these the services of the manifest. `clients_at` is the position of the key that names
-    /// those with clients, or of its table.
+    /// Sets the services of the manifest. `clients_at` is the position of the key
+    /// `client.services`, or of its table, for errors.
     pub(crate) fn set_services(
         &mut self,
         mut services: Vec<ServiceTable>,
@@ -322,6 +325,7 @@ impl ManifestSchema {
     }
 }
 
+/// Checks that each `depends-on` names existing services, and that they form no cycle.
 fn check_dependencies(services: &[ServiceTable]) -> Result<(), TomlError> {
     for service in services {
         for name in &service.own.depends_on {
@@ -329,7 +333,8 @@ fn check_dependencies(services: &[ServiceTable]) -> Result<(), TomlError> {
         }
     }
 
-    // A service can start when all that it needs can. What is left has a circle, or waits for one.
+    // Remove the services that could start, one by one. Any that remain are in a cycle, or wait for
+    // one.
     let mut waiting: Vec<&ServiceTable> = services.iter().collect();
     while let Some(index) = waiting
         .iter()
@@ -352,13 +357,14 @@ fn check_dependencies(services: &[ServiceTable]) -> Result<(), TomlError> {
     Err(error_at(circle[0].dependencies_at, what))
 }
 
-/// The first of `waiting` on which a service depends.
+/// Returns the first service in `waiting` on which `service` depends.
 fn awaited<'a>(service: &ServiceTable, waiting: &[&'a ServiceTable]) -> Option<&'a ServiceTable> {
     let mut waiting = waiting.iter().copied();
     waiting.find(|other| service.own.depends_on.contains(&other.name))
 }
 
-/// Each of `waiting` depends on another one, so the way from any of them ends in a circle.
+/// Returns the cycle that the dependencies of `from` lead to. There is always one, because each
+/// service in `waiting` depends on another.
 fn follow_to_circle<'a>(
     from: &'a ServiceTable,
     waiting: &[&'a ServiceTable],
@@ -390,7 +396,8 @@ pub(super) fn find_service<'a>(
     Err(format!("there is no service `{name}`; {remedy}"))
 }
 
-/// The services that the manifest names, or else the one with a port on which no other depends.
+/// Returns the services that get clients: those that the manifest names, or else the service that
+/// has a port and is no other's dependency.
 fn choose_client_services(
     manifest: &ManifestSchema,
     services: &[ServiceTable],

@@ -1,4 +1,5 @@
-//! `from = "etcd"`: a service that takes its keys from a system that comes with this program.
+//! `from = "etcd"`: a service that copies its keys from a *shipped* system, which is a third-party
+//! system whose manifest comes with Tribunal.
 //!
 //! The keys are copied before the manifest is read, so such a service is like any other from then
 //! on. The settings of the shipped system become settings of the manifest, as `SERVICE.NAME`.
@@ -26,7 +27,7 @@ const COPIED_KEYS: [&str; 7] = [
     "membership",
 ];
 
-/// A service adds to these tables of the shipped system. Its other keys replace those there.
+/// The tables of the shipped system that a service adds to. Its other keys replace the system's.
 const MERGED_TABLES: [&str; 6] = [
     "environment",
     "files",
@@ -39,16 +40,17 @@ const MERGED_TABLES: [&str; 6] = [
 /// The tables whose keys are names of settings.
 const TABLES_OF_SETTINGS: [&str; 2] = ["join", "to"];
 
-/// Its nodes are the user's program, so it describes no server.
+/// The shipped system that describes no server, because its nodes are the user's program.
 const NOT_A_SERVER: &str = "maelstrom";
 
 /// The shipped systems that have services themselves.
 const STACKS: [&str; 1] = ["patroni"];
 
-/// The number of nodes of a manifest that names none.
+/// The number of nodes of a manifest that does not set it.
 const DEFAULT_NODES: &str = "nodes = 3";
 
-/// Fills in the keys of every service with `from`. Mistakes of other kinds are left to the reader.
+/// Fills in the keys of every service with `from`. Other mistakes are reported when the manifest is
+/// read.
 pub(crate) fn expand_shipped_services(fields: &mut DeTable<'_>) -> Result<(), TomlError> {
     let Some(DeValue::Table(services)) = fields.get_mut("service").map(Spanned::get_mut) else {
         return Ok(());
@@ -69,7 +71,7 @@ pub(crate) fn expand_shipped_services(fields: &mut DeTable<'_>) -> Result<(), To
     Ok(())
 }
 
-/// Returns the settings that the service adds to the manifest.
+/// Copies the shipped keys into one service. Returns the settings that it adds to the manifest.
 fn expand<'a>(name: &str, service: &mut DeTable<'a>) -> Result<DeTable<'a>, TomlError> {
     let Some(from) = service.get("from") else {
         return Ok(DeTable::new());
@@ -86,6 +88,7 @@ fn expand<'a>(name: &str, service: &mut DeTable<'a>) -> Result<DeTable<'a>, Toml
         place,
         settings: &settings,
     };
+    // The service's own value wins, except in the tables that are merged.
     for (key, value) in adaptation.table(keys, false) {
         let is_merged = MERGED_TABLES.contains(&&**key.get_ref());
         let own = service.get_mut(&**key.get_ref()).map(Spanned::get_mut);
@@ -147,6 +150,7 @@ fn choose_settings(
     Ok(settings)
 }
 
+/// Returns whether any string in this value contains `wanted`.
 fn has_text(value: &Spanned<DeValue<'_>>, wanted: &str) -> bool {
     match value.get_ref() {
         DeValue::Table(table) => table.values().any(|it| has_text(it, wanted)),
@@ -155,7 +159,7 @@ fn has_text(value: &Spanned<DeValue<'_>>, wanted: &str) -> bool {
     }
 }
 
-/// The keys that a service with the nodes of this manifest has.
+/// Returns the keys of a shipped manifest that describe its nodes, as the keys of a service.
 fn keys_of_nodes(mut shipped: DeTable<'static>) -> Result<DeTable<'static>, TomlError> {
     let mut keys = toml_fields::parse(DEFAULT_NODES)?;
     if let Some(DeValue::Table(node)) = shipped.remove("node").map(Spanned::into_inner) {
@@ -189,6 +193,7 @@ struct Adaptation<'a> {
 }
 
 impl Adaptation<'_> {
+    /// Adapts a table. If `has_settings`, its keys are settings, and get the service's prefix.
     fn table<'v>(&self, table: DeTable<'v>, has_settings: bool) -> DeTable<'v> {
         let mut adapted = DeTable::new();
         for (key, value) in table {
@@ -216,10 +221,12 @@ impl Adaptation<'_> {
         }
     }
 
+    /// Points `{here}` to the service's copy of the shipped files, and renames its settings.
     fn text(&self, text: &str) -> String {
         let files = format!("{{run}}/{SHIPPED_FOLDER}/{}", self.service);
         let mut text = text.replace("{here}", &files);
         for (name, value) in self.settings {
+            // A value that refers to another setting is inserted here, and is not declared.
             let replacement = if is_derived(value) {
                 value.clone()
             } else {
@@ -251,7 +258,7 @@ impl Adaptation<'_> {
     }
 }
 
-/// Whether the value of a setting comes from a setting of the manifest.
+/// Returns whether the value of a setting refers to a setting of the manifest.
 fn is_derived(value: &str) -> bool {
     value.contains("{set:")
 }

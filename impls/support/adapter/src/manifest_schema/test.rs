@@ -1,4 +1,4 @@
-//! `[test]`: commands of the user's own that run under faults, and judge the system themselves.
+//! `[test]`: the user's own commands, which run under faults and check the system themselves.
 
 use std::collections::BTreeMap;
 
@@ -53,12 +53,12 @@ pub struct TestTable {
 }
 
 impl TestTable {
-    /// Whether a command or a variable has the host name of a node.
+    /// Returns whether a command or a variable has the host name of a node.
     pub(super) fn has_host(&self) -> bool {
         self.texts().any(Template::has_host)
     }
 
-    /// The words of its commands, and the values of its variables.
+    /// The words of the commands, and the values of the variables.
     #[deny(unused_variables)]
     pub(super) fn texts(&self) -> impl Iterator<Item = &Template> {
         let TestTable {
@@ -77,8 +77,9 @@ impl TestTable {
         words.chain(environment.values())
     }
 
-    /// Finds fields that contradict each other. Returns one of them, and how to correct it. The
-    /// commands may be missing if images can have them, or if the table is for a command after `--`.
+    /// Finds fields that contradict each other. The error has one such field, and advice. The
+    /// commands may be missing if images can have them, or if the table is for a command after
+    /// `--`.
     pub(super) fn check(&self, has_images: bool) -> Result<(), (&'static str, String)> {
         let (field, what) = match (&self.command, &self.folder, &self.finally) {
             (Some(_), Some(_), _) => ("folder", "expected `command` or `folder`, not both"),

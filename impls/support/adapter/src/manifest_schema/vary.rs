@@ -1,7 +1,7 @@
-//! `[vary]`: other values of settings, which a soak draws.
+//! `[vary]`: other values of settings, from which a soak chooses at random.
 //!
-//! Small thresholds bring snapshots and new segments into a short run. FoundationDB draws its knobs for
-//! that reason (Zhou et al., "FoundationDB", SIGMOD 2021, section 4).
+//! Small thresholds bring snapshots and new segments into a short run. FoundationDB randomises its
+//! knobs for that reason (Zhou et al., "FoundationDB", SIGMOD 2021, section 4).
 
 use serde::{Deserialize, Deserializer, de};
 
@@ -29,7 +29,7 @@ impl<'de> Deserialize<'de> for OtherValues {
 }
 
 impl ManifestSchema {
-    /// Whether `[vary]` says that the system keeps its contract with this value of a setting.
+    /// Returns whether `[vary]` lists this value of a setting, so that the contract holds with it.
     pub fn is_varied_to(&self, name: &str, value: &str) -> bool {
         let values = self.vary.get(name);
         values.is_some_and(|values| values.0.iter().any(|it| it == value))

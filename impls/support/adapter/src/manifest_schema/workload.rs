@@ -1,4 +1,4 @@
-//! `[workload.NAME]`: operations of the user's own, and the programs that judge them.
+//! `[workload.NAME]`: the user's own operations, and the programs that check them.
 
 use std::path::Path;
 
@@ -15,16 +15,17 @@ pub const HISTORY: &str = "{history}";
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "WorkloadFields")]
 pub struct WorkloadTable {
-    /// The program that has the model, and the clients unless `client` has them.
+    /// The program that runs the model. Without `client`, it also generates the operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub model: Option<Command<WorkloadWord>>,
-    /// The program that has the clients.
+    /// The program that generates the operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<Command<WorkloadWord>>,
-    /// The command that judges a history.
+    /// The command that checks a history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<Command<WorkloadWord>>,
-    /// Whether its own operations get the phase of pressure. By default they do if it has a model.
+    /// True if the workload's own operations get the burst of contention. By default, they do if it
+    /// has a model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pressure: Option<bool>,
     /// Further files and folders that the programs need, and that the folder of a run keeps.
@@ -33,7 +34,7 @@ pub struct WorkloadTable {
 }
 
 impl WorkloadTable {
-    /// Whether it has its own operations, and not those of the built-in workload with its name.
+    /// Returns whether the workload has its own operations, and not those of a built-in workload.
     pub fn has_own_operations(&self) -> bool {
         self.model.is_some() || self.client.is_some()
     }
@@ -108,7 +109,7 @@ impl TryFrom<WorkloadFields> for WorkloadTable {
 pub struct WorkloadWord(String);
 
 impl WorkloadWord {
-    /// Parses a word; an error if it has another placeholder.
+    /// Parses a word. Returns an error if it has another placeholder.
     pub fn parse(text: &str) -> Result<WorkloadWord, String> {
         let expected = |_| format!("expected no placeholder here except {{here}} and {HISTORY}");
         for part in text.split(HISTORY) {
