@@ -1,4 +1,9 @@
-//! Chooses the runs of a soak from the moments that it has seen.
+//! Chooses the runs of a soak from the trigger points that it has seen.
+//!
+//! The code calls a trigger point a *moment*: a kind of file operation or log line, with numbers
+//! and ids masked. An *aimed* run targets moments, and a *blind* run has random faults. A *lead* is
+//! the load and the faults that led to a moment. An *attack* repeats a lead, with faults at its
+//! moments.
 //!
 //! ```text
 //!   blind run ──┐                    ┌── the most promising situation, again,
@@ -6,9 +11,10 @@
 //!   long outage ┘   what led to them └─────────────<── new moments ──┘
 //! ```
 //!
-//! Before all that, a soak makes the run of `tribunal run`. Unless that has all kinds of fault, it is
-//! repeated while it reaches scenarios that were missing. Later, three runs of each round only walk.
-//! A short soak limits the opening, and then has the walk and the aimed faults first.
+//! A soak begins with its *opening*, which is the run of `tribunal run`. Unless that run has all
+//! kinds of fault, it is repeated while it reaches scenarios that were missing. Later, three runs
+//! of each round only walk. A short soak limits the opening, and then begins with the walk and the
+//! aimed runs.
 //!
 //! | kind of run | faults |
 //! |---|---|
@@ -17,8 +23,8 @@
 //! | exploring | one node is unreachable for 1 to 75 s, under up to 10,000 operations a second |
 //! | aimed | repeats what led to rare moments, and injects up to 12 faults there |
 //!
-//! `ROUND` has their order. The opening gets a third of the soak's time, or a minute. If a node creates a new
-//! kind of file on its return, the ordinary calls that follow are targets too.
+//! `ROUND` has the order of the runs. The opening gets a third of the soak's time, or a minute. If
+//! a node creates a new kind of file on its return, the ordinary calls that follow are targets too.
 //!
 //! This module only writes ordinary plans, scripts and schedules, so a replay needs nothing that the soak
 //! has learnt.
@@ -30,6 +36,25 @@
 //! fault are tried at every node, and again while a node catches up. A new moment in the recovery from
 //! an aimed fault is aimed at in turn; that run also repeats the first fault, which may be of another
 //! kind. When only tried pairs are left, blind runs take two of three turns from the aimed ones.
+//!
+//! A soak does not target log lines that it saw only once, files that end in `.pid` or `.lock`, or
+//! events that need another fault, such as a full disk. Where system calls cannot be intercepted,
+//! it targets only log lines. With `--time`, it leaves out the faults that would keep a node down
+//! for too long to fit.
+//!
+//! A blind run has one to six kinds of fault, and 1, 3 or 6 times the usual number of clients. Its
+//! rate is 500, 2,000 or 10,000 operations a second, and 500 with large values.
+//!
+//! The three *stretches* need more data or time than a usual run has. A slow system gets less data.
+//! If a system needs all its nodes, the node restarts after the writes instead of missing them.
+//!
+//! - `large-state`: a node misses 200,000 new keys, and must catch up under load over a link with
+//!   50 ms of delay. This finds a replica that gets snapshot after snapshot, and never the log.
+//! - `large-values`: a node misses 100 MB in values of 256 KiB. This finds a message that exceeds a
+//!   limit, and is never sent.
+//! - `silent-cut`: a node loses all packets for 62 s. Ten seconds later, as many other nodes are
+//!   killed as the contract allows, and the rest must serve. This finds connections that wait for
+//!   TCP's next retransmission.
 //!
 //! | module | holds |
 //! |---|---|
@@ -88,6 +113,7 @@ use self::ranking::AIMED_KINDS;
 use self::schedules::SteeredSchedule;
 use self::stretches::{STRETCH_TIME, Stretch, StretchQueue};
 
+/// A place in the order of a soak's runs, with the kind of run that it asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Turn {
     Blind,
@@ -95,12 +121,12 @@ enum Turn {
     Aim,
     /// Becomes a blind turn if the soak has no scripts.
     Walk,
-    /// Becomes a usual turn to aim if no such drill waits.
+    /// Becomes an aimed turn if no such drill is waiting.
     Drill(DrillKind),
 }
 
-/// The runs of a soak repeat this order. Blind runs have all that no moment leads to: the other kinds
-/// of fault and of workload, and faults on many nodes.
+/// The order that the runs of a soak repeat. Blind runs cover everything that no moment leads to:
+/// the other kinds of fault and of workload, and faults on many nodes.
 const ROUND: [Turn; 13] = [
     Turn::Blind,
     Turn::Explore,
@@ -117,73 +143,78 @@ const ROUND: [Turn; 13] = [
     Turn::Walk,
 ];
 
-/// If the time after the opening is too short for a whole round, these come first.
+/// The turns that come first if the time after the opening is too short for a whole round.
 const SHORT_ROUND: [Turn; 4] = [Turn::Walk, Turn::Explore, Turn::Aim, Turn::Walk];
 
-/// The usual scenarios get this part of a soak's time, but at least that of a quick system's plain run.
+/// The opening gets the soak's time divided by this, but at least `OPENING_MIN`, which is the
+/// length of a quick system's default run.
 const OPENING_DIVISOR: u32 = 3;
 const OPENING_MIN: Duration = Duration::from_secs(60);
 
-/// If the best attack only repeats pairs, it gets one of this many turns, and blind runs get the others.
+/// If the best attack only repeats pairs, it gets one turn in this many. Blind runs get the others.
 const REPETITION_PERIOD: usize = 3;
 
 /// One of this many blind runs has scripts. The others have more time for random faults.
 const SCRIPT_PERIOD: usize = 3;
 
-/// A walk of this length spends little of its run on the start and the final reads.
+/// The length of a walk. It is long enough that the start and the final reads take little of the
+/// run.
 const WALK_TIME: Duration = Duration::from_secs(50);
 
-/// A single start may fail for any reason.
+/// The number of failed starts after which interception is given up. One may fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
 
+/// A constant that is mixed into a run's seed, so that steering has its own random numbers.
 const STREAM: u64 = 0x73_7465_6572;
 
 /// The next run of a soak.
 pub struct ChosenRun {
     pub plan: Plan,
     pub choices: Vec<Choice>,
-    /// Without one, the plan has scripts or draws its own.
+    /// The run's faults. Without a schedule, the plan has scripts or generates its own faults.
     pub schedule: Option<Schedule>,
     intent: Intent,
 }
 
+/// The state of a soak, from which it chooses each run.
 pub struct Steering {
     swarm: Swarm,
-    /// The place of this shard, from 0.
+    /// The index of this shard, from 0.
     shard: usize,
     shard_count: usize,
-    /// `None` if the soak cannot aim.
+    /// The moments that this and earlier soaks have seen. `None` if the soak cannot aim.
     memory: Option<MomentMemory>,
     file: PathBuf,
     /// The time of earlier soaks.
     seconds_before: f64,
     /// The scenarios that the opening runs have reached; `None` once these runs are over.
     opening: Option<BTreeSet<String>>,
-    /// The number of runs after these.
+    /// The number of turns of `ROUND` that have been taken since the opening.
     runs: usize,
     blind_runs: usize,
     explorations: usize,
-    /// The turns to aim in which the best attack had no untried pair.
+    /// The number of aimed turns in which the best attack had no untried pair.
     stale_turns: usize,
-    /// The series of outages that is not over.
+    /// The series of growing outages that is under way.
     ladder: Option<Ladder>,
     drills: DrillQueue,
     stretches: StretchQueue,
     interception: Interception,
     overhead: RunOverhead,
-    /// The time of the whole soak, and what is left of it.
+    /// The time of the whole soak, and the part of it that is left.
     limit: Duration,
     time_left: Duration,
     /// The turns that come before the usual order.
     urgent_turns: VecDeque<Turn>,
 }
 
-/// Whether the nodes work while their calls on files are intercepted. One that uses `sudo` does not.
+/// The soak's knowledge of whether nodes work while their file operations are intercepted. A node
+/// that uses `sudo` does not.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Interception {
-    /// No node has come to its load yet.
+    /// No run has reached its load yet.
     Untried,
-    /// The nodes have started only without it.
+    /// The nodes have started only without interception.
     InDoubt {
         failed_starts: u32,
     },
@@ -205,7 +236,7 @@ impl ChosenRun {
         self.plan.series.watches_files()
     }
 
-    /// The conditions that its moments are remembered with.
+    /// Returns the load that this run's moments are remembered with.
     fn load(&self) -> LoadChoice {
         let settings = self
             .choices
@@ -220,7 +251,7 @@ impl ChosenRun {
 }
 
 impl Steering {
-    /// Continues from what earlier soaks have left in `out`.
+    /// Continues from the moments that earlier soaks have saved in `out`.
     pub fn new(
         swarm: Swarm,
         out: &Path,
@@ -281,6 +312,7 @@ impl Steering {
         Some(MomentSummary::new(self.memory.as_ref()?, self.file.clone()))
     }
 
+    /// Returns the next run: the opening, a stretch that is due, or the run of the next turn.
     pub fn choose(&mut self, seed: u64) -> ChosenRun {
         if self.opening.is_some() {
             let mut drawn = self.swarm.opening(seed);
@@ -306,11 +338,13 @@ impl Steering {
             Turn::Aim => self.aim(seed),
             Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
         };
+        // Urgent turns come on top of the usual order, and do not advance it.
         self.runs += usize::from(urgent.is_none());
+        // A blind run fills any turn that has nothing to do.
         steered.unwrap_or_else(|| self.draw_blind(seed))
     }
 
-    /// The likely time of the next run, if the last one says little about it.
+    /// Estimates the time of the next run. `None` during the opening.
     pub fn next_run_time(&self) -> Option<Duration> {
         if self.opening.is_some() {
             return None;
@@ -322,7 +356,8 @@ impl Steering {
         OPENING_MIN.max(self.time_left / OPENING_DIVISOR)
     }
 
-    /// A longer load is not worth the runs that it would leave out.
+    /// Returns the shortest load that is worth a run's overhead. It is capped by the time left,
+    /// because a longer load is not worth the runs that it would leave out.
     fn least_load(&self) -> Duration {
         let share = self.time_left / (2 * SHORT_ROUND.len() as u32);
         self.overhead
@@ -330,7 +365,8 @@ impl Steering {
             .min(Duration::from_secs(share.as_secs()))
     }
 
-    /// An urgent ladder takes the next turn to aim, and a later turn to explore makes up for it.
+    /// Returns the next turn of `ROUND`. An urgent ladder takes the next aimed turn, and a later
+    /// exploring turn is aimed instead.
     fn next_turn(&self) -> Turn {
         let turns_so_far = ROUND.iter().cycle().take(self.runs + 1);
         let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
@@ -364,7 +400,7 @@ impl Steering {
         ChosenRun::blind(drawn)
     }
 
-    /// `None` if the soak has no scripts, or its system cannot walk.
+    /// Returns a run that only walks. `None` if the soak has no scripts, or its system cannot walk.
     fn walk(&self, seed: u64) -> Option<ChosenRun> {
         let mut drawn = self.swarm.opening(seed);
         let plan = &mut drawn.plan;
@@ -381,7 +417,7 @@ impl Steering {
             plan.time.most = time;
         }
 
-        // Other runs of the soak have the kinds of fault that it leaves out.
+        // Other runs of the soak have the kinds of fault that the walk leaves out.
         plan.series = SeriesState::InSeries(DrawnParts {
             has_faults: true,
             ..DrawnParts::default()
@@ -389,6 +425,7 @@ impl Steering {
         Some(ChosenRun::blind(drawn))
     }
 
+    /// Returns the next run of the current ladder of outages, or begins a new ladder.
     fn explore(&mut self, seed: u64) -> Option<ChosenRun> {
         let ladder = match self.ladder.take() {
             Some(ladder) => ladder,
@@ -409,6 +446,7 @@ impl Steering {
         self.steer(seed, &lead, schedule, Intent::Explore(ladder))
     }
 
+    /// Returns the best attack that can be run. `None` leaves the turn to a blind run.
     fn aim(&mut self, seed: u64) -> Option<ChosenRun> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
         let (usual, pace) = (self.swarm.usual(), self.pace());
@@ -440,7 +478,7 @@ impl Steering {
         let playlist = drill.write_scripts(usual, &mut rng)?;
         let time = (!usual.time.can_grow).then_some(usual.time.length);
 
-        // Its load is that of a schedule with the same faults.
+        // The drill gets the load of a schedule with the same faults.
         let outline = usual.with_playlist(playlist.clone(), time).load_schedule();
         let alike = SteeredSchedule {
             faults: outline.ok()?.faults,
@@ -462,6 +500,7 @@ impl Steering {
         let playlist = Playlist::new(vec![with_names(usual.system.names(), || {
             stretch.write_script(usual)
         })?]);
+        // Skip a stretch whose faults this run would refuse.
         usual
             .with_playlist(playlist.clone(), None)
             .load_schedule()
@@ -486,7 +525,8 @@ impl Steering {
         })
     }
 
-    /// `None` if the run is not possible, as after a change to the manifest.
+    /// Returns a run with the load of `lead` and these faults. `None` if that is not possible, as
+    /// after a change to the manifest.
     fn steer(
         &self,
         seed: u64,
@@ -519,7 +559,7 @@ impl Steering {
         }
     }
 
-    /// The place among all shards of something that has this place in one.
+    /// Converts an index within this shard to an index among all shards.
     fn among_shards(&self, place: usize) -> usize {
         place * self.shard_count + self.shard
     }
@@ -533,8 +573,8 @@ impl Steering {
         )
     }
 
-    /// Notes that a run never came to its load. If that may be only because its calls were intercepted,
-    /// it must not count, and the result says so.
+    /// Records that a run never reached its load. Returns a reason to discard the run, if the
+    /// interception of its file operations may be the only cause.
     pub fn excuse_failed_start(&mut self, run: &ChosenRun) -> Option<&'static str> {
         let Interception::InDoubt { failed_starts } = self.interception else {
             return None;
@@ -568,6 +608,7 @@ impl Steering {
         reached.extend(with(ScenarioResult::Reached).map(|it| it.name.clone()));
         let is_complete = with(ScenarioResult::NotReached).all(|it| reached.contains(&it.name));
         let passed = self.limit - self.time_left;
+        // Repeat the opening only if a second run like the first would fit into its share.
         let is_too_long =
             self.swarm.usual().faults.has_all_kinds || 2 * passed > self.limit / OPENING_DIVISOR;
         if !is_complete && !is_too_long && reached.len() > before {
@@ -580,7 +621,8 @@ impl Steering {
         }
     }
 
-    /// Learns from a run whose folder is still there, `passed` after the soak began.
+    /// Learns from a finished run, whose folder must still exist. `passed` is the soak's time so
+    /// far.
     pub fn learn(
         &mut self,
         run: &ChosenRun,
@@ -589,7 +631,7 @@ impl Steering {
     ) -> anyhow::Result<()> {
         self.time_left = self.limit.saturating_sub(passed);
 
-        // Other runs wait for time limits.
+        // Only valid runs show the usual overhead, because the others wait for time limits.
         if report.verdict == Conclusion::Valid {
             self.overhead.add(&report.phases);
         }
@@ -610,7 +652,8 @@ impl Steering {
 
         memory.seconds = self.seconds_before + passed.as_secs_f64();
         let windows = sightings::collect(&run.plan, report, &run.load(), &run.intent);
-        // Only an exploration is sure to have the full load, and it mostly has the small thresholds.
+        // Only an exploring run is sure to have the full load, and it usually has the small
+        // thresholds.
         if let Intent::Explore(ladder) = &run.intent {
             self.drills.add(&windows, &ladder.lead().node);
         }
@@ -631,7 +674,7 @@ impl Steering {
     }
 }
 
-/// Gives a soak the virtual network if it has time for the runs that need one, and this host allows it.
+/// Gives a soak the virtual network if it has time for the stretches, and this host allows it.
 pub fn prefer_switch(plan: &mut Plan, limit: Duration) {
     let system = &mut plan.system;
     let has_proxies = system.net == NetKind::Auto && system.info.is_built_in();
@@ -644,7 +687,7 @@ pub fn prefer_switch(plan: &mut Plan, limit: Duration) {
 /// The kinds of fault that a soak may aim. Empty if it cannot aim.
 fn aimable_kinds(swarm: &Swarm) -> Vec<FaultKind> {
     let usual = swarm.usual();
-    // Failure detectors need their faults at a pace of their own.
+    // Failure detectors need their faults at their own pace.
     if !swarm.can_steer() || usual.system.info.is_remote() || usual.checks.judge == Judge::Detection
     {
         return Vec::new();
