@@ -1,8 +1,19 @@
-//! Judges the time in which the cluster did not serve during the load.
+//! Judges the *outages* of a run: the times during the load in which clients tried, and no
+//! operation took effect. `tribunal_record::uptime` measures them, and `activity` reports the
+//! result.
 //!
-//! A run that was down for long without a fault as its cause is not valid: its answers were right, but
-//! nobody knows why it gave so few. For example, a load of 10 s that was down for 6 s is unknown if no
-//! fault explains 2 s of that.
+//! A run that was down for long without a fault as its cause is not valid. Its responses were
+//! right, but nothing explains why it gave so few. For example, a load of 10 s that was down for 6
+//! s is unknown if no fault explains 2 s of that.
+//!
+//! A fault explains an outage that begins with it, until the recovery limit has passed after its
+//! heal. On a fixed timetable, it explains only 5 s after the heal, so an outage that ends 8 s
+//! after the heal has 3 unexplained seconds. That time is longer if four election timeouts or the
+//! slowest start of a node take longer, or if the user has set a longer `limits.recovery` or
+//! `--recovery`. An outage needs no explanation if it is shorter than 1 s, or than the usual pauses
+//! of a slow load.
+//!
+//! An outage that exceeds the recovery limit is a violation, which `liveness` reports.
 
 use std::time::Duration;
 
@@ -12,11 +23,11 @@ use tribunal_report::note::NoteText;
 use tribunal_report::run::{ThinKind, ThinNote};
 use tribunal_terminal::units::HumanTime;
 
-/// A load that was down for most of its time is unknown from this much unexplained time on.
+/// The unexplained downtime from which a run gets a note, or is unknown if it was mostly down.
 const UNEXPLAINED_TOTAL_MAX: Duration = Duration::from_secs(2);
 
-/// The reason for an unknown verdict if the cluster served for too short a time, and the faults
-/// explain that.
+/// Returns the reason for an unknown verdict if the cluster served for too short a time, and the
+/// faults explain that.
 pub fn downtime_failure(uptime: &LoadUptime) -> Option<Failure> {
     if uptime.is_enough() || lacks_explanation(uptime) {
         return None;
@@ -24,7 +35,8 @@ pub fn downtime_failure(uptime: &LoadUptime) -> Option<Failure> {
     Some(FailureKind::LongDowntime.because(describe(uptime).to_string()))
 }
 
-/// The reason for an unknown verdict if they do not. It also holds for a load that was cut short.
+/// Returns the reason for an unknown verdict if the cluster was mostly down, and the faults do not
+/// explain that. This also applies to a load that was cut short.
 pub fn unexplained_failure(uptime: &LoadUptime) -> Option<Failure> {
     if !lacks_explanation(uptime) {
         return None;
@@ -60,6 +72,7 @@ fn describe(uptime: &LoadUptime) -> NoteText {
     }
 
     let longest = uptime.unexplained.iter().max_by_key(|span| length(span));
+    // Point to the logs if no fault explains the downtime. Otherwise the faults came too often.
     let cause = match (longest, uptime.better_recovery) {
         (Some(span), _) if unexplained_total(uptime) >= UNEXPLAINED_TOTAL_MAX => format!(
             "no fault explains {} of that; see the nodes' logs from {} to {}",
