@@ -62,6 +62,7 @@ pages! {
     checking: "docs/checking.md" in EmptyFolder,
     own_protocol: "docs/own-protocol.md" in EmptyFolder,
     papers: "docs/papers.md" in EmptyFolder,
+    libraries: "docs/libraries.md" in EmptyFolder,
     histories: "docs/histories.md" in EmptyFolder,
     limits: "docs/limits.md" in EmptyFolder,
 }
