@@ -1,5 +1,6 @@
-//! The wrong versions of Raft: the rule that each breaks, its source, and how to find it. Each is a
-//! single guarded expression, which uses its variant of [`Wrong`], or its [`LaterBug`].
+//! The seeded bugs of Raft: the rule that each breaks, its source, and how to find it. Each bug is
+//! a single guarded expression in the protocol's code, which tests its variant of [`Wrong`], or its
+//! [`LaterBug`].
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS, SEEDS, STAGED,
@@ -22,7 +23,8 @@ pub(crate) const LATER_BUGS: &[LaterBug] = &[
     KEEPS_REFUSED_ADDRESS,
 ];
 
-// Only for old traces. They are no seeded bugs, because they only cost time or memory.
+// These serve only to check old traces. They are not seeded bugs, because they only cost time or
+// memory.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
 pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");
@@ -33,12 +35,12 @@ pub(crate) const ORDERS_BLINDLY: LaterBug = LaterBug::new(8, "transfer-orders-si
 wrong_versions! {
     /// The catalogue, by name.
     pub const BUGS = [
-        // Runs do not find it often enough: new entries must fit below the old end, and all nodes
-        // must end while only the leader has synced them. With partitions of the leader for 400 ms,
-        // kills of all nodes at any time, 300 clients, and disks of 10 to 60 ms, 8 of 12 runs of 60
-        // s found it; the correct version was valid in 8 of 8. Crashes at a chosen place
-        // (`early-send:append-reply`, `answer`, `persist:truncate-from`) did worse: they happen
-        // before much is acknowledged.
+        // Runs do not find this bug often enough: new entries must fit below the old end, and all
+        // nodes must crash while only the leader has synced them. With partitions of the leader for
+        // 400 ms, kills of all nodes at any time, 300 clients, and disks of 10 to 60 ms, 8 of 12
+        // runs of 60 s found it; the correct version was valid in 8 of 8. Crashes at a trigger
+        // point (`early-send:append-reply`, `answer`, `persist:truncate-from`) did worse: they
+        // happen before much is acknowledged.
         AckAboveDurableIndex = "ack-above-durable-index" {
             about: "a follower whose log was truncated still considers all indexes up to the old end durable, and acknowledges new entries there before they are written",
             source: "rabbitmq/ra#637",
@@ -416,9 +418,10 @@ wrong_versions! {
                 --heartbeat 20ms --disk-delay 10ms --disk-jitter 30ms --concurrency 60 --rate 2000 \
                 --keys 12",
         }
-        // No run finds it. A crash between the two writes is easy (`persist:vote`), but another
-        // candidate would also have to ask for a vote in the old term. Nodes ask for pre-votes
-        // first, and the voter, which knows the new term, refuses, so the candidate learns it.
+        // No run finds this bug. A crash between the two writes is easy (`persist:vote`), but
+        // another candidate would also have to ask for a vote in the old term. Nodes ask for
+        // pre-votes first. The voter knows the new term and refuses, so the candidate learns that
+        // term.
         VoteClearedBeforeTermWritten = "vote-cleared-before-term-written" {
             about: "a node that enters a later term clears its vote first, and writes the new term with a second write",
             source: "willemt/raft#47; hashicorp/raft#661",
@@ -470,7 +473,8 @@ wrong_versions! {
                 --fault-interval 1700ms,partition:4s,transfer:600ms \
                 --fault-lasts 900ms,partition:3500ms,transfer:400ms --concurrency 30 --rate 1000",
         }
-        // It breaks no property of the searches: once all nodes are up, everything is committed.
+        // This bug breaks no property of the searches: once all nodes are up, everything is
+        // committed.
         WaitsForAll = "waits-for-all" {
             about: "the leader commits an entry only when every member has it, so a single missing node stops all commits",
             source: "own: in the paper (§2), a minority of slow servers does not slow down the others",
@@ -479,7 +483,8 @@ wrong_versions! {
         }
     ];
 
-    /// Wrong versions that a check of elections can find, and those that only Termination can find.
+    /// The seeded bugs that a check of elections can find, including those that only Termination
+    /// can find.
     pub const ELECTION_BUGS = [
         LeaderNeverForgotten = "leader-never-forgotten" {
             about: "a node that has heard from a leader rejects all pre-votes until it hears from a later leader, however long the old one has been silent",

@@ -8,6 +8,8 @@ use tribunal_machine::object::Answer;
 
 impl Raft {
     pub(super) fn on_request(&mut self, id: RequestId, request: Request, step: &mut Step<'_>) {
+        // The order of the arms matters: every node compacts, only a leader accepts the rest, and a
+        // leader that is transferring its leadership still serves reads.
         match request {
             Request::Compact => self.on_compact(id, 0, Vec::new(), step),
             Request::CompactInto { parts, keep } => {
@@ -25,6 +27,7 @@ impl Raft {
             _ if self.is_transferring() => {
                 step.answer(id, Outcome::Never("leadership is being transferred".into()));
             }
+            // A request to add a node with its address arrives as a call.
             Request::Call(call) => match Addition::of(&call) {
                 Some(addition) => self.on_addition(id, addition, step),
                 None => self.propose(Command::Call(call), Some(id), step),
@@ -41,6 +44,7 @@ impl Raft {
         }
     }
 
+    /// Returns the response of a node that does not lead: a redirect, if it knows the leader.
     fn refusal(&self, config: &Config) -> Outcome<Answer> {
         match self.leader {
             Some(leader) if leader != config.id => Outcome::Redirect(leader),
@@ -48,13 +52,14 @@ impl Raft {
         }
     }
 
+    /// Applies the committed command at `index` to the store, and returns the response.
     pub(super) fn execute(&mut self, command: &Command, index: u64, config: &Config) -> Answer {
         let Command::Call(call) = command else {
             return Answer::Done;
         };
         self.compactor.before_call(&self.store, call);
 
-        // The ticket lets the session recognize a retry, and repeat its answer (§8).
+        // The ticket lets the session recognise a retry, and repeat its response (§8).
         if config.breaks(Wrong::RetryAppliedTwice) {
             let call = call.without_ticket();
             return self.store.call(&call, index, config.sessions_max);

@@ -27,6 +27,7 @@ impl Raft {
         if !self.may_campaign(step.config) {
             return;
         }
+        // A sole voter has no other node to ask for a pre-vote.
         if !step.config.pre_vote || self.is_majority_with([], step.config) {
             return self.campaign(step);
         }
@@ -44,8 +45,8 @@ impl Raft {
         self.ask_voters(&request, step);
     }
 
-    /// Whether this node may become leader. A node whose removal is not committed yet may, because
-    /// it can be needed to commit it (diss. §4.2.2).
+    /// Returns whether this node may become leader. A node whose removal is not committed yet still
+    /// may, because it can be needed to commit the removal (diss. §4.2.2).
     pub(super) fn may_campaign(&self, config: &Config) -> bool {
         let mut outgoing = self.outgoing_membership();
         if config.has_bug(NEVER_STANDS) {
@@ -56,8 +57,8 @@ impl Raft {
             || config.breaks(Wrong::RemovedServerKeepsStanding)
     }
 
-    /// The end of its log, for comparison in votes. If the log is empty after a compaction, it is
-    /// the end of the snapshot (§7).
+    /// Returns the end of the log, for comparison in votes. If the log is empty after a compaction,
+    /// this is the end of the snapshot (§7).
     fn log_end(&self, config: &Config) -> Position {
         let mut last = self.log.last();
         if config.breaks(Wrong::SnapshotForgetsLastTerm) && self.log.entries().is_empty() {
@@ -66,7 +67,7 @@ impl Raft {
         last
     }
 
-    /// Raises the term and asks for votes, its own first (§5.2).
+    /// Raises the term, votes for this node, and asks the other voters for their votes (§5.2).
     pub(super) fn campaign(&mut self, step: &mut Step<'_>) {
         self.raise_term(self.term + 1, Some(step.config.id), step);
         self.role = Role::Candidate(BTreeSet::new());
@@ -79,6 +80,7 @@ impl Raft {
         self.ask_voters(&request, step);
     }
 
+    /// Sends `request` to the other voters, and restarts the election timer.
     fn ask_voters(&self, request: &Message, step: &mut Step<'_>) {
         let voters = &self.in_force(step.config).voters;
         for peer in voters.iter().filter(|peer| **peer != step.config.id) {
@@ -131,6 +133,7 @@ impl Raft {
         let Role::PreCandidate(grants) = &mut self.role else {
             return;
         };
+        // Ignore refusals, and replies to a pre-vote for another term.
         if !granted || asked != self.term + 1 {
             return;
         }
@@ -142,7 +145,7 @@ impl Raft {
         }
     }
 
-    /// A candidate asks for this node's vote (§5.2, §5.4.1).
+    /// Handles a candidate's request for this node's vote (§5.2, §5.4.1).
     pub(super) fn on_vote(&mut self, from: NodeId, term: u64, last: Position, step: &mut Step<'_>) {
         if term > self.term {
             self.follow(term, step);
@@ -151,6 +154,7 @@ impl Raft {
         // A node has one vote in each term, and may repeat it (§5.2).
         let is_free = self.vote.is_none() || self.vote == Some(from);
         let granted = term == self.term && is_free && self.is_up_to_date(last, step.config);
+        // A repeated vote needs no new persist, and does not restart the timer.
         if granted && self.vote.is_none() {
             self.vote = Some(from);
             step.vote_changed = true;
@@ -169,8 +173,9 @@ impl Raft {
         }
     }
 
-    /// The election restriction: a candidate's log must end in a later term than this node's, or in
-    /// the same term and no earlier. So the winner has every committed entry (§5.4.1).
+    /// Checks the election restriction: a candidate's log must end in a later term than this
+    /// node's, or in the same term and no earlier. So the winner has every committed entry
+    /// (§5.4.1).
     fn is_up_to_date(&self, candidate: Position, config: &Config) -> bool {
         let own = self.log_end(config);
         let mut is_up_to_date = candidate >= own;
@@ -232,7 +237,8 @@ impl Raft {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         }
 
-        // With an entry of its own term, it can commit those of earlier leaders (§5.4.2, §8).
+        // An entry of its own term lets the leader commit the entries of earlier leaders (§5.4.2,
+        // §8).
         self.propose(Command::Noop, None, step);
     }
 
@@ -242,6 +248,7 @@ impl Raft {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
+        // `call` returns the followers that have replied, and starts a new period.
         let heard = leadership.roll.call();
         if !self.is_majority_with(heard, step.config) {
             return self.follow(self.term, step);

@@ -1,32 +1,35 @@
 //! Flow control: how much a leader sends to a follower, and when it sends it again.
 //!
-//! A follower has one message with entries or parts in flight, which is bounded in bytes. A short
-//! one is simply sent again after the next heartbeat. On a slow link, doing that with a long one
-//! would fill the link with copies, and make it slower still. So the heartbeat asks whether it has
-//! arrived, as in etcd's `StateReplicate`: it continues where the long message ends. Only if the
-//! follower then reports a gap is the message repeated, once for each heartbeat.
+//! A follower has at most one message with log entries or snapshot parts in flight. The message's
+//! *weight*, its size in bytes, is bounded. A short message is simply sent again after the next
+//! heartbeat. On a slow link, repeating a long message would fill the link with copies, and make it
+//! slower still. So the heartbeat *probes* whether the long message has arrived, as in etcd's
+//! `StateReplicate`: the heartbeat continues where the message ends. Only if the follower then
+//! reports a gap is the message repeated, once for each heartbeat.
 
 use super::bugs::{REPEATS_BLINDLY, UNBOUNDED};
 use super::{Config, Entry, PeerProgress};
 use tribunal_machine::weight::{ENTRY_WEIGHT, MESSAGE_WEIGHT_MAX, OPEN_REQUESTS_MAX, count_within};
 
-/// Up to this weight, a message costs hardly more than the heartbeat that would ask about it.
+/// The maximum weight of a short message. Such a message costs hardly more than the heartbeat that
+/// would probe for it.
 const SHORT_WEIGHT_MAX: u64 = 4 * ENTRY_WEIGHT;
 
 /// A long message in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct LongMessage {
     pub(super) end: End,
-    /// Whether a heartbeat has asked about it. Replies to earlier ones say nothing about it.
+    /// True if a heartbeat has probed for the message. Replies to earlier heartbeats say nothing
+    /// about it.
     pub(super) is_probed: bool,
 }
 
-/// Where a message ends.
+/// The end of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum End {
-    /// With the entry at this index.
+    /// The message ends with the entry at this index.
     Entry(u64),
-    /// After this many parts of the snapshot.
+    /// The message ends after this many parts of the snapshot.
     Parts(u64),
 }
 
@@ -38,7 +41,7 @@ impl Config {
         self.limits().weight(MESSAGE_WEIGHT_MAX)
     }
 
-    /// As many of the first entries as fit into one append.
+    /// Returns the longest prefix of `entries` that fits into one append.
     pub(super) fn one_append<'a>(&self, entries: &'a [Entry]) -> &'a [Entry] {
         &entries[..count_within(entries, self.message_weight_max())]
     }
@@ -49,7 +52,7 @@ impl Config {
 }
 
 impl PeerProgress {
-    /// Notes a message with entries or parts.
+    /// Notes that a message with entries or parts was sent.
     pub(super) fn note_sent(&mut self, end: End, weight: u64, config: &Config) {
         let short_max = config.limits().partial_weight(SHORT_WEIGHT_MAX);
         let is_long = weight > short_max && !config.has_bug(REPEATS_BLINDLY);
@@ -58,13 +61,14 @@ impl PeerProgress {
         self.long.0 = is_long.then_some(LongMessage { end, is_probed });
     }
 
-    /// The message in flight was answered, or is taken for lost.
+    /// Notes that the message in flight was answered, or is assumed to be lost.
     pub(super) fn end_flight(&mut self) {
         self.in_flight = false;
         self.long.0 = None;
     }
 
-    /// A short message without a reply may be lost, and the answer to this heartbeat repeats it.
+    /// Notes that a heartbeat is sent. It probes for a long message. A short message without a
+    /// reply may be lost, so the reply to this heartbeat causes it to be sent again.
     pub(super) fn on_heartbeat(&mut self) {
         match &mut self.long.0 {
             Some(long) => long.is_probed = true,
@@ -77,7 +81,7 @@ impl PeerProgress {
         self.long.0.map(|long| long.end)
     }
 
-    /// The same, once a heartbeat has asked about it.
+    /// The end of the long message in flight, once a heartbeat has probed for it.
     pub(super) fn probed_end(&self) -> Option<End> {
         self.long
             .0
@@ -85,11 +89,13 @@ impl PeerProgress {
             .map(|long| long.end)
     }
 
-    /// The follower has all entries up to `index`.
+    /// Handles the reply that the follower has all entries up to `index`.
     pub(super) fn on_matched(&mut self, index: u64) {
         // Replies may overtake each other, so the index never goes back.
         self.matched = self.matched.max(index);
+        // Stop sending a snapshot that the follower no longer needs.
         self.sending.take_if(|sending| sending.ends_at() <= index);
+        // The reply acknowledges nothing new, so the message in flight is still unanswered.
         if index < self.next {
             return;
         }
@@ -101,13 +107,15 @@ impl PeerProgress {
         }
     }
 
-    /// The follower lacks the entry at `previous`, and suggests to go on at `next`.
+    /// Handles the reply that the follower lacks the entry at `previous`, and suggests continuing
+    /// at `next`.
     pub(super) fn on_rejected(&mut self, previous: u64, next: u64) {
         // Replies to earlier attempts, and late replies, must not change `self.next`.
         if previous + 1 == self.next && previous > self.matched {
             self.next = next.clamp(self.matched + 1, previous);
             self.end_flight();
         } else if matches!(self.probed_end(), Some(End::Entry(last)) if previous >= last) {
+            // The follower rejected the probe, so the long message has not arrived.
             self.end_flight();
         }
     }

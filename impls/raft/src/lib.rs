@@ -4,12 +4,13 @@
 //! version, 2014), cited here as §n, and Ongaro's dissertation "Consensus: Bridging Theory and
 //! Practice" (2014), cited as diss. §n.
 //!
-//! It has linearizable reads and snapshots. Client sessions make a repeated command take effect
-//! once. The dissertation is the source for single-server membership changes, leadership transfers,
-//! pre-votes, and reads without a log entry. The replicated object is a store of numbers in memory.
+//! This implementation has linearizable reads and snapshots. Client sessions make a repeated
+//! command take effect once. The dissertation is the source for single-server membership changes,
+//! leadership transfers, pre-votes, and reads without a log entry. The replicated object is a store
+//! of numbers in memory.
 //!
-//! Every step requests at most one persist, before all other outputs. So a decision is either
-//! durable as a whole, or not at all.
+//! A *step* handles one input. Every step requests at most one *persist* (a write to disk), before
+//! all other outputs. So a decision is either durable as a whole, or not at all.
 //!
 //! ```text
 //!              timeout             majority would       majority
@@ -54,12 +55,12 @@
 //! - A node of `spares` knows no members, like one with `--join`. It is added with one of two addresses,
 //!   but the model's network reaches it at both.
 //!
-//! The properties that end in *Are True* compare what a node believes with the disks of the others.
-//! A false belief would end a search before a seeded bug does its harm. So with most seeded bugs,
-//! they are checked only with `--property`. With a bug of safety, so is liveness. The exceptions are
-//! `refusal-confirms-read-round`, `restarted-leaver-never-stands` and `learner-ahead-of-voters`: a
-//! stale read and two deadlocks that this Raft had up to 0.4.0. Only generated searches and
-//! simulations find these three.
+//! The properties that end in *Are True* compare a node's beliefs with the disks of the other
+//! nodes. A false belief would end a search before a seeded bug does its harm. So with most seeded
+//! bugs, these properties are checked only with `--property`. With a safety bug, the same holds for
+//! liveness. The exceptions are `refusal-confirms-read-round`, `restarted-leaver-never-stands` and
+//! `learner-ahead-of-voters`: a stale read and two deadlocks that this Raft had up to 0.4.0. Only
+//! generated searches and simulations find these three.
 //!
 //! # After the faults
 //!
@@ -119,29 +120,31 @@ pub struct Config {
     /// The voters of the first membership, or none for a node that joins. Later memberships are in the
     /// log.
     pub voters: BTreeSet<NodeId>,
-    /// Whether a node holds a pre-vote before it raises its term (diss. §9.6).
+    /// True if a node holds a pre-vote before it raises its term (diss. §9.6).
     pub pre_vote: bool,
-    /// Whether a leader steps down if no majority was heard for an election timeout (diss. §6.2).
+    /// True if a leader steps down when it has not heard from a majority for an election timeout
+    /// (diss. §6.2).
     pub check_quorum: bool,
-    /// The maximum number of entries in an append. Large ones fill it sooner.
+    /// The maximum number of entries in an append. Large entries fill an append sooner.
     pub batch_max: usize,
     /// The maximum number of parts of a snapshot in a message.
     pub chunk_max: usize,
     /// The number of committed entries after which a node compacts its log, if ever. With a large
-    /// store, it also waits until they outweigh the previous snapshot.
+    /// store, the node also waits until the entries outweigh the previous snapshot.
     pub compact_after: Option<u64>,
-    /// The number of committed entries that it keeps then, for followers slightly behind.
+    /// The number of committed entries that a compaction keeps, for followers that are slightly
+    /// behind.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
     /// The number of sessions that are open from the start.
     pub sessions_founding: u64,
-    /// The rule that is broken, if any.
+    /// The seeded bug that is turned on, if any.
     pub bug: Option<Wrong>,
 }
 
 impl Config {
-    /// The configuration of a server that breaks no rule.
+    /// Returns the configuration of a server without a seeded bug.
     pub fn new(id: NodeId, voters: impl IntoIterator<Item = NodeId>) -> Self {
         Config {
             id,
@@ -158,14 +161,17 @@ impl Config {
         }
     }
 
+    /// Returns whether the seeded bug `rule` is turned on.
     fn breaks(&self, rule: Wrong) -> bool {
         self.bug == Some(rule)
     }
 
+    /// Returns whether `bug` is turned on. A `LaterBug` is encoded in `compact_keep`.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
 
+    /// Returns the thresholds of size and number, which are also encoded in `compact_keep`.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -226,7 +232,8 @@ pub enum Record {
     /// A snapshot replaces the previous one. The log begins after `base`, which is the last entry
     /// of the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot. That of a large store only refers to the log; [`Machine::apply`] fills it.
+        /// The snapshot. The snapshot of a large store only refers to the log, and
+        /// [`Machine::apply`] fills in the data.
         snapshot: Snapshot,
         /// The last entry that is deleted.
         base: Position,
@@ -238,7 +245,7 @@ pub enum Record {
 pub struct Durable {
     /// The latest term the node has seen.
     pub term: u64,
-    /// Its vote in that term.
+    /// The node's vote in `term`.
     pub vote: Option<NodeId>,
     /// A snapshot of the object. It ends where the log begins, or later.
     pub snapshot: Snapshot,
@@ -246,7 +253,7 @@ pub struct Durable {
     pub log: Log,
 }
 
-/// One node.
+/// The state machine of one Raft node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
     term: u64,
@@ -257,11 +264,12 @@ pub struct Raft {
     memberships: Memberships,
     /// The latest roster in the log, once a node has been added with its address.
     roster: HashedIfSet<Option<Arc<Roster>>>,
-    /// The snapshot that a leader is sending.
+    /// The snapshot that this node is receiving from a leader.
     arriving: Option<Arriving>,
     /// The persists that are not yet durable, oldest first.
     outstanding: Vec<PendingPersist>,
-    /// Only in a wrong version: the durable end before a truncation, until the log is longer; or 0.
+    /// Used only by a seeded bug: the durable end of the log before a truncation, until the log
+    /// grows past it. Otherwise 0.
     stale_durable: u64,
     /// All entries up to this index are committed, and applied to `store`.
     commit: u64,
@@ -270,32 +278,36 @@ pub struct Raft {
     role: Role,
 }
 
+/// A write to disk that the host has not yet reported as durable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PendingPersist {
+    /// True if the persist changes the term or the vote.
     vote: bool,
-    /// The first index of the log that it changes.
+    /// The first index of the log that the persist changes.
     log_from: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Role {
     Follower,
-    /// The nodes that would vote for it.
+    /// Holds a pre-vote. The set has the nodes that would vote for this node.
     PreCandidate(BTreeSet<NodeId>),
-    /// The other nodes that voted for it.
+    /// Runs for election. The set has the other nodes that voted for this node.
     Candidate(BTreeSet<NodeId>),
     Leader(Leadership),
 }
 
+/// The state that only a leader has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Leadership {
     followers: Map<NodeId, PeerProgress>,
-    /// The request behind each entry, by index.
+    /// The client requests that wait for their entries to be committed, by log index.
     pending: Map<u64, RequestId>,
-    /// The latest round of checks whether it still leads.
+    /// The latest round of heartbeats that checks whether this node still leads. Reads wait for
+    /// such a round.
     round: u64,
     reads: Vec<WaitingRead>,
-    /// The followers heard since the last expiry of [`Timer::Quorum`].
+    /// The followers that have replied since the last expiry of [`Timer::Quorum`].
     roll: ActivityTracker,
     transfer: Option<Transfer>,
 }
@@ -305,17 +317,17 @@ struct Leadership {
 struct PeerProgress {
     /// The next entry to send.
     next: u64,
-    /// The highest index that is known to be replicated there.
+    /// The highest index that is known to be replicated on the follower.
     matched: u64,
-    /// Whether entries were sent that the follower has not answered.
+    /// True if the leader has sent entries that the follower has not answered.
     in_flight: bool,
     /// The highest round that the follower has answered.
     round: u64,
-    /// The snapshot that is being sent to it instead of deleted entries.
+    /// The snapshot that is being sent to the follower instead of deleted entries.
     sending: Option<SnapshotSend>,
     /// The message in flight, if it is too long to repeat on a mere suspicion.
     long: HashedIfSet<Option<LongMessage>>,
-    /// The number of heartbeats since its last reply, up to [`membership::SILENCE_MAX`].
+    /// The number of heartbeats since the follower's last reply, up to [`membership::SILENCE_MAX`].
     silence: HashedIfSet<u8>,
 }
 
@@ -329,22 +341,22 @@ impl Raft {
         self.term
     }
 
-    /// Its vote in that term.
+    /// The node's vote in its current term.
     pub fn vote(&self) -> Option<NodeId> {
         self.vote
     }
 
-    /// Whether it considers itself the leader of its term.
+    /// Returns whether the node considers itself the leader of its term.
     pub fn leads(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// The leader of its term, as far as it knows.
+    /// The leader of the current term, as far as this node knows.
     pub fn leader(&self) -> Option<NodeId> {
         self.leader
     }
 
-    /// Its log in memory. The end may not be durable yet.
+    /// The node's log in memory. The end may not be durable yet.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -354,7 +366,7 @@ impl Raft {
         self.commit
     }
 
-    /// Its latest snapshot; an empty one if it never took or received one.
+    /// The node's latest snapshot. It is empty if the node never took or received a snapshot.
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
@@ -419,7 +431,8 @@ impl Raft {
         }
     }
 
-    /// A mistake: after a crash between the two persists, the node votes again in the old term.
+    /// A seeded bug: clears the vote before the new term is written. After a crash between the two
+    /// persists, the node votes again in the old term.
     fn clear_vote_in_separate_persist(&self, step: &mut Step<'_>) {
         step.records.push(Record::Vote {
             term: self.term,
@@ -428,7 +441,7 @@ impl Raft {
         step.split_persist();
     }
 
-    /// A mistake: the node can vote a second time in its term.
+    /// A seeded bug: clears the vote, so the node can vote a second time in its term.
     fn forget_vote(&mut self, step: &mut Step<'_>) {
         self.vote = None;
         step.vote_changed = true;
@@ -444,6 +457,7 @@ impl Raft {
 
         let vote = step.vote_changed;
         step.split_persist();
+        // Track each persist until the host reports it as durable.
         for (log_from, records) in step.persists {
             self.outstanding.push(PendingPersist { vote, log_from });
             outputs.persist(records);
@@ -482,7 +496,8 @@ struct Step<'a> {
     records: Vec<Record>,
     /// The first index of the log that `records` change.
     log_from: Option<u64>,
-    /// Each with the first index that it changes. Only a wrong version has several.
+    /// The finished persists, each with the first log index that it changes. Only a seeded bug
+    /// makes more than one.
     persists: Vec<(Option<u64>, Vec<Record>)>,
     outputs: Outputs<Raft>,
 }
@@ -499,16 +514,18 @@ impl<'a> Step<'a> {
         }
     }
 
+    /// Adds a record that changes the log from `index` on.
     fn persist_log(&mut self, index: u64, record: Record) {
         self.mark_log_changed(index);
         self.records.push(record);
     }
 
-    /// The entries from `index` on are not durable before this step's persist is.
+    /// Notes that the entries from `index` on are not durable until this step's persist is.
     fn mark_log_changed(&mut self, index: u64) {
         self.log_from = Some(self.log_from.map_or(index, |from| from.min(index)));
     }
 
+    /// Turns the records so far into a persist. Later records go into another persist.
     fn split_persist(&mut self) {
         let records = std::mem::take(&mut self.records);
         let log_from = self.log_from.take();
@@ -517,7 +534,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Answers do not wait for this disk: a quorum has the entry, and a refusal promises nothing.
+    /// Responds to a client without waiting for this node's disk: a quorum has the entry, and a
+    /// refusal promises nothing.
     fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
         self.outputs.answer(id, outcome, Gate::Now);
     }
@@ -546,6 +564,8 @@ impl Machine for Raft {
             Record::TruncateFrom(index) => durable.log.truncate_from(*index),
             Record::Append(entries) => durable.log.extend(entries),
             Record::Snapshot { snapshot, base } => {
+                // The snapshot may be a recipe, which only refers to the log. Build its data from
+                // the previous snapshot and the calls since, before those entries are deleted.
                 let (previous, last) = (&durable.snapshot, snapshot.head.last.index);
                 let calls = durable.log.calls_between(previous.head.last.index, last);
                 let mut resolved = compaction::resolve(snapshot, previous, calls);
@@ -628,12 +648,14 @@ impl Machine for Raft {
     }
 }
 
-/// The state before the first entry of the log: that of the snapshot, or the initial one.
+/// Returns the memberships and the store that a node starts with. They come from the snapshot, or
+/// are the initial ones. The memberships in the log are added.
 fn restore_state(config: &Config, durable: &Durable) -> (Memberships, Store) {
     let Durable { snapshot, log, .. } = durable;
     let founding = config.sessions_founding;
     let head = &snapshot.head;
 
+    // Index 0 means that the node has no snapshot yet.
     let (mut memberships, store) = if head.last.index == 0 {
         let membership = Membership::of_voters(&config.voters);
         (Memberships::new(0, membership), Store::new(founding))
@@ -694,7 +716,8 @@ impl Raft {
         }
     }
 
-    /// The durable records may complete a quorum, for an entry or for a candidate's votes.
+    /// Handles the report that `count` persists are durable. They may complete a quorum, for an
+    /// entry or for a candidate's votes.
     fn on_persisted(&mut self, count: usize, step: &mut Step<'_>) {
         self.forget_outstanding(count);
         match self.role {

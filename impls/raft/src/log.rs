@@ -9,7 +9,8 @@ use tribunal_machine::weight::{ENTRY_WEIGHT, Weigh};
 /// The effect of an entry once it is committed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Command {
-    /// None. A new leader begins with this entry, to commit those of earlier leaders (§5.4.2, §8).
+    /// No effect. A new leader begins with this entry, to commit the entries of earlier leaders
+    /// (§5.4.2, §8).
     Noop,
     /// The cluster has these members from here on (diss. §4.1).
     Configure(Membership),
@@ -20,9 +21,9 @@ pub enum Command {
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// The term of the leader that created it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// Its effect.
+    /// The effect of the entry.
     pub command: Command,
 }
 
@@ -40,18 +41,19 @@ impl Weigh for Entry {
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Position {
-    /// The term of the entry there; 0 before the first.
+    /// The term of the entry at this position; 0 before the first entry.
     pub term: u64,
-    /// Its index; 0 before the first.
+    /// The index of the entry; 0 before the first entry.
     pub index: u64,
 }
 
-/// The entries of a log, numbered from 1. Those up to its base are deleted.
+/// The entries of a log, numbered from 1. The entries up to the log's base are deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Log {
     /// The position of the last entry that a snapshot has replaced (§7).
     base: Position,
-    /// Copies of a node share them: models copy and compare a node at most of its steps.
+    /// The entries after `base`. Copies of a node share them, because models copy and compare a
+    /// node at most of its steps.
     entries: Arc<Vec<Entry>>,
 }
 
@@ -91,7 +93,7 @@ impl Log {
         self.get(index).map(|entry| entry.term)
     }
 
-    /// Whether the log has an entry of this term at this index.
+    /// Returns whether the log has an entry of this term at this index.
     pub fn holds(&self, position: Position) -> bool {
         self.term_at(position.index) == Some(position.term)
     }
@@ -122,7 +124,7 @@ impl Log {
         self.slice(after + 1, last.saturating_sub(after) as usize)
     }
 
-    /// The commands for the object among these entries, with their indices.
+    /// The commands for the object after the index `after` and up to `last`, with their indices.
     pub(crate) fn calls_between(
         &self,
         after: u64,
@@ -140,6 +142,7 @@ impl Log {
         let Some(term) = self.term_at(index) else {
             return self.last_index() + 1;
         };
+        // Terms never decrease along a log, so a binary search works.
         let place = self.entries.partition_point(|entry| entry.term < term);
         self.base.index + place as u64 + 1
     }

@@ -8,8 +8,8 @@
 //! before it has committed an entry of its own term (Ongaro's correction of 2015 on the raft-dev
 //! list).
 //!
-//! A change is refused if a majority of the new voters does not answer: it could never be committed,
-//! nor undone. etcd calls this its strict reconfiguration check.
+//! A change is refused if a majority of the new voters does not answer: it could never be
+//! committed, nor undone. etcd calls this its strict reconfiguration check.
 //!
 //! A leader that removes itself leads until this is committed, but does not count (diss. §4.2.2).
 
@@ -25,8 +25,8 @@ use tribunal_machine::machine::{Members, NodeId, Outcome, RequestId};
 use tribunal_machine::quorum::majority;
 use tribunal_machine::sorted::Map;
 
-/// A follower that has not answered so many heartbeats counts as down. With a server's default
-/// timers, that is an election timeout.
+/// The number of unanswered heartbeats after which a follower counts as down. With a server's
+/// default timers, that is an election timeout.
 const SILENCE_MAX: usize = 6;
 
 fn silence_max(config: &Config) -> u8 {
@@ -47,7 +47,7 @@ pub struct Membership {
 pub enum Change {
     /// Add a new node as a learner, which receives the log.
     AddLearner(NodeId),
-    /// Make a voter of a learner that has caught up.
+    /// Promote a learner that has caught up to a voter.
     Promote(NodeId),
     /// Remove a member.
     Remove(NodeId),
@@ -67,7 +67,7 @@ impl Membership {
         self.voters.union(&self.learners).copied()
     }
 
-    /// Whether `nodes` contain a majority of the voters.
+    /// Returns whether `nodes` contain a majority of the voters.
     pub fn is_majority(&self, nodes: impl IntoIterator<Item = NodeId>) -> bool {
         let counted: BTreeSet<NodeId> = nodes.into_iter().collect();
         counted.intersection(&self.voters).count() >= majority(self.voters.len())
@@ -76,6 +76,7 @@ impl Membership {
     /// The membership after a change, or the reason why the change is impossible.
     pub fn after(&self, change: Change) -> Result<Membership, &'static str> {
         let mut next = self.clone();
+        // The guards also change `next`: `insert` and `remove` return whether they had an effect.
         match change {
             Change::AddLearner(node)
                 if self.voters.contains(&node) || !next.learners.insert(node) =>
@@ -105,6 +106,7 @@ impl Memberships {
         Memberships(Arc::new(Map::from_iter([(index, membership)])))
     }
 
+    /// Notes the membership in the entry at `index`, if the entry has one.
     pub(super) fn record(&mut self, index: u64, command: &Command) {
         if let Command::Configure(membership) = command {
             Arc::make_mut(&mut self.0).insert(index, membership.clone());
@@ -120,6 +122,7 @@ impl Memberships {
         self.up_to(u64::MAX)
     }
 
+    /// Returns the latest membership at or before `index`, with its own index.
     pub(super) fn up_to(&self, index: u64) -> (u64, &Membership) {
         let known = self.0.iter().rfind(|(at, _)| **at <= index);
         let (index, membership) = known.expect("the last committed one is kept");
@@ -133,6 +136,7 @@ impl Memberships {
     }
 
     fn retain(&mut self, stays: impl Fn(u64) -> bool) {
+        // Copy the shared map only if something is removed.
         if !self.0.keys().all(|at| stays(*at)) {
             Arc::make_mut(&mut self.0).retain(|at, _| stays(*at));
         }
@@ -140,20 +144,23 @@ impl Memberships {
 }
 
 impl PeerProgress {
+    /// Counts one more heartbeat without a reply.
     pub(super) fn count_silence(&mut self, config: &Config) {
         if !config.has_bug(IGNORES_SILENCE) {
             self.silence.0 = silence_max(config).min(self.silence.0 + 1);
         }
     }
 
-    /// A new leader has counted no heartbeats yet, so a follower must also have taken some of its log.
+    /// Returns whether the follower counts as down. A new leader has counted no heartbeats yet, so
+    /// a follower also counts as down until it has acknowledged some of the log.
     fn is_silent(&self, config: &Config) -> bool {
         let is_unheard = self.matched == 0 && !config.has_bug(IGNORES_SILENCE);
         is_unheard || self.silence.0 == silence_max(config)
     }
 
-    /// Under steady writes, a learner is always a little behind. It is close enough if one more
-    /// append brings it level, so that it would not hold up a commit for long (diss. §4.2.1).
+    /// Returns whether a learner is close enough to be promoted. Under steady writes, a learner is
+    /// always a little behind. It is close enough if one more append brings it level, so that it
+    /// would not hold up a commit for long (diss. §4.2.1).
     fn has_caught_up(&self, commit: u64, config: &Config) -> bool {
         let lag = commit.saturating_sub(self.matched);
         if config.has_bug(NEEDS_LEVEL) {
@@ -203,6 +210,7 @@ impl Raft {
         self.in_force(config).voters.contains(&config.id)
     }
 
+    /// Returns whether `others` and this node together are a majority of the voters.
     pub(super) fn is_majority_with(
         &self,
         others: impl IntoIterator<Item = NodeId>,
@@ -219,7 +227,7 @@ impl Raft {
         }
     }
 
-    /// Adds a learner, with its address in the entry before.
+    /// Adds a learner. Its address goes into the log first, in an entry of its own.
     pub(super) fn on_addition(&mut self, id: RequestId, addition: Addition, step: &mut Step<'_>) {
         // The address of a refused change may be a typing error, and would replace that of a member.
         let (change, config) = (Change::AddLearner(addition.node), step.config);
@@ -229,12 +237,13 @@ impl Raft {
         self.on_reconfigure(id, change, step);
     }
 
-    /// Whether the node knows the members at its commit index. One that joins knows none before the
-    /// first membership in the log, and must not put that gap into a snapshot.
+    /// Returns whether the node knows the members at its commit index. A joining node knows none
+    /// before the first membership in the log, and must not put that gap into a snapshot.
     pub(super) fn knows_members(&self, config: &Config) -> bool {
         !self.committed_membership().voters.is_empty() || config.has_bug(COMPACTS_WITHOUT_MEMBERS)
     }
 
+    /// Returns the membership after `change`, or the reason why the leader refuses the change.
     fn next_membership(&self, change: Change, config: &Config) -> Result<Membership, &'static str> {
         let Role::Leader(leadership) = &self.role else {
             return Err("it does not lead");
@@ -259,6 +268,7 @@ impl Raft {
             }
         }
 
+        // Without a responsive majority of the new voters, the change could never be committed.
         let followers = leadership.followers.iter();
         let answering = followers.filter(|(_, progress)| !progress.is_silent(config));
         if !next.is_majority(answering.map(|(node, _)| *node).chain([config.id])) {
@@ -269,8 +279,9 @@ impl Raft {
         Ok(next)
     }
 
-    /// A new leader, or one with a new membership, first assumes that the logs of new followers end
-    /// where its own does (§5.3). Removed nodes receive the log until the change is committed.
+    /// Starts to track the members that are not yet followers. The leader first assumes that their
+    /// logs end where its own does (§5.3). Removed nodes receive the log until the change is
+    /// committed.
     pub(super) fn add_followers(&mut self, config: &Config) {
         let progress = PeerProgress {
             next: self.log.last_index() + 1,
@@ -286,8 +297,9 @@ impl Raft {
         }
     }
 
-    /// Nodes that are in neither the committed membership nor a later one receive a last append.
-    /// Otherwise, they would not learn of their removal, and would start elections.
+    /// Stops tracking the nodes that are in neither the committed membership nor a later one, and
+    /// sends them a last append. Otherwise, they would not learn of their removal, and would start
+    /// elections.
     pub(super) fn drop_removed(&mut self, step: &mut Step<'_>) {
         let known = self.memberships.0.values();
         let members: BTreeSet<NodeId> = known.flat_map(Membership::members).collect();
@@ -310,7 +322,7 @@ impl Raft {
         }
     }
 
-    /// A leader steps down once its removal is committed (diss. §4.2.2).
+    /// Steps down if this node leads and its removal is committed (diss. §4.2.2).
     pub(super) fn resign_if_removed(&mut self, step: &mut Step<'_>) {
         if self.leads() && !self.may_campaign(step.config) {
             self.follow(self.term, step);

@@ -20,7 +20,7 @@ pub enum Message {
         term: u64,
         /// The term of the request.
         asked: u64,
-        /// Whether it would vote for the sender.
+        /// True if the replying node would vote for the sender.
         granted: bool,
     },
     /// Vote for me (§5.2).
@@ -34,7 +34,7 @@ pub enum Message {
     VoteReply {
         /// The term of the replying node.
         term: u64,
-        /// Whether it voted for the candidate.
+        /// True if the replying node voted for the candidate.
         granted: bool,
     },
     /// Append these entries after `previous` (§5.3). Without entries, it is a heartbeat (§5.2).
@@ -47,7 +47,7 @@ pub enum Message {
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: u64,
-        /// The leader's latest round of checks whether it still leads.
+        /// The leader's latest round of heartbeats that checks whether it still leads.
         round: u64,
     },
     /// The reply to [`Message::Append`].
@@ -63,13 +63,13 @@ pub enum Message {
     Install {
         /// The leader's term.
         term: u64,
-        /// The leader's latest round of checks whether it still leads.
+        /// The leader's latest round of heartbeats that checks whether it still leads.
         round: u64,
         /// The chunk.
         chunk: Chunk,
     },
-    /// The reply to [`Message::Install`] while parts are missing; then, an
-    /// [`Message::AppendReply`].
+    /// The reply to [`Message::Install`] while parts are missing. Once the snapshot is complete,
+    /// the reply is an [`Message::AppendReply`].
     InstallReply {
         /// The term of the replying node.
         term: u64,

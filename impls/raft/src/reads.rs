@@ -2,8 +2,8 @@
 //!
 //! A leader may answer a read from its object if two conditions are met. First, it still led after
 //! the read arrived: a majority has answered a round of heartbeats since. Second, it has applied
-//! everything that was committed before the read: it must have committed an entry of its own term,
-//! because a new leader does not know before that how far its predecessors had committed.
+//! everything that was committed before the read. For that, it must have committed an entry of its
+//! own term, because until then a new leader does not know how far its predecessors had committed.
 //!
 //! There is one round at a time, and reads that arrive meanwhile share the next one. The value is
 //! read at the time of the answer, so it can include entries that were committed after the request.
@@ -48,8 +48,9 @@ impl Raft {
         step.answer(id, Outcome::Ok(Answer::Value(self.store.read(key))));
     }
 
-    /// Rounds begin again in each term, and a reply has this node's term. So the reply to a request
-    /// of an earlier term confirms no round: its sender may lead the current term by now.
+    /// Returns the round to put into the reply to a request of `term`, or 0 for none. Rounds begin
+    /// again in each term, and a reply has this node's term. So the reply to a request of an
+    /// earlier term must confirm no round: its sender may lead the current term by now.
     pub(super) fn round_to_confirm(&self, term: u64, round: u64, config: &Config) -> u64 {
         if term < self.term && !config.has_bug(REFUSAL_CONFIRMS) {
             return 0;
@@ -62,9 +63,11 @@ impl Raft {
             leadership.round += 1;
         }
         self.send_heartbeats(step);
+        // A sole voter is a majority without any reply.
         self.answer_reads(step);
     }
 
+    /// Answers the waiting reads, if a majority has confirmed their round.
     pub(super) fn answer_reads(&mut self, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &self.role else {
             return;
@@ -95,6 +98,7 @@ impl Raft {
         for read in ready {
             self.read_locally(read.id, read.key, step);
         }
+        // The reads that arrived during this round need another one.
         if more {
             self.start_round(step);
         }

@@ -16,6 +16,7 @@ use tribunal_machine::quorum::majority_position;
 use tribunal_machine::weight::Weigh;
 
 impl Raft {
+    /// Returns whether the last committed entry is of the current term.
     pub(super) fn has_committed_own_term(&self) -> bool {
         self.log.term_at(self.commit) == Some(self.term)
     }
@@ -63,11 +64,12 @@ impl Raft {
         }
     }
 
-    /// Sends a follower the missing entries, unless some are in flight. If the leader no longer has
-    /// them, it sends a snapshot (§7).
+    /// Sends a follower its missing entries, unless some are in flight. Sends a chunk of a snapshot
+    /// instead if the entries are compacted (§7).
     pub(super) fn send_missing(&mut self, to: NodeId, step: &mut Step<'_>) {
-        // A voter may have an earlier leader's promotion of this learner, and need its vote. If only
-        // the learner had an entry of this term, it would refuse, but never stand itself.
+        // A learner gets no entries until the leader has committed one of its own term. A voter may
+        // have an earlier leader's promotion of this learner, and need its vote. If only the
+        // learner had an entry of this term, it would refuse that vote, but never stand itself.
         let is_too_early =
             self.membership().learners.contains(&to) && !self.has_committed_own_term();
         if is_too_early && !step.config.has_bug(LEARNER_AHEAD) {
@@ -93,20 +95,23 @@ impl Raft {
             return self.send_append(to, config.batch_max, step);
         }
 
+        // The follower needs entries that are compacted.
         let chunk = progress.next_chunk(&self.snapshot, config);
         let end = End::Parts(chunk.offset + chunk.parts.len() as u64);
         progress.note_sent(end, chunk.parts.weight(), config);
         self.send_chunk(to, chunk, step);
     }
 
-    /// Sends an append of at most `count` entries, or a heartbeat without any. It always has the
-    /// whole commit index, even if `previous` comes before entries that were not sent yet (§5.2).
+    /// Sends an append of at most `count` entries, or a heartbeat without any. The message always
+    /// carries the leader's full commit index, even if `previous` comes before entries that were
+    /// not sent yet (§5.2).
     pub(super) fn send_append(&self, to: NodeId, count: usize, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &self.role else {
             return;
         };
 
-        // A heartbeat follows a long append, so that its reply tells whether that has arrived.
+        // A heartbeat continues after a long append, so that its reply shows whether the append has
+        // arrived.
         let progress = &leadership.followers[&to];
         let next = match progress.long_end() {
             Some(End::Entry(last)) if count == 0 => last + 1,
@@ -125,8 +130,8 @@ impl Raft {
             round: leadership.round,
         };
 
-        // It does not wait for this node's disk: the term is durable since the election, and
-        // committed entries are on a quorum.
+        // The append does not wait for this node's disk: the term is durable since the election,
+        // and committed entries are on a quorum.
         step.outputs.send_gated(to, append, Gate::Now);
     }
 
@@ -145,6 +150,7 @@ impl Raft {
             progress.on_heartbeat();
             progress.count_silence(step.config);
         }
+        // The `TimeoutNow` may have been lost, so allow it to be sent again.
         if let Some(transfer) = &mut leadership.transfer {
             transfer.is_told = false;
         }
@@ -171,6 +177,7 @@ impl Raft {
                 next: previous.index,
             });
         }
+        // Only a seeded bug can produce a second leader in this term.
         if term == self.term && self.leads() {
             return None;
         }
@@ -195,8 +202,9 @@ impl Raft {
         step.outputs.set_timer(Timer::Election, Span::Election);
     }
 
-    /// The consistency check: this log must have the entry before the new ones, of the same term.
-    /// By induction, it then equals the leader's log up to there (§5.3, Log Matching).
+    /// Appends the entries if they pass the consistency check: this log must have the entry before
+    /// the new ones, of the same term. By induction, it then equals the leader's log up to there
+    /// (§5.3, Log Matching).
     fn append_if_consistent(
         &mut self,
         previous: Position,
@@ -213,6 +221,7 @@ impl Raft {
         }
 
         let Some((previous, entries)) = self.skip_compacted(previous, entries) else {
+            // The whole append is in this node's snapshot.
             return AppendResult::Matched(previous.index + entries.len() as u64);
         };
         if !self.log.holds(previous) {
@@ -225,8 +234,8 @@ impl Raft {
         self.accept_entries(previous.index, entries, commit, step)
     }
 
-    /// The part of an append after the base of this log; `None` if the append ends before the base.
-    /// Entries up to the base are committed, so they equal the leader's (§7).
+    /// Returns the part of an append after the base of this log; `None` if the append ends before
+    /// the base. Entries up to the base are committed, so they equal the leader's (§7).
     fn skip_compacted<'a>(
         &self,
         previous: Position,
@@ -268,7 +277,8 @@ impl Raft {
         AppendResult::Matched(matched)
     }
 
-    /// A mistake: only a snapshot may move the beginning of a log, even of an empty one (§7).
+    /// A seeded bug: moves the base of an empty log. Only a snapshot may move the beginning of a
+    /// log, even of an empty one (§7).
     fn move_empty_log_without_snapshot(&mut self, base: Position, step: &mut Step<'_>) {
         if self.log.entries().is_empty() && base.index > self.log.last_index() {
             self.set_snapshot((*self.snapshot).clone(), base, step);
@@ -299,8 +309,8 @@ impl Raft {
         step.outputs.send_gated(to, reply, gate);
     }
 
-    /// Whether the acknowledged index was durable before a truncation. It is a mistake to rely on
-    /// this, because the index has another entry now.
+    /// Returns whether the acknowledged index was durable before a truncation. Only a seeded bug
+    /// relies on this: the index holds another entry after the truncation.
     fn was_durable_before(&self, result: &AppendResult) -> bool {
         match result {
             AppendResult::Matched(index) => (1..=self.stale_durable).contains(index),
@@ -308,18 +318,19 @@ impl Raft {
         }
     }
 
-    /// The index that a leader should try next: before the whole term of the conflicting entry, or
-    /// after the end of this log (§5.3).
+    /// Returns the index that a leader should try next: the first of the conflicting entry's term,
+    /// or the one after the end of this log (§5.3).
     fn conflict_hint(&self, index: u64) -> u64 {
         if index > self.log.last_index() {
             self.log.last_index() + 1
         } else {
+            // Committed entries always match, so the leader need not go back past them.
             self.log.first_of_term_at(index).max(self.commit + 1)
         }
     }
 
-    /// Adds missing entries. Deletes own entries only from the first conflict on, because a late
-    /// append may end before entries that were acknowledged since (§5.3).
+    /// Adds the entries that this log lacks. Deletes existing entries only from the first conflict
+    /// on, because a late append may end before entries that were acknowledged since (§5.3).
     fn store_entries(&mut self, previous: u64, entries: &[Entry], step: &mut Step<'_>) {
         if step.config.breaks(Wrong::StaleAppendTruncatesSuffix) {
             self.truncate_log_from(previous + 1, step);
@@ -381,7 +392,8 @@ impl Raft {
         }
     }
 
-    /// A mistake: a crash between the two persists loses entries that were acknowledged.
+    /// A seeded bug: deletes entries and writes them again. A crash between the two persists loses
+    /// entries that were acknowledged.
     fn truncate_and_rewrite_in_two_persists(&self, index: u64, step: &mut Step<'_>) {
         let again = self.log.slice(index, usize::MAX).to_vec();
         step.persist_log(index, Record::TruncateFrom(index));
@@ -414,7 +426,8 @@ impl Raft {
         }
     }
 
-    /// Returns the sender's progress if the reply is for this leader's term.
+    /// Notes that a follower has replied. Returns its progress if the reply is for this leader's
+    /// term.
     pub(super) fn accept_reply(
         &mut self,
         from: NodeId,
@@ -441,6 +454,7 @@ impl Raft {
         Some(progress)
     }
 
+    /// The last index of this node's log that no outstanding persist changes.
     fn durable_index(&self) -> u64 {
         let touched = self.outstanding.iter().filter_map(|it| it.log_from);
         touched.min().map_or(self.log.last_index(), |from| from - 1)
@@ -484,7 +498,7 @@ impl Raft {
         };
         let mut stored: Vec<u64> = voters.iter().map(stored_by).collect();
         if config.breaks(Wrong::RemovedLeaderCountsItself) && !voters.contains(&config.id) {
-            // It takes the place of the slowest voter.
+            // With this bug, the leader takes the place of the slowest voter.
             stored.sort_unstable();
             stored[0] = stored[0].max(own);
         }
@@ -512,8 +526,8 @@ impl Raft {
             is_new_membership |= matches!(command, Command::Configure(_));
         }
 
-        // The previous membership cannot return now, so removed nodes need no more entries (diss.
-        // §4.1).
+        // Once a new membership is committed, the previous one cannot return, so removed nodes need
+        // no more entries (diss. §4.1).
         if is_new_membership {
             self.memberships.forget_below(self.commit);
             self.add_followers(step.config);
@@ -521,7 +535,7 @@ impl Raft {
         }
 
         let commit = self.commit;
-        // An incomplete snapshot that ends earlier is useless now.
+        // Drop a partly received snapshot that ends at or before the commit index: it is useless.
         self.arriving
             .take_if(|arriving| arriving.head().last.index <= commit);
 

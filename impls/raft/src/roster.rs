@@ -1,12 +1,13 @@
-//! The founders of the cluster and the addresses of added nodes, in the log.
+//! The roster: the founders of the cluster and the addresses of added nodes, kept in the log.
 //!
-//! As in etcd, an address travels with the change that adds its node. The leader appends the whole new
-//! [`Roster`] just before that membership, and only if it accepts the change. Like a membership, a roster is
-//! in effect as soon as it is in a node's log, until a truncation removes it (diss. §4.1). A snapshot has the
-//! latest one as its last part. A node that joins learns the founders in the same way.
+//! As in etcd, an address travels with the change that adds its node. The leader appends the whole
+//! new [`Roster`] just before that membership, and only if it accepts the change. Like a
+//! membership, a roster is in effect as soon as it is in a node's log, until a truncation removes
+//! it (diss. §4.1). A snapshot has the latest roster as its last part. A node that joins learns the
+//! founders in the same way.
 //!
-//! The released types of requests, entries and parts can get no new variant. So these values travel as
-//! the bytes of another object, behind a tag.
+//! The public enums of requests, entries and parts are released, and cannot get a new variant. So
+//! these values are encoded in the variant `Other`, as bytes that begin with a tag.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -36,11 +37,13 @@ fn decode<T: DeserializeOwned>(tag: &[u8], bytes: &[u8]) -> Option<T> {
 pub(super) struct Addition {
     pub(super) node: NodeId,
     pub(super) address: SocketAddr,
-    /// The founders as the host knows them. They count only for a leader that has joined, and has no roster.
+    /// The founders as the host knows them. They are used only by a leader that joined later, and
+    /// has no roster.
     pub(super) founders: BTreeSet<NodeId>,
 }
 
 impl Addition {
+    /// Decodes the addition in `call`, if it has one.
     pub(super) fn of(call: &Call) -> Option<Addition> {
         match call {
             Call::Other(bytes) => decode(ADDITION_TAG, bytes),
@@ -74,7 +77,7 @@ pub(super) fn roster_in(command: &Command) -> Option<Roster> {
     }
 }
 
-/// The last part of a snapshot with this roster.
+/// Encodes a roster as the last part of a snapshot.
 pub(super) fn to_part(roster: &Roster) -> Part {
     Part::Other(encode(ROSTER_TAG, roster))
 }
@@ -95,9 +98,11 @@ pub(super) fn latest_roster(snapshot: &Snapshot, log: &Log) -> Option<Roster> {
 }
 
 impl Raft {
-    /// The command that gives a new node its address.
+    /// Returns the command that sets a new roster, with the added node's address.
     pub(super) fn roster_with(&self, addition: Addition, config: &Config) -> Command {
         let mut roster = self.roster.0.as_deref().cloned().unwrap_or_default();
+        // The first roster names the founders. A node that joined later has no voters in its
+        // configuration, so it takes them from the request.
         if roster.founders.is_empty() {
             let known = Some(config.voters.clone()).filter(|voters| !voters.is_empty());
             roster.founders = known.unwrap_or(addition.founders);
@@ -107,19 +112,22 @@ impl Raft {
         Command::Call(Call::Other(encode(ROSTER_TAG, &roster)))
     }
 
-    /// Must be called for each command that is added to the log.
+    /// Adopts the roster in `command`, if any. Must be called for each command that is added to the
+    /// log.
     pub(super) fn note_roster(&mut self, command: &Command) {
         if let Some(roster) = roster_in(command) {
             self.roster.0 = Some(Arc::new(roster));
         }
     }
 
-    /// Must be called after entries were replaced, by others or by a snapshot of the leader.
+    /// Finds the latest roster again. Must be called after entries were replaced, by other entries
+    /// or by a snapshot of the leader.
     pub(super) fn reread_roster(&mut self) {
         self.roster.0 = latest_roster(&self.snapshot, &self.log).map(Arc::new);
     }
 
-    /// The part that a snapshot up to the index `last` needs, if a node was added by then.
+    /// Returns the roster as a part for a snapshot up to the index `last`, if a node was added by
+    /// then.
     pub(super) fn roster_part(&self, last: u64) -> Option<Part> {
         // Most clusters never add a node, and need not search their logs.
         self.roster.0.as_ref()?;

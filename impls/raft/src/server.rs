@@ -1,4 +1,4 @@
-//! Raft as a server.
+//! Raft as a server: its requests, its settings and its configuration.
 //!
 //! In addition to the requests of [`store`], a node accepts administrative ones:
 //!
@@ -74,6 +74,7 @@ impl Service for Raft {
     }
 }
 
+/// Parses a `reconfigure` request. A new learner with an address becomes an `Addition`.
 fn parse_reconfiguration(body: &Body) -> Result<Request, Refusal> {
     let change = parse_change(body)?;
     let (Change::AddLearner(node), Some(address)) = (change, body.get("address")) else {
@@ -190,6 +191,7 @@ impl ServerMachine for Raft {
 
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
+        // The releases with this bug had these limits.
         if bug == UNBOUNDED {
             (config.batch_max, config.chunk_max) = (512, 512);
         }

@@ -9,8 +9,9 @@
 //! never committed.
 //!
 //! The snapshot of a large store takes many steps ([`compaction`]), and its transfer many messages.
-//! The leader keeps the entries that follow it meanwhile: otherwise, the follower would need the
-//! next snapshot, and never reach the log.
+//! Meanwhile, the leader keeps the entries that follow the snapshot: otherwise, the follower would
+//! need the next snapshot, and never reach the log. On disk, such a snapshot is recorded as a
+//! *recipe*, which refers to the log instead of containing the data.
 
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ use tribunal_machine::object::{Answer, Part, Store};
 use tribunal_machine::snapshot;
 use tribunal_machine::weight::Weigh;
 
-/// The object after some entry of the log.
+/// The state of the replicated object after some entry of the log.
 pub type Snapshot = snapshot::Snapshot<Head>;
 /// A chunk of a snapshot.
 pub type Chunk = snapshot::Chunk<Head>;
@@ -38,7 +39,7 @@ pub(super) type Arriving = snapshot::Arriving<Head>;
 /// Identifies a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Head {
-    /// The last entry that it contains.
+    /// The last entry that the snapshot contains.
     pub last: Position,
     /// The latest membership up to this entry.
     pub membership: Membership,
@@ -46,9 +47,11 @@ pub struct Head {
     pub membership_index: u64,
 }
 
+/// The progress of sending a snapshot to one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SnapshotSend {
     snapshot: Arc<Snapshot>,
+    /// The number of parts that the follower has acknowledged.
     arrived: u64,
 }
 
@@ -75,6 +78,7 @@ impl PeerProgress {
         sending.map_or(self.next.saturating_sub(1), SnapshotSend::ends_at)
     }
 
+    /// Handles the follower's reply to a chunk, or to a probe for a chunk.
     fn on_chunk_ack(&mut self, receipt: &ChunkAck) {
         let (long_end, probed_end) = (self.long_end(), self.probed_end());
         let Some(sending) = &mut self.sending else {
@@ -105,8 +109,8 @@ pub struct ChunkAck {
 }
 
 impl Raft {
-    /// Replaces all applied entries except the last few with a snapshot. `other` are the parts of
-    /// an object other than the store.
+    /// Replaces all applied entries except the last `keep` with a snapshot. `other` holds the parts
+    /// of an object other than the store.
     pub(super) fn on_compact(
         &mut self,
         id: RequestId,
@@ -125,6 +129,7 @@ impl Raft {
         step.answer(id, outcome);
     }
 
+    /// Compacts the log if it has at least `compact_after` committed entries.
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
         let config = step.config;
         let Some(most) = config.compact_after else {
@@ -134,7 +139,7 @@ impl Raft {
             return;
         }
 
-        // A recipe would not repeat the mistakes of a wrong version.
+        // Gradual compaction records a recipe, which would not repeat the mistakes of a seeded bug.
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
         if is_correct && compaction::is_large(&self.store, config.limits()) {
             self.compact_gradually(most, step);
@@ -143,7 +148,7 @@ impl Raft {
         }
     }
 
-    /// Takes a snapshot of all committed entries, and deletes all of them except the last few.
+    /// Takes a snapshot of all committed entries, and deletes all of them except the last `keep`.
     fn compact(&mut self, keep: u64, other: Vec<Part>, step: &mut Step<'_>) {
         // The sessions belong to the object: without their answers, a retry is applied twice (§8).
         let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
@@ -155,7 +160,8 @@ impl Raft {
         self.set_snapshot(snapshot, base, step);
     }
 
-    /// Begins a snapshot once the log outweighs the previous one, and copies a little in each call.
+    /// Begins a snapshot once the log outweighs the previous snapshot, and copies a little of the
+    /// store in each call.
     fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
         let since = self.commit - self.snapshot.head.last.index;
         let due = least.max(compaction::weight_in_entries(&self.snapshot));
@@ -166,6 +172,7 @@ impl Raft {
             return;
         };
 
+        // The copy is complete. Shorten the log, but keep the entries that followers still need.
         let (config, head) = (step.config, snapshot.head.clone());
         snapshot.parts.extend(self.roster_part(head.last.index));
 
@@ -174,10 +181,12 @@ impl Raft {
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot);
 
+        // Persist only a recipe. `Machine::apply` builds the data from the log.
         let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
         step.records.push(Record::Snapshot { snapshot, base });
     }
 
+    /// The head of a snapshot that ends at the commit index.
     fn committed_head(&self) -> Head {
         let (membership_index, membership) = self.memberships.up_to(self.commit);
         Head {
@@ -187,18 +196,20 @@ impl Raft {
         }
     }
 
-    /// The base of a log that keeps so many entries up to the index `last`.
+    /// Returns the base of a log that keeps `keep` entries up to the index `last`.
     fn base_keeping(&self, keep: u64, last: u64) -> Position {
         self.position_of(last.saturating_sub(keep).max(self.log.base().index))
     }
 
-    /// How many entries up to the index `last` followers still need, as far as these are a better
-    /// way to catch up than a new snapshot with these parts.
+    /// Returns the number of entries up to the index `last` that followers still need. A follower
+    /// counts only if these entries are a better way to catch up than a new snapshot with these
+    /// parts.
     pub(super) fn needed_by_followers(&self, last: u64, parts: &[Part], config: &Config) -> u64 {
         let Role::Leader(leadership) = &self.role else {
             return 0;
         };
         let weight = parts.weight();
+        // A snapshot that fits into one message is always cheap enough.
         if weight <= config.message_weight_max() || config.has_bug(COMPACTS_AT_ONCE) {
             return 0;
         }
@@ -235,11 +246,12 @@ impl Raft {
             round: leadership.round,
             chunk,
         };
-        // Its content is durable on a quorum, and need not wait for this node's disk.
+        // The chunk's content is durable on a quorum, so it need not wait for this node's disk.
         step.outputs.send_gated(to, install, Gate::Now);
     }
 
-    /// Follows each long chunk in flight with an empty one, whose reply tells whether it has arrived.
+    /// Follows each long chunk in flight with an empty chunk, whose reply shows whether the long
+    /// one has arrived.
     pub(super) fn probe_chunks(&self, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &self.role else {
             return;
@@ -274,6 +286,7 @@ impl Raft {
             let round = self.round_to_confirm(term, round, step.config);
             return self.answer_chunk(from, round, receipt, step);
         }
+        // Only a seeded bug can produce a second leader in this term.
         if term == self.term && self.leads() {
             return;
         }
@@ -328,6 +341,7 @@ impl Raft {
         }
         self.memberships.forget_below(self.commit);
 
+        // No part of the log counts as durable until the snapshot is.
         step.mark_log_changed(self.log.base().index + 1);
         if step.config.breaks(Wrong::SnapshotKeepsConflictingSuffix) && is_log_discarded {
             return self.set_snapshot_keeping_conflicts(snapshot, step);
@@ -336,7 +350,8 @@ impl Raft {
         self.reread_roster();
     }
 
-    /// A mistake: entries that follow a conflict with the snapshot were never committed.
+    /// A seeded bug: keeps the entries that follow a conflict with the snapshot. They were never
+    /// committed.
     fn set_snapshot_keeping_conflicts(&mut self, snapshot: Snapshot, step: &mut Step<'_>) {
         let last = snapshot.head.last;
         let conflicting = self.log.slice(last.index + 1, usize::MAX).to_vec();

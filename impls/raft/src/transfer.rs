@@ -5,8 +5,9 @@
 //! timeout, the leader continues. Safety does not depend on any of this: the target is a candidate
 //! like any other.
 //!
-//! The order answers a reply of the target. If it were sent to a node that is down or frozen, it
-//! would wait there, and depose a healthy leader long after the transfer has failed.
+//! The leader sends this order only in response to a reply from the target. If the order were sent
+//! to a node that is down or frozen, it would wait there, and depose a healthy leader long after
+//! the transfer has failed.
 
 use super::bugs::ORDERS_BLINDLY;
 use super::{Leadership, Message, Raft, Role, Step, Timer};
@@ -16,7 +17,7 @@ use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId, Span};
 pub(super) struct Transfer {
     pub(super) id: RequestId,
     pub(super) target: NodeId,
-    /// Whether the target was told to start an election since the last heartbeat.
+    /// True if the leader has sent `TimeoutNow` to the target since the last heartbeat.
     pub(super) is_told: bool,
 }
 
@@ -53,13 +54,15 @@ impl Raft {
             return self.hand_over_if_caught_up(step);
         }
 
-        // Unless a reply is due anyway, a heartbeat asks for one.
+        // The order follows a reply from the target. Unless a reply is due anyway, send a heartbeat
+        // to get one.
         let progress = leadership.followers.get(&target);
         if progress.is_some_and(|progress| !progress.in_flight) {
             self.send_append(target, 0, step);
         }
     }
 
+    /// Tells the target to start an election, if it has the leader's whole log.
     pub(super) fn hand_over_if_caught_up(&mut self, step: &mut Step<'_>) {
         let (term, last_index) = (self.term, self.log.last_index());
         let Role::Leader(Leadership {
@@ -79,7 +82,8 @@ impl Raft {
         }
     }
 
-    /// The target may still start an election if the message arrives late.
+    /// Abandons the transfer. The outcome is unknown, because the target may still start an
+    /// election if the message arrives late.
     pub(super) fn on_transfer_timeout(&mut self, step: &mut Step<'_>) {
         if let Role::Leader(leadership) = &mut self.role
             && let Some(transfer) = leadership.transfer.take()
@@ -89,7 +93,8 @@ impl Raft {
         }
     }
 
-    /// There is no pre-vote, because nodes that hear from the leader would refuse it.
+    /// Starts an election at once. There is no pre-vote, because nodes that hear from the leader
+    /// would refuse it.
     pub(super) fn on_timeout_now(&mut self, term: u64, step: &mut Step<'_>) {
         let stands = term == self.term && !self.leads() && self.may_campaign(step.config);
         if stands {

@@ -1,4 +1,6 @@
-//! The addresses of the spare nodes, and the properties of rosters.
+//! The addresses of the spare nodes, and the properties of rosters. A spare is a node that can be
+//! added to the cluster later. A roster lists the founding members, and the addresses of added
+//! nodes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -11,7 +13,7 @@ use crate::roster::latest_roster;
 
 pub(super) const KNOWN: &str = "Members Know Each Other";
 
-/// The address of a spare node, and the one that an operator types by mistake.
+/// Returns the address of a spare node, and a second address that an operator types by mistake.
 pub(super) fn addresses_of(node: NodeId) -> [SocketAddr; 2] {
     [7000, 7900].map(|first| (Ipv4Addr::LOCALHOST, first + u16::from(node.0)).into())
 }
@@ -27,12 +29,13 @@ pub(super) fn members_know_each_other() -> Property<RaftSystem> {
     }
 }
 
+/// Checks that node `id` uses the latest roster in its log, and has an address for every member.
 fn knows_members<A: Scope>(
     system: &RaftModel<A>,
     cluster: &Cluster<RaftModel<A>>,
     id: NodeId,
 ) -> Judgement {
-    // Only spares have addresses, and the search through a log takes time.
+    // Only spares have addresses, and searching a log takes time. So skip clusters without spares.
     let founders = system.first_voters();
     if founders.len() == cluster.size() {
         return Ok(());

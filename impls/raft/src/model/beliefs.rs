@@ -1,5 +1,6 @@
-//! What a node believes of others, compared with their disks. A restart takes all else, so nothing
-//! else may be relied on. A false belief shows long before it does harm.
+//! Properties that compare a node's beliefs about other nodes with the disks of those nodes. A
+//! restart loses everything but the disk, so a node may rely on nothing else. A false belief shows
+//! long before it does harm.
 //!
 //! | belief | property |
 //! |---|---|
@@ -74,9 +75,10 @@ fn of_replication<A: Scope>() -> [Property<RaftModel<A>>; 3] {
     ]
 }
 
-/// Judges the beliefs of one node. An error continues a sentence that begins with its name.
+/// A check of one node's beliefs. An error continues a sentence that begins with the node's name.
 type BeliefRule<A> = fn(&Cluster<RaftModel<A>>, NodeId, &Raft) -> Judgement;
 
+/// Applies `rule` to every node that has no outputs waiting.
 fn judge_each<A: Scope>(cluster: &Cluster<RaftModel<A>>, rule: BeliefRule<A>) -> Judgement {
     for id in cluster.nodes() {
         if let Some(node) = cluster.shown(id) {
@@ -86,7 +88,7 @@ fn judge_each<A: Scope>(cluster: &Cluster<RaftModel<A>>, rule: BeliefRule<A>) ->
     Ok(())
 }
 
-/// Whether the disk rules out a vote for another candidate in this term.
+/// Returns whether the disk rules out a vote for another candidate in this term.
 fn is_bound_to(disk: &Durable, candidate: NodeId, term: u64) -> bool {
     disk.term > term || (disk.term, disk.vote) == (term, Some(candidate))
 }
@@ -121,7 +123,7 @@ fn known_leader<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raf
     };
     let has_won = match cluster.ghost().leaders.get(&term) {
         Some(winner) => *winner == leader,
-        // Its appends can leave before it is shown as a leader.
+        // A leader's appends can be sent before the model has observed it as a leader.
         None => is_bound_to(cluster.durable(leader), leader, term),
     };
     if !has_won {
@@ -136,6 +138,7 @@ fn match_indexes<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Ra
     };
     for (follower, progress) in leadership.followers.iter() {
         let (disk, index) = (cluster.durable(*follower), progress.matched);
+        // A follower in a later term may have replaced the entry, so its disk proves nothing.
         if index > node.log.last_index() || !has_entry(disk, node, index) && disk.term <= node.term
         {
             return Err(format!(
@@ -146,6 +149,7 @@ fn match_indexes<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Ra
     Ok(())
 }
 
+/// Returns whether `disk` has the leader's entry at `index`, in its log or its snapshot.
 fn has_entry(disk: &Durable, leader: &Raft, index: u64) -> bool {
     match leader.log.term_at(index) {
         _ if index <= disk.snapshot.head.last.index => true,
@@ -193,7 +197,8 @@ fn commit_index<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>
     judge_each(cluster, own_commit)
 }
 
-/// A leader has counted by its latest membership, unless it appended that after the commit.
+/// Checks that a majority has a leader's last committed entry on disk. The leader has counted by
+/// its latest membership, unless it appended that membership after the commit.
 fn own_commit<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raft) -> Judgement {
     if !node.leads() || !node.has_committed_own_term() {
         return Ok(());

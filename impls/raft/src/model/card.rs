@@ -1,4 +1,4 @@
-//! A node as `explore` draws it.
+//! The card of a node: the fields and the log that `explore` draws.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +18,7 @@ pub(super) fn node(founding: &BTreeSet<NodeId>, machine: &Raft, durable: &Durabl
     card.add_field("value", describe_value(machine.store()));
 
     let membership = machine.membership();
+    // Show the membership only if it differs from the first one.
     if membership.voters != *founding {
         card.add_field("voters", names(&membership.voters));
     }
@@ -39,6 +40,7 @@ pub(super) fn node(founding: &BTreeSet<NodeId>, machine: &Raft, durable: &Durabl
     card
 }
 
+/// Returns a cell for the compacted part of the log, if any, and a cell for each entry.
 fn log_cells(machine: &Raft, durable: &Durable) -> Vec<LogCell> {
     let mut cells = Vec::new();
     let (base, saved) = (machine.log().base(), durable.snapshot.head.last.index);

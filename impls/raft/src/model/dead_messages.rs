@@ -1,9 +1,10 @@
-//! The messages that their receiver will ignore forever.
+//! Finds dead messages: those that their receiver will ignore forever. The model need not deliver
+//! them.
 //!
 //! A node becomes a candidate only by raising its term, and a leader only as a candidate. It
 //! restarts as a follower, in its durable term or a later one. So once a term is durable, a node
-//! that has no role in it never gets one. A term that is only in memory proves nothing: after a
-//! crash, the node can campaign in it again.
+//! that is neither candidate nor leader in that term never becomes either in it. A term that is
+//! only in memory proves nothing: after a crash, the node can campaign in it again.
 
 use crate::{Durable, Message, Raft, Role};
 

@@ -1,4 +1,4 @@
-//! Nodes and messages in words, for paths.
+//! Describes nodes and messages in words, for the steps of a counterexample.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +27,7 @@ pub(super) fn node(founding: &BTreeSet<NodeId>, machine: &Raft, durable: &Durabl
     if !membership.learners.is_empty() {
         parts.push(format!("learners {}", names(&membership.learners)));
     }
+    // Mention the disk only where it differs from memory.
     if durable.log != *log {
         let last = durable.log.last_index();
         parts.push(format!("on disk entries up to {last}"));
@@ -101,12 +102,14 @@ fn outcome(result: &AppendResult) -> String {
     }
 }
 
+/// Formats the terms of `entries`, such as `[1 1 2]`.
 fn terms(entries: &[Entry]) -> String {
     let terms: Vec<String> = entries.iter().map(|entry| entry.term.to_string()).collect();
     format!("[{}]", terms.join(" "))
 }
 
 pub(super) fn names(nodes: &BTreeSet<NodeId>) -> String {
+    // A node that joins knows no members yet.
     if nodes.is_empty() {
         return "unknown".to_owned();
     }

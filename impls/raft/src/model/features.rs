@@ -1,4 +1,5 @@
-//! The bases and the features of Raft's generated searches.
+//! The bases and the features of Raft's generated searches. A *base* is a minimal search. A
+//! *feature* is a setting or a kind of event, which generated searches add to the bases.
 
 use tribunal_search::bounds::{Bounds, Limit, Profile};
 use tribunal_search::cluster::Cluster;
@@ -10,12 +11,14 @@ use super::{
     SPARES, Scope,
 };
 
+/// The settings that a real server has on by default.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(PRE_VOTE.name, 1), (CHECK_QUORUM.name, 1)];
 
-/// They take a little longer than the written searches.
+/// The number of states that the generated searches may use. They take a little longer than the
+/// predefined searches.
 pub(super) const BUDGET: u64 = 9_000_000;
 
-/// None has a write, because each leader adds an entry anyway.
+/// Returns the bases. None has a write, because each leader adds an entry anyway.
 pub(super) fn bases() -> Vec<Profile> {
     let pair = Bounds::of(2)
         .with(Limit::Elections, 1)
@@ -51,6 +54,7 @@ pub(super) fn features() -> Vec<Feature> {
     ]
 }
 
+/// Returns whether `feature` has had an effect in this state of the cluster.
 pub(super) fn shows<A: Scope>(
     system: &RaftModel<A>,
     feature: &str,
@@ -58,15 +62,17 @@ pub(super) fn shows<A: Scope>(
 ) -> bool {
     let mut nodes = cluster.nodes().map(|id| (id, cluster.believed(id)));
     if feature == PRE_VOTE.name {
-        // A single voter asks nobody.
+        // A sole voter holds no pre-vote.
         system.first_voters().len() > 1
     } else if feature == CHECK_QUORUM.name {
         // A leader has stepped down, although it knows of no later term.
         nodes
             .any(|(id, node)| !node.leads() && cluster.ghost().leaders.get(&node.term) == Some(&id))
     } else if feature == COMPACT_AFTER.name {
+        // A compaction has kept some of the entries that its snapshot covers.
         nodes.any(|(_, node)| node.snapshot.head.last.index > node.log.base().index)
     } else if feature == CHUNK.name {
+        // A node has received some, but not all, parts of a snapshot.
         nodes.any(|(_, node)| node.arriving.is_some())
     } else {
         true

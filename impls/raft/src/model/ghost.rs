@@ -1,4 +1,5 @@
-//! The history of a Raft cluster that its current state does not show.
+//! The *ghost*: the history of a Raft cluster that its current state does not show. The model
+//! updates it after each event of a node, and the properties read it.
 
 use crate::roster::{roster_in, to_part};
 use crate::{Command, Entry, Head, Membership, Message, Position, Raft, Snapshot};
@@ -28,6 +29,7 @@ pub struct Ghost {
 }
 
 impl Ghost {
+    /// The highest index that any node has committed.
     pub(super) fn commit(&self) -> u64 {
         let last = self.committed.last_key_value();
         last.map_or(0, |(index, _)| *index)
@@ -39,8 +41,8 @@ impl Ghost {
         latest.find_map(|each| super::membership_in(&each.entry))
     }
 
-    /// The object after all commits up to an index, if every entry is known. One that is committed
-    /// and compacted in a single step may be unknown.
+    /// Returns the snapshot that all commits up to the index `last` produce, if every entry is
+    /// known. An entry that is committed and compacted in a single step may be unknown.
     fn expected_snapshot<A: Scope>(&self, last: u64, system: &RaftModel<A>) -> Option<Snapshot> {
         let (config, mut store) = (&system.config, system.first_store.clone());
         let mut head = Head {
@@ -70,13 +72,13 @@ impl Ghost {
         Some(Snapshot { head, parts })
     }
 
-    /// Whether another entry was committed at this index.
+    /// Returns whether an entry of another term was committed at this index.
     fn contradicts(&self, position: Position) -> bool {
         let committed = self.committed.get(&position.index);
         committed.is_some_and(|committed| committed.entry.term != position.term)
     }
 
-    /// Whether an entry of that term was committed in a later one.
+    /// Returns whether an entry of `term` was committed in a later term.
     fn has_outlived(&self, term: u64) -> bool {
         let mut committed = self.committed.values();
         committed.any(|each| each.entry.term == term && each.term > term)
@@ -86,12 +88,13 @@ impl Ghost {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CommittedEntry {
     pub entry: Entry,
-    /// The term in which it was committed, so leaders of later terms must have it. This can differ
-    /// from the entry's own term: an entry of term 1 that is committed in term 3 need not be in the
-    /// log of term 2's leader.
+    /// The term in which the entry was committed, so leaders of later terms must have it. This can
+    /// differ from the entry's own term: an entry of term 1 that is committed in term 3 need not be
+    /// in the log of term 2's leader.
     pub term: u64,
 }
 
+/// Updates the ghost with one event of a node, and adds any violations to `broken`.
 pub(super) fn observe<A: Scope>(
     system: &RaftModel<A>,
     ghost: &mut Draft<'_, Ghost>,
@@ -127,11 +130,13 @@ pub(super) fn observe<A: Scope>(
             ..
         } => {
             let commit = ghost.commit();
+            // Here and below, write only on a change: a write makes the search copy the ghost.
             if ghost.acknowledged < commit {
                 ghost.acknowledged = commit;
             }
         }
         NodeEvent::Crashed { node, .. } => {
+            // Find the last term that the crashed node led.
             let led = ghost.leaders.iter().rfind(|(_, leader)| **leader == node);
             if let Some(term) = led.map(|(term, _)| *term)
                 && !ghost.fallen.contains(&term)
@@ -219,11 +224,12 @@ fn record_commits(
     // Entries that were committed and compacted in one step are in the previous log.
     let dropped = before.map(Raft::log).filter(|log| log.holds(base));
     let first = dropped.map_or(base.index, |log| log.base().index) + 1;
-    // With the same log, earlier commits are recorded.
+    // If the log is unchanged, the earlier commits are already recorded.
     let unchanged = before.filter(|before| before.log() == after.log());
     let first = first.max(unchanged.map_or(0, |before| before.commit() + 1));
 
-    // Mostly they are known, and going through two lists is faster than looking each of them up.
+    // Skip the entries that the ghost already has, which is most of them. Walking both lists is
+    // faster than looking each entry up.
     let known = ghost.committed.range(first..=after.commit());
     let own = after
         .log()
@@ -236,6 +242,7 @@ fn record_commits(
         .take_while(|((_, (index, _)), next)| index == next);
     let first = first + same.count() as u64;
 
+    // Compare the remaining entries with the ghost's, and record the new ones.
     for index in first..=after.commit() {
         let entry = match dropped {
             Some(log) if index <= base.index => log.get(index),
@@ -274,6 +281,7 @@ fn check_snapshot<A: Scope>(
 ) -> Judgement {
     let (snapshot, base) = (after.snapshot(), after.log().base());
     let last = snapshot.head.last;
+    // Replaying the commits is slow, so do it only for a snapshot that has just changed.
     let differs = || {
         let is_known = before.is_some_and(|before| before.snapshot() == snapshot);
         let made = || ghost.expected_snapshot(last.index, system);
@@ -305,7 +313,7 @@ mod tests {
     use tribunal_search::bounds::Bounds;
     use tribunal_search::system::ModelSystem as _;
 
-    /// The terms whose leader has fallen, once n1, which led term 1, crashes.
+    /// Returns the terms that count as `fallen` after n1, the leader of term 1, crashes.
     fn fallen_after(committed: Map<u64, CommittedEntry>) -> Set<u64> {
         let ghost = Ghost {
             leaders: Map::from_iter([(1, NodeId(1))]),

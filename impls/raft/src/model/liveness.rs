@@ -1,4 +1,6 @@
-//! The recovery properties of Raft, and the states in which they apply.
+//! The recovery properties of Raft, and the states in which they apply. Each says that from certain
+//! states, the cluster can still reach a goal within a small budget of events. The *core* is the
+//! set of nodes that run and can reach each other.
 
 use tribunal_machine::NodeId;
 use tribunal_search::bounds::{Bounds, Limit};
@@ -23,6 +25,7 @@ pub(super) fn properties<A: Scope>() -> [Property<RaftModel<A>>; 4] {
     ]
 }
 
+/// Describes the states in which `property` is not checked, for the report.
 pub(super) fn exemption(property: &str) -> Option<&'static str> {
     match property {
         IS_ANSWERED | LEFT_BEHIND => Some("while an election is needed, or a majority is missing"),
@@ -52,8 +55,8 @@ fn catches_up<A: Scope>() -> Property<RaftModel<A>> {
     }
 }
 
-/// No client waits forever while a leader stays in office. Another election would give it the
-/// answer that the outcome is unknown.
+/// No client waits forever while a leader stays in office. No election is allowed, because it would
+/// answer the client with an unknown outcome.
 fn answers_clients<A: Scope>() -> Property<RaftModel<A>> {
     Property {
         name: IS_ANSWERED,
@@ -107,8 +110,9 @@ fn majorities_run<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -
     has_majorities(cluster, &Vec::from_iter(cluster.running()))
 }
 
-/// Whether the core has a majority of the latest committed membership, and of every later one that
-/// a node knows or may still learn: an uncommitted entry may be committed or lost (diss. §4.1).
+/// Returns whether `core` has a majority of the latest committed membership, and of every later one
+/// that a node knows or may still learn: an uncommitted entry may be committed or lost (diss.
+/// §4.1).
 pub(super) fn has_majorities<A: Scope>(cluster: &Cluster<RaftModel<A>>, core: &[NodeId]) -> bool {
     if core.len() == cluster.size() {
         return true;
@@ -128,12 +132,15 @@ pub(super) fn has_majorities<A: Scope>(cluster: &Cluster<RaftModel<A>>, core: &[
     let (committed_at, committed) = latest.expect("a founder always knows a membership");
 
     let suffices = |membership: &Membership| membership.is_majority(core.iter().copied());
+    // Checks the memberships after the committed one, among entries that follow the index
+    // `previous`.
     let suffices_after = |previous: u64, entries: &[Entry]| {
         let later = entries
             .iter()
             .skip(committed_at.saturating_sub(previous) as usize);
         later.filter_map(membership_in).all(suffices)
     };
+    // A later membership can be in a node's memory, on its disk, or in an append in flight.
     let on_disks = cluster.nodes().map(|node| &cluster.durable(node).log);
     let mut logs = machines().map(Raft::log).chain(on_disks);
 
@@ -147,7 +154,7 @@ pub(super) fn has_majorities<A: Scope>(cluster: &Cluster<RaftModel<A>>, core: &[
         })
 }
 
-/// Whether there is a leader that has not removed itself, and no node is in a later term.
+/// Returns whether there is a leader that has not removed itself, and no node is in a later term.
 fn has_latest_leader<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
     let latest = cluster
         .nodes()
@@ -160,7 +167,7 @@ fn has_latest_leader<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>
     })
 }
 
-/// The running leaders that a running majority knows as the leader of its term.
+/// Returns the running leaders that a running majority knows as the leader of its term.
 fn followed_leaders<A: Scope>(cluster: &Cluster<RaftModel<A>>) -> impl Iterator<Item = &Raft> {
     cluster.running().filter_map(|id| {
         let leader = cluster.shown(id).filter(|node| node.leads())?;
@@ -172,14 +179,14 @@ fn followed_leaders<A: Scope>(cluster: &Cluster<RaftModel<A>>) -> impl Iterator<
     })
 }
 
-/// Whether a leader has committed its whole log, and accepts more.
+/// Returns whether a leader has committed its whole log, and accepts more writes.
 fn takes_writes(leader: &Raft) -> bool {
     leader.has_committed_own_term()
         && leader.commit() == leader.log().last_index()
         && !leader.is_transferring()
 }
 
-/// Whether the latest leader takes writes, and all members have committed its whole log.
+/// Returns whether the latest leader accepts writes, and all members have committed its whole log.
 fn all_caught_up<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> bool {
     let shown = cluster.nodes().filter_map(|node| cluster.shown(node));
     let Some(leader) = shown
@@ -193,6 +200,7 @@ fn all_caught_up<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) ->
     takes_writes(leader) && members.all(|node| cluster.shown(node).is_some_and(is_level))
 }
 
+/// Returns the budget for a recovery by heartbeats, without an election.
 fn heartbeat_bounds(bounds: Bounds) -> Bounds {
     bounds.with(Limit::Elections, 0).with(Limit::Timers, 2)
 }
@@ -201,9 +209,10 @@ fn heartbeat_bounds(bounds: Bounds) -> Bounds {
 ///
 /// Without pre-votes, one election spreads the latest term; then the node with the best log wins
 /// another. With pre-votes, only nodes that ask learn of a later term, and nodes that know a leader
-/// refuse. So first, each leader sends one heartbeat: the others follow the latest, and earlier
-/// ones step down. If there is no leader, the node with the best log asks, to learn of later terms.
-/// Then the others time out and forget their leader, and it asks again and stands for election.
+/// refuse. So first, each leader sends one heartbeat: the other nodes follow the latest leader, and
+/// earlier leaders step down. If there is no leader, the node with the best log asks for pre-votes,
+/// to learn of later terms. Then the other nodes time out and forget their leader, and the node
+/// with the best log asks again and stands for election.
 fn election_bounds(bounds: Bounds) -> Bounds {
     // If only the stopped node knew the latest term, two leaders need a heartbeat to notice.
     let unheard = u8::from(bounds.get(Limit::Halts) > 0);

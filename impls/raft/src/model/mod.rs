@@ -1,4 +1,5 @@
-//! Raft as a system to check.
+//! The model of Raft: its settings, clients, properties and searches, for the model checker and the
+//! simulator.
 
 mod addresses;
 mod beliefs;
@@ -44,11 +45,12 @@ use tribunal_search::system::{
 #[derive(Clone, Debug)]
 pub struct RaftModel<A: Scope> {
     bounds: Bounds,
-    /// The configuration of n1. Those of the others differ only in the name, and in that spares know no voters.
+    /// The configuration of n1. The other nodes differ only in their names, and in that spares know
+    /// no voters.
     config: Config,
     /// The store before the first entry.
     first_store: Store,
-    /// Whether only elections are checked, whatever the aspect.
+    /// True if only elections are checked, whatever the scope `A`.
     is_election_only: bool,
     scope: PhantomData<A>,
 }
@@ -104,17 +106,19 @@ impl<A: Scope> RaftModel<A> {
         self.is_election_only || A::PART_OF.is_some()
     }
 
-    /// Whether beliefs are judged only on request. A broken rule is there to show the harm that the
-    /// catalogue lists, and a false belief would end the search before that.
+    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
+    /// the catalogue lists, and a false belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.config.bug.is_some()
     }
 
-    /// With a bug of safety, liveness is judged only on request, for the same reason.
+    /// Returns whether liveness is checked by default. With a safety bug, it is checked only on
+    /// request, so that it does not end the search before the bug does its harm.
     fn judges_liveness(&self) -> bool {
         !self.checks_only_elections() && !self.has_bug_of_safety()
     }
 
+    /// Returns whether the seeded bug is listed as breaking one of the scope's own properties.
     fn has_bug_of_safety(&self) -> bool {
         let is_chosen =
             |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
@@ -126,11 +130,13 @@ impl<A: Scope> RaftModel<A> {
         })
     }
 
+    /// Returns whether `node` starts outside the cluster, and can be added later.
     fn is_spare(&self, node: NodeId) -> bool {
         !self.first_voters().contains(&node)
     }
 
-    /// The requests to add a node, with their descriptions. All nodes know the address of a founder.
+    /// Returns the requests to add a node, with their descriptions. All nodes know the address of a
+    /// founder, so only a spare is added with an address.
     fn additions(&self, node: NodeId) -> Vec<(Request, String)> {
         if !self.is_spare(node) {
             let request = Request::Reconfigure(Change::AddLearner(node));
@@ -150,14 +156,17 @@ impl<A: Scope> RaftModel<A> {
     }
 }
 
+/// Returns the configuration of n1 for these bounds and this seeded bug.
 fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+    // At least one node must be a voter.
     let spares = set(&SPARES).min(bounds.nodes - 1);
     let low = LowLimits::of(bounds, SETTINGS);
     let usual = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
     let sessions = register::sessions_used(bounds) + u64::from(set(&SESSIONS));
 
-    // The count only makes a leader refuse more, and multiplies the number of states.
+    // `compact_keep` also encodes the low limits and the `LaterBug`s. Counting silence is off by
+    // default: it only makes a leader refuse more, and multiplies the number of states.
     let mut keep = low.limits.mark(set(&KEEP).into());
     if set(&COUNT_SILENCE) == 0 {
         keep = IGNORES_SILENCE.mark(keep);
@@ -257,6 +266,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
+        // The properties that `properties` leaves out remain available on request.
         let mut all = Vec::new();
         if self.waits_for_harm() {
             all.extend(beliefs::properties(self));
@@ -395,7 +405,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
             false => A::goals(),
         };
         if self.bounds.nodes == 1 {
-            // A single node has no other for transfers, changes, or a crashed leader's entries.
+            // A single node has no peer for transfers, changes, or a crashed leader's entries.
             let takes_two = |(limit, _): &(Limit, u8)| {
                 matches!(limit, Limit::Changes | Limit::Transfers | Limit::Crashes)
             };
@@ -404,7 +414,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         goals
     }
 
-    /// Members have equal roles, and names are never compared.
+    /// True without spares: members have equal roles, and names are never compared.
     fn is_symmetric(&self) -> bool {
         self.setting(&SPARES) == 0
     }
@@ -439,8 +449,9 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         liveness::has_majorities(cluster, core)
     }
 
-    /// Without pre-vote, a node that misses its leader deposes it again and again (dissertation,
-    /// §9.6). Without check-quorum, a leader without a quorum keeps its followers from voting.
+    /// Requires both settings. Without pre-vote, a node that cannot reach its leader deposes it
+    /// again and again (dissertation, §9.6). Without check-quorum, a leader without a quorum keeps
+    /// its followers from voting.
     fn survives_partial_partitions(&self) -> bool {
         self.config.pre_vote && self.config.check_quorum
     }
@@ -484,12 +495,13 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 }
 
-/// All of Raft, compiled here so that other crates need not.
+/// Returns the model of all of Raft. It is compiled here, so that other crates need not compile it.
 pub fn system() -> Box<dyn System> {
     erased::<RaftSystem>()
 }
 
-/// Its elections, compiled here so that other crates need not.
+/// Returns the model of Raft's elections. It is compiled here, so that other crates need not
+/// compile it.
 pub fn elections() -> Box<dyn System> {
     erased_as::<RaftElectionSystem, RaftSystem>()
 }

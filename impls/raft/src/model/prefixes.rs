@@ -163,6 +163,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
     ]
 }
 
+/// n1 led term 1 and n2 leads term 2, each with an entry that no other node has.
 fn rivals() -> Vec<PrefixStep<Raft>> {
     [
         elect(N1, N3),
@@ -179,7 +180,7 @@ fn elected() -> Vec<PrefixStep<Raft>> {
     [elect(N1, N3), rounds].concat()
 }
 
-/// n1 leads term 1. n2 knows that its first entry is committed, but n3 does not.
+/// n1 leads term 1. n2 knows that n1's first entry is committed, but n3 does not.
 fn behind() -> Vec<PrefixStep<Raft>> {
     vec![
         Expire(N1, Timer::Election),
@@ -192,7 +193,7 @@ fn behind() -> Vec<PrefixStep<Raft>> {
     ]
 }
 
-/// The same, with four nodes.
+/// Like `elected`, but with four nodes.
 fn elected_by_all() -> Vec<PrefixStep<Raft>> {
     let expire = |timer| [Expire(N1, timer), Settle(vec![N1, N2, N3, N4])];
     [expire(Timer::Election), expire(Timer::Heartbeat)].concat()
@@ -238,6 +239,7 @@ fn stand(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
     ]
 }
 
+/// Delivers `node`'s request for a vote to `voter`, and the reply.
 fn vote(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
     vec![
         Deliver(node, voter, is_vote),

@@ -1,4 +1,5 @@
-//! The searches that make a check of Raft. All are small except for the last one.
+//! The predefined searches of a check of Raft. All are small except for the last one. `behind`
+//! names the prefix that a search starts from, and `finds` says which mistakes it finds.
 
 use super::{
     BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, RaftElectionSystem, RaftSystem, SESSIONS, SPARES,
@@ -6,6 +7,7 @@ use super::{
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
 use tribunal_search::system::ModelSystem as _;
 
+/// Returns the bounds for this many nodes and one election.
 fn nodes(nodes: u8) -> Bounds {
     Bounds::of(nodes).with(Limit::Elections, 1)
 }
@@ -14,6 +16,7 @@ fn set(bounds: Bounds, setting: &Setting, value: u8) -> Bounds {
     bounds.with_setting(RaftSystem::settings(), setting.name, value)
 }
 
+/// Returns the searches of the system `raft`.
 pub(super) fn whole() -> Vec<Profile> {
     let crash = nodes(3).with(Limit::Crashes, 1);
     let asks = |nodes, operations| Bounds::of(nodes).with(Limit::Operations, operations);
@@ -132,6 +135,7 @@ pub(super) fn whole() -> Vec<Profile> {
     ]
 }
 
+/// Returns the searches of the system `raft-election`.
 pub(super) fn elections() -> Vec<Profile> {
     let standing = Bounds::of(2).with(Limit::Elections, 3);
     let standing = set(standing.with(Limit::Crashes, 1), &PRE_VOTE, 1);

@@ -78,7 +78,7 @@ pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
     own.into_iter().chain(register::goals()).collect()
 }
 
-/// [`super::ghost`] checks it.
+/// Declares Election Safety, which [`super::ghost`] checks.
 pub(super) fn election_safety<A: Scope>() -> Property<RaftModel<A>> {
     Property::observed(
         "Election Safety",
@@ -126,13 +126,14 @@ fn log_matching(
         return Ok(());
     };
     let (left, right) = (left.log(), right.log());
+    // Find the last index at which both logs have the same term. They must be equal up to there.
     let first = left.base().index.max(right.base().index);
     let last = left.last_index().min(right.last_index());
     let agree_at = |index: &u64| left.term_at(*index) == right.term_at(*index);
     let Some(agreed) = (first..=last).rev().find(agree_at) else {
         return Ok(());
     };
-    // At the first index, only one of them knows the term.
+    // One log has its base at `first`, so only the terms can be compared there.
     let count = (agreed - first) as usize;
     if left.slice(first + 1, count) == right.slice(first + 1, count) && agree_at(&first) {
         return Ok(());
@@ -149,6 +150,7 @@ fn leader_completeness<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A
         let Some(leader) = cluster.shown(node).filter(|machine| machine.leads()) else {
             continue;
         };
+        // Entries before the end of the snapshot are left to Snapshot Integrity.
         for (index, each) in committed.range(leader.snapshot().head.last.index..) {
             if each.term < leader.term() && !has_entry(leader, *index, &each.entry) {
                 let (own, term) = (leader.term(), each.term);
@@ -161,7 +163,8 @@ fn leader_completeness<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A
     Ok(())
 }
 
-/// Whether a node has an entry, or a snapshot after it, which Snapshot Integrity checks.
+/// Returns whether a node has an entry, or a snapshot that covers it. Snapshot Integrity checks the
+/// snapshot's content.
 fn has_entry(node: &Raft, index: u64, entry: &Entry) -> bool {
     let shown = node.snapshot().head.last;
     match index.cmp(&shown.index) {
@@ -176,8 +179,10 @@ fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
         .map_err(|why| format!("a client received the response for {why}"))
 }
 
-/// Consecutive memberships have majorities of different sizes. A commit by one is safe if every
-/// majority of the other overlaps with the nodes that have the entry.
+/// Checks that enough disks have the committed entries at `indices`.
+///
+/// Consecutive memberships have majorities of different sizes. A commit by one membership is safe
+/// if every majority of the other overlaps with the nodes that have the entry.
 pub(super) fn are_durable<A: Scope>(
     system: &RaftModel<A>,
     cluster: &Cluster<RaftModel<A>>,
@@ -193,6 +198,7 @@ pub(super) fn are_durable<A: Scope>(
     let membership = ghost.membership();
     let voters = membership.map_or(founding, |membership| &membership.voters);
     let majority = majority(voters.len());
+    // If the membership can change, require only enough disks to overlap with every majority.
     let needed = match system.bounds.get(Limit::Changes) {
         0 => majority,
         _ => voters.len() - majority + 1,
@@ -200,6 +206,7 @@ pub(super) fn are_durable<A: Scope>(
 
     let disks: Vec<&Durable> = voters.iter().map(|node| cluster.durable(*node)).collect();
     let compacted = |disk: &Durable| disk.snapshot.head.last.index;
+    // Skip the entries that every disk has in its snapshot.
     let in_all = disks.iter().map(|disk| compacted(disk)).min().unwrap_or(0);
     for (index, each) in ghost.committed.range(first.max(in_all + 1)..=last) {
         let holds = |disk: &&&Durable| {

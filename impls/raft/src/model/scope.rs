@@ -2,7 +2,7 @@
 //!
 //! Both run the same [`Raft`](crate) as a server. An election needs the logs and the membership,
 //! and the first appends announce its result. But checks of elections have no clients, which leaves
-//! room for more elections: logs differ only by the entries with which leaders begin.
+//! room for more elections: logs differ only by the first entry of each leader.
 
 use std::fmt::Debug;
 
@@ -22,9 +22,9 @@ pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
     const ABOUT: &'static str;
     /// The system of which this is a part, if any.
     const PART_OF: Option<&'static str>;
-    /// The wrong versions that this part can reveal.
+    /// The seeded bugs that a check of this part can find.
     const BUGS: &'static [Bug];
-    /// Whether the history contains each node's votes.
+    /// True if the model records each node's votes, and checks them.
     const JUDGES_VOTES: bool;
 
     /// The default bounds.
@@ -33,7 +33,7 @@ pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
     /// Wider bounds, for a check that may take minutes.
     fn wide_bounds() -> Bounds;
 
-    /// The searches that make a check.
+    /// The predefined searches of a check.
     fn profiles() -> Vec<Profile>;
 
     /// The properties.
@@ -105,7 +105,7 @@ impl Scope for Elections {
         profiles::elections()
     }
 
-    // Both are inline, so that they are compiled only where they are used.
+    // These two are inline, so that they are compiled only where they are used.
     #[inline]
     fn properties() -> Vec<Property<RaftModel<Self>>> {
         election_properties()
@@ -147,6 +147,7 @@ pub(super) fn election_goals<A: Scope>() -> Vec<Goal<RaftModel<A>>> {
                 let votes = &cluster.ghost().votes;
                 let own = votes.iter().filter(|((_, node), voted)| node == *voted);
                 let terms: Vec<u64> = own.map(|((term, _), _)| *term).collect();
+                // The votes are sorted by term, so equal terms are neighbours.
                 terms.windows(2).any(|pair| pair[0] == pair[1])
             },
         },

@@ -77,7 +77,7 @@ static RULES: [StepRule; 11] = [
     ),
 ];
 
-/// Checks of elections include only the rule about votes.
+/// Returns the rules to check. Checks of elections include only the rule about votes.
 fn active_rules(only_votes: bool) -> impl Iterator<Item = &'static StepRule> {
     let is_active = move |name| !only_votes || name == VOTE_STAYS;
     RULES.iter().filter(move |(name, ..)| is_active(*name))
@@ -89,6 +89,7 @@ pub(super) fn properties<A: Scope>(
     active_rules(only_votes).map(|(name, about, _)| Property::observed(name, about))
 }
 
+/// Returns the violations in one step of `node`, from the state `before` to `after`.
 pub(super) fn judge(only_votes: bool, node: NodeId, before: &Raft, after: &Raft) -> Vec<Violation> {
     let broken = active_rules(only_votes).filter_map(|(name, _, check)| {
         let why = check(before, after).err()?;
@@ -130,7 +131,7 @@ fn leader_appends_only(before: &Raft, after: &Raft) -> Judgement {
     }
 }
 
-/// Whether a log still has its previous entries, except those in a snapshot.
+/// Returns whether a log still has its previous entries, except those in a snapshot.
 fn keeps_entries(before: &Log, after: &Log) -> bool {
     let dropped = after.base().index;
     let mut held = before.indexed().filter(|(index, _)| *index > dropped);
@@ -138,6 +139,7 @@ fn keeps_entries(before: &Log, after: &Log) -> bool {
 }
 
 fn only_voters_stand(before: &Raft, after: &Raft) -> Judgement {
+    // A candidate has voted for itself, so its vote gives its name.
     let (true, Some(own)) = (after.role() == "candidate", after.vote()) else {
         return Ok(());
     };
@@ -147,8 +149,8 @@ fn only_voters_stand(before: &Raft, after: &Raft) -> Judgement {
     }
 }
 
-/// Whether a node votes in the membership that it knows to be committed, or in a later one. After a restart, it
-/// may know neither that its promotion is committed, nor its removal.
+/// Returns whether a node votes in the membership that it knows to be committed, or in a later one.
+/// After a restart, it may not know that its promotion or its removal is committed.
 fn may_be_voter(node: &Raft, own: NodeId) -> bool {
     let entries = node.log().indexed();
     let open = entries.filter(|(index, _)| *index > node.commit());
@@ -158,6 +160,7 @@ fn may_be_voter(node: &Raft, own: NodeId) -> bool {
 }
 
 fn removed_leader_steps_down(before: &Raft, after: &Raft) -> Judgement {
+    // A leader knows itself as the leader, which gives its name.
     let Some(own) = after.leader().filter(|_| keeps_leading(before, after)) else {
         return Ok(());
     };
@@ -175,6 +178,7 @@ fn latest_in_force(_: &Raft, after: &Raft) -> Judgement {
     let mut open = newest_first.take_while(|(index, _)| *index > after.commit());
     let latest = open.find_map(|(_, entry)| super::membership_in(entry));
     let expected = latest.unwrap_or(after.committed_membership());
+    // Comparing the pointers first saves comparing the sets.
     match ptr::eq(after.membership(), expected) || after.membership() == expected {
         true => Ok(()),
         false => Err("uses a membership that is not the latest in its log".to_owned()),
@@ -230,6 +234,7 @@ fn reads_wait(before: &Raft, after: &Raft) -> Judgement {
         return Ok(());
     };
     let round = last_ended_round(leadership);
+    // Check only the steps that end a round.
     if round <= last_ended_round(earlier) {
         return Ok(());
     }
@@ -256,6 +261,7 @@ fn one_change(before: &Raft, after: &Raft) -> Judgement {
     if !keeps_leading(before, after) || after.log().last_index() <= last {
         return Ok(());
     }
+    // Collect the uncommitted membership changes. An index above `last` was added in this step.
     let open = after.log().indexed().filter(|(index, entry)| {
         *index > after.commit() && matches!(entry.command, Command::Configure(_))
     });
