@@ -14,7 +14,8 @@ use tribunal_machine::machine::{Gate, NodeId, Span};
 use tribunal_machine::weight::Weigh;
 
 impl Paxos {
-    /// Phase 1a.
+    /// Handles a prepare (phase 1a): promises `ballot`, and reports the values that were accepted
+    /// from `slot` on.
     pub(super) fn on_prepare(
         &mut self,
         from: NodeId,
@@ -22,6 +23,8 @@ impl Paxos {
         slot: Slot,
         step: &mut Step<'_>,
     ) {
+        // This prepare asks for nothing. It only says that the candidate is still at work, and
+        // postpones this node's election.
         if slot == STILL_PREPARING {
             if ballot == self.promised {
                 step.outputs.set_timer(Timer::Election, Span::Election);
@@ -53,7 +56,8 @@ impl Paxos {
             }
         }
 
-        // The candidate must have time to ask for all pages.
+        // A long promise is sent in pages. Restart the timer, so that the candidate has time to ask
+        // for all of them.
         let mut base = self.log.base();
         if self.log.from(slot).nth(count).is_some() {
             base = MORE_PAGES;
@@ -85,7 +89,7 @@ impl Paxos {
         self.log.commands(first, last, count)
     }
 
-    /// Phase 2a.
+    /// Handles a proposal (phase 2a): accepts the values, learns the decisions, and replies.
     pub(super) fn on_accept(
         &mut self,
         from: NodeId,
@@ -101,7 +105,8 @@ impl Paxos {
         self.learn(ballot, decided, step);
         let end = first + commands.len() as u64;
         if end <= decided + 1 && before < self.decided && self.decided < decided {
-            // The node had fetched these slots, which were all decided before, and needs more.
+            // All slots of this message were already decided, so it answers a fetch. The node has
+            // made progress, but is still behind: fetch more.
             self.expect_answer_like(commands.weight(), step.config);
             self.fetch_from(from, step);
         }
@@ -116,6 +121,7 @@ impl Paxos {
         step.outputs.send_gated(from, accepted, gate);
     }
 
+    /// Follows the sender of a proposal or a heartbeat, and postpones the next election.
     pub(super) fn on_leader_contact(&mut self, from: NodeId, ballot: Ballot, step: &mut Step<'_>) {
         // This node may have missed phase 1. Without the promise, a lower ballot could still
         // replace the values that it accepts now.
@@ -123,7 +129,7 @@ impl Paxos {
             self.follow(ballot, step);
         }
 
-        // Only a leader with a wrong version continues when it hears from another one.
+        // Only a seeded bug lets a node keep another role when it hears from a leader.
         if matches!(self.role, Role::Follower) {
             self.leader = Some(from);
             step.outputs.set_timer(Timer::Election, Span::Election);
@@ -139,6 +145,7 @@ impl Paxos {
         step: &mut Step<'_>,
     ) {
         let end = first + commands.len() as u64;
+        // Skip the slots that are compacted, or already accepted in this ballot.
         let is_new = |slot: &Slot| {
             *slot > self.log.base() && self.log.get(*slot).is_none_or(|had| had.ballot != ballot)
         };

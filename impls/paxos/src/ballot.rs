@@ -10,7 +10,7 @@ use tribunal_machine::machine::NodeId;
 pub struct Ballot {
     /// The round; 0 before the first.
     pub round: u64,
-    /// The node that leads it.
+    /// The node that leads the ballot.
     pub node: NodeId,
 }
 
@@ -20,7 +20,7 @@ impl Ballot {
         (self.round << 8) | u64::from(self.node.0)
     }
 
-    /// The ballot of such a number.
+    /// The inverse of `number`.
     pub fn from_number(number: u64) -> Ballot {
         Ballot {
             round: number >> 8,

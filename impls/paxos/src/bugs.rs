@@ -1,5 +1,6 @@
-//! The wrong versions of Multi-Paxos: the rule that each breaks, its source, and how to find it.
-//! Each is a single guarded expression, which uses its variant of [`Wrong`], or its [`LaterBug`].
+//! The seeded bugs of Multi-Paxos: the rule that each breaks, its source, and how to find it. Each
+//! bug is a single guarded expression in the protocol's code, which tests its variant of [`Wrong`],
+//! or its [`LaterBug`].
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, SEEDS, STAGED, STAGED_AND_RUN, wrong_versions,
@@ -10,7 +11,8 @@ pub(crate) const RENEWS_LEASE: LaterBug = LaterBug::new(0, "lease-renewed-withou
 pub(crate) const FORGETS_LEASE: LaterBug = LaterBug::new(1, "lease-forgotten-in-new-ballot");
 pub(crate) const LATER_BUGS: &[LaterBug] = &[RENEWS_LEASE, FORGETS_LEASE];
 
-// Only for old traces. They are no seeded bugs, because a model has neither sizes nor delays.
+// These serve only to check old traces. They are not seeded bugs, because a model has neither sizes
+// nor delays.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(2, "promise-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(3, "large-store-compacted-at-once");
 pub(crate) const FETCHES_BLINDLY: LaterBug = LaterBug::new(4, "heartbeat-repeats-long-fetch");

@@ -18,6 +18,7 @@ impl Paxos {
         }
     }
 
+    /// Returns the response of a node that does not lead: a redirect, if it knows the leader.
     fn refusal(&self, config: &Config) -> Outcome<Answer> {
         match self.leader {
             Some(leader) if leader != config.id => Outcome::Redirect(leader),
@@ -25,7 +26,8 @@ impl Paxos {
         }
     }
 
-    /// A read needs a slot, unless the leader has a lease and knows all earlier decisions.
+    /// Handles a read. It needs a slot, unless the leader has a lease and knows all earlier
+    /// decisions.
     fn on_read(&mut self, id: RequestId, key: Key, step: &mut Step<'_>) {
         let config = step.config;
         let is_current = self.holds_lease(config, step.clock)

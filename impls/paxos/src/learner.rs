@@ -23,11 +23,12 @@ impl Paxos {
         }
 
         let known = self.decided;
-        // An incomplete snapshot that ends earlier is useless now.
+        // Drop a partly received snapshot that ends at a decided slot: it is useless.
         self.arriving.take_if(|arriving| *arriving.head() <= known);
         self.compact_if_long(step);
     }
 
+    /// Marks the next slot as decided, applies its command, and returns the response.
     pub(super) fn apply_next(&mut self, config: &Config) -> Answer {
         let slot = self.decided + 1;
         let accepted = self.log.get(slot);
@@ -39,7 +40,7 @@ impl Paxos {
         };
         self.compactor.before_call(&self.store, &call);
 
-        // The ticket lets the session recognize a retry, and repeat its answer.
+        // The ticket lets the session recognise a retry, and repeat its response.
         if config.breaks(Wrong::RetryAppliedTwice) {
             call = call.without_ticket();
         }
@@ -70,12 +71,15 @@ impl Paxos {
             .send(from, Message::Following { ballot, lease });
     }
 
+    /// Asks `node` for the decisions that this node lacks.
     pub(super) fn fetch_from(&self, node: NodeId, step: &mut Step<'_>) {
         let (next, arrived) = (self.decided + 1, self.arrived());
         let fetch = Message::Fetch { next, arrived };
         step.outputs.send_gated(node, fetch, Gate::Now);
     }
 
+    /// Sends a lagging node the decisions from slot `next` on, or a chunk of a snapshot if those
+    /// slots are compacted.
     pub(super) fn on_fetch(
         &mut self,
         from: NodeId,
@@ -83,6 +87,7 @@ impl Paxos {
         arrived: Option<(Slot, u64)>,
         step: &mut Step<'_>,
     ) {
+        // Release the snapshot that was kept for this node, once the node is past its end.
         self.lent
             .retain(|node, lent| *node != from || lent.head >= next);
 

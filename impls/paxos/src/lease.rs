@@ -14,14 +14,14 @@
 //!   follower            hears ├──────── is bound ─────────────────────┤
 //! ```
 //!
-//! A node that was cut off can return with a higher ballot, and refuse the leader's messages. It
-//! cannot lead, because the other nodes have granted a lease. The leader need not give up: it
-//! raises its own ballot, which they promise ("Paxos Made Live", §5.2). It carries the end of its
-//! lease along, because more refusals may follow. Single grants are not carried: once the lease has
-//! ended, their nodes may follow another leader.
+//! A node that was cut off can return with a higher ballot, and refuse the leader's messages. That
+//! node cannot lead, because the other nodes have granted a lease. The leader need not give up: it
+//! raises its own ballot, which the other nodes promise ("Paxos Made Live", §5.2). The leader
+//! carries the end of its lease into the new ballot, because more refusals may follow. Single
+//! grants are not carried: once the lease has ended, their nodes may follow another leader.
 //!
-//! Too few nodes to decide anything can still block every other leader, as two of four do. So a
-//! leader that has not heard from a quorum lets its lease run out.
+//! A group that is too small to decide anything can still block every other leader, as two nodes of
+//! four do. So a leader that has not heard from a quorum lets its lease run out.
 //!
 //! Only the length of the longest granted lease is on disk. A restarted node behaves as if it had
 //! just granted a lease of this length.
@@ -38,7 +38,7 @@ use tribunal_machine::quorum::Phase;
 /// The time that one clock may gain on another, in clock units.
 pub const DRIFT: u64 = 1;
 
-/// One clock may gain one unit on another in this many.
+/// The bound on the rate of drift: one clock may gain one unit on another in this many units.
 const UNITS_PER_UNIT_GAINED: u64 = 100;
 
 /// The time by which a leader ends a lease of this length early. A clock that was ahead by
@@ -57,13 +57,15 @@ pub struct Lease {
 }
 
 impl Lease {
+    /// The end of the lease by the leader's clock.
     pub(super) fn expiry(self) -> u64 {
         self.asked.saturating_add(self.length)
     }
 }
 
-/// The end of any lease that a restarted node may have granted before its crash: after the length
-/// of the longest one, whatever the setting. A node without promises has granted none.
+/// Returns the time by which any lease that a restarted node granted before its crash has ended.
+/// This is the length of the longest such lease from now, even if the setting is shorter. A node
+/// without promises has granted no lease.
 pub(super) fn expiry_after_restart(context: Context<'_, Paxos>, durable: &Durable) -> Clock {
     let config = context.config;
     let configured = config.lease.unwrap_or(0);
@@ -95,18 +97,20 @@ impl Hash for MaxLease {
 
 impl<'de> Deserialize<'de> for MaxLease {
     fn deserialize<D: Deserializer<'de>>(rest: D) -> Result<Self, D::Error> {
+        // A checkpoint of an earlier version ends before this field.
         Ok(MaxLease(u64::deserialize(rest).unwrap_or(0)))
     }
 }
 
 impl Paxos {
-    /// Whether a lease prevents this node from promising another node's ballot. The lease belongs
-    /// to the leader of the ballot that it promised last.
+    /// Returns whether a lease prevents this node from promising a ballot of `node`. The lease
+    /// belongs to the leader of the ballot that this node promised last.
     pub(super) fn is_bound_against(&self, node: NodeId, step: &Step<'_>) -> bool {
         step.clock < self.granted && node != self.promised.node
     }
 
     pub(super) fn grant_lease(&mut self, lease: Lease, step: &mut Step<'_>) {
+        // Persist only a new maximum length: a restart needs nothing else.
         if lease.length > self.lease_longest.0 {
             self.lease_longest = MaxLease(lease.length);
             step.records.push(Record::Lease(lease.length));
@@ -120,8 +124,10 @@ impl Paxos {
         self.granted = self.granted.max(Clock(until));
     }
 
-    /// A leader grants itself a lease, and returns the one to request from the others, if any.
+    /// Grants this leader its own lease, and returns the lease to request from the other nodes, if
+    /// any.
     pub(super) fn extend_lease(&mut self, step: &mut Step<'_>) -> Option<Lease> {
+        // A leader without a quorum lets its lease run out.
         if matches!(&self.role, Role::Leader(leadership) if leadership.has_lost_quorum.0) {
             return None;
         }
@@ -134,7 +140,8 @@ impl Paxos {
         Some(lease)
     }
 
-    /// Whether no other node can lead, because of a lease of this ballot or of an earlier one.
+    /// Returns whether no other node can lead, because of a lease of this ballot or of an earlier
+    /// one.
     pub(super) fn excludes_rivals(&self, config: &Config, clock: Clock) -> bool {
         clock.0 < self.carried_lease.0 || self.holds_lease(config, clock)
     }
@@ -149,7 +156,7 @@ impl Paxos {
         end
     }
 
-    /// The first time at which the grants of this ballot no longer make a lease.
+    /// The first time at which the grants of this ballot no longer add up to a lease.
     pub(super) fn lease_end(&self, config: &Config) -> Option<u64> {
         let (Role::Leader(leadership), Some(length)) = (&self.role, config.lease) else {
             return None;
@@ -157,11 +164,13 @@ impl Paxos {
 
         let grants = leadership.leases.values().chain([&self.granted.0]);
         let ends = grants.map(|until| until.saturating_sub(margin(length)));
+        // The lease ends when one of its grants does: the latest one before whose end it still
+        // holds.
         ends.filter(|end| *end > 0 && self.holds_lease(config, Clock(end - 1)))
             .max()
     }
 
-    /// Whether it leads and, by its own clock, no other node can.
+    /// Returns whether this node leads and, by its own clock, no other node can.
     pub fn holds_lease(&self, config: &Config, clock: Clock) -> bool {
         let (Role::Leader(leadership), Some(length)) = (&self.role, config.lease) else {
             return false;

@@ -7,8 +7,8 @@
 //! Client sessions make a repeated command take effect once. The replicated object is a store of
 //! numbers in memory, and the members cannot change.
 //!
-//! Every node is proposer, acceptor and learner. Every step requests at most one persist, before
-//! all other outputs.
+//! Every node is proposer, acceptor and learner. A *step* handles one input. Every step requests at
+//! most one *persist* (a write to disk), before all other outputs.
 //!
 //! ```text
 //!             nobody leads           quorum of promises
@@ -62,9 +62,9 @@
 //!   Commands in flight then have an unknown outcome.
 //! - A restarted node waits out the longest lease that it ever granted, even if `lease-ms` is shorter
 //!   now.
-//! - A leader that has not heard from a quorum of phase 2 for an election timeout stops renewing its
-//!   lease, and steps down when it ends. With `check-quorum=0`, it renews the lease with any node
-//!   that it reaches, which can block all others.
+//! - A leader that has not heard from a quorum of phase 2 for an election timeout stops renewing
+//!   its lease, and steps down when the lease ends. With `check-quorum=0`, it renews the lease with
+//!   any node that it reaches, which can block all other nodes.
 //!
 //! In this search, n1 starts with a lease, and a clock gains at most one tick:
 //!
@@ -73,8 +73,8 @@
 //!     --operations 1 --reads 1 --crashes 0
 //! ```
 //!
-//! It is valid, also with `--set skew=60`, which starts each clock 60 ticks ahead of the previous
-//! one. With `--drift 2`, a clock may gain two ticks, and the search is invalid.
+//! The search is valid, also with `--set skew=60`, which starts each clock 60 ticks ahead of the
+//! previous one. With `--drift 2`, a clock may gain two ticks, and the search is invalid.
 //!
 //! # The model
 //!
@@ -88,9 +88,9 @@
 //! | the session of a client that retries is open from the start, and never runs out | clients open them, and a node keeps 4,096 |
 //! | quorums are numbers of nodes, a grid with two columns, or one set of weights | any grid, and any weights |
 //!
-//! The four properties that end in *Are True* compare what a node believes with the disks of the
-//! others. A false belief would end a search before a seeded bug does its harm. So with most seeded
-//! bugs, they are checked only with `--property`.
+//! The four properties that end in *Are True* compare a node's beliefs with the disks of the other
+//! nodes. A false belief would end a search before a seeded bug does its harm. So with most seeded
+//! bugs, these properties are checked only with `--property`.
 //!
 //! Every search checks progress. *Catching Up* skips states in which no node leads the highest
 //! ballot, and *A Majority Goes On* needs a stopped node. *Termination* skips no state, and implies
@@ -149,7 +149,7 @@ pub struct Config {
     pub id: NodeId,
     /// The members and their quorums.
     pub quorums: Quorums,
-    /// The maximum number of open slots.
+    /// The maximum number of slots that are proposed but not yet decided.
     pub window: u64,
     /// The maximum number of requests that wait for a slot.
     pub waiting_max: usize,
@@ -158,26 +158,26 @@ pub struct Config {
     /// The maximum number of parts of a snapshot in a message. A promise has at most the square of
     /// this number of values in a message, and no more than `batch_max`.
     pub chunk_max: usize,
-    /// Whether a leader steps down if no quorum was heard for an election timeout.
+    /// True if a leader steps down when it has not heard from a quorum for an election timeout.
     pub check_quorum: bool,
     /// The length of a leader's lease in clock units; `None` for reads that take a slot. Leases are
     /// safe only if clocks run at about the same speed: see [`margin`].
     pub lease: Option<u64>,
     /// The number of decided slots after which a node compacts its log, if ever. With a large
-    /// store, it also waits until they outweigh the previous snapshot.
+    /// store, the node also waits until the slots outweigh the previous snapshot.
     pub compact_after: Option<u64>,
-    /// The number of decided slots that it keeps then, for nodes slightly behind.
+    /// The number of decided slots that a compaction keeps, for nodes that are slightly behind.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
     /// The number of sessions that are open from the start.
     pub sessions_founding: u64,
-    /// The rule that is broken, if any.
+    /// The seeded bug that is turned on, if any.
     pub bug: Option<Wrong>,
 }
 
 impl Config {
-    /// The configuration of a server that breaks no rule.
+    /// Returns the configuration of a server without a seeded bug.
     pub fn new(id: NodeId, quorums: Quorums) -> Self {
         Config {
             id,
@@ -201,14 +201,17 @@ impl Config {
         members.filter(|member| *member != self.id)
     }
 
+    /// Returns whether the seeded bug `rule` is turned on.
     fn breaks(&self, rule: Wrong) -> bool {
         self.bug == Some(rule)
     }
 
+    /// Returns whether `bug` is turned on. A `LaterBug` is encoded in `compact_keep`.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
 
+    /// Returns the thresholds of size and number, which are also encoded in `compact_keep`.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -248,7 +251,7 @@ pub enum Record {
     Accept {
         /// The ballot.
         ballot: Ballot,
-        /// The slot of the first one.
+        /// The slot of the first value.
         first: Slot,
         /// The values.
         commands: Vec<Command>,
@@ -256,7 +259,8 @@ pub enum Record {
     /// A snapshot replaces the previous one. The log begins after `base`, which is the last slot of
     /// the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot. That of a large store only refers to the log; [`Machine::apply`] fills it.
+        /// The snapshot. The snapshot of a large store only refers to the log, and
+        /// [`Machine::apply`] fills in the data.
         snapshot: Snapshot,
         /// The last slot that is deleted.
         base: Slot,
@@ -265,7 +269,7 @@ pub enum Record {
     Lease(u64),
 }
 
-/// What an acceptor must remember (PMS §2.5).
+/// The state that an acceptor must keep across a restart (PMS §2.5).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Durable {
     /// The node accepts no values of lower ballots.
@@ -278,22 +282,25 @@ pub struct Durable {
     pub lease: MaxLease,
 }
 
-/// One node.
+/// The state machine of one Paxos node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Paxos {
-    /// The ballot that it has promised: its own, while it prepares or leads.
+    /// The ballot that the node has promised. While the node prepares or leads, this is its own
+    /// ballot.
     promised: Ballot,
-    /// The highest round that others have promised, if it is above this node's; 0 otherwise.
+    /// The highest round that other nodes have promised, if it is above this node's; 0 otherwise.
     seen_round: u64,
     log: Log,
     snapshot: Arc<Snapshot>,
     compactor: Compactor<Slot>,
+    /// The snapshot that this node is receiving.
     arriving: Option<Arriving>,
-    /// The number of heartbeats for which it waits for the answer to a fetch, after a long answer.
+    /// The number of heartbeats that the node waits for the reply to a fetch, after a long reply.
     fetch_patience: HashedIfSet<u8>,
-    /// With a large store: the slot after which each node that has fetched needs the log.
+    /// For each node that has fetched, the slot after which it needs the log. Used only with a
+    /// large store.
     fetching: HashedIfSet<Map<NodeId, Slot>>,
-    /// The snapshots that other nodes are fetching, unchanged since they began.
+    /// The snapshots that other nodes are fetching, each kept as it was when the fetch began.
     lent: Map<NodeId, Arc<Snapshot>>,
     /// The persists that are not yet durable, oldest first.
     outstanding: Vec<PendingPersist>,
@@ -301,17 +308,22 @@ pub struct Paxos {
     decided: Slot,
     store: Store,
     leader: Option<NodeId>,
-    /// The end of the lease that it has granted, by its own clock.
+    /// The end of the lease that this node has granted, by its own clock.
     granted: Clock,
+    /// The length of the longest lease that this node may have granted.
     lease_longest: MaxLease,
-    /// The time until which it trusts the lease of an earlier ballot, which it has raised since.
+    /// The time until which a leader that has raised its ballot still trusts the lease of its
+    /// earlier ballot.
     carried_lease: HashedIfSet<u64>,
     role: Role,
 }
 
+/// A write to disk that the host has not yet reported as durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct PendingPersist {
+    /// True if the persist contains a promise.
     promise: bool,
+    /// The slots whose accepted values the persist contains.
     slots: BTreeSet<Slot>,
 }
 
@@ -322,8 +334,8 @@ enum Role {
     Leader(Leadership),
 }
 
-/// For code that only a leader runs. A silent return would hide a mistake of its caller, and a panic is a
-/// violation in every check.
+/// Accessors for code that only a leader runs. They panic in any other role: a silent return would
+/// hide a mistake of the caller, and a panic is a violation in every check.
 impl Role {
     fn leadership(&self) -> &Leadership {
         match self {
@@ -351,12 +363,12 @@ impl Paxos {
         self.promised
     }
 
-    /// Whether it leads the ballot that it promised.
+    /// Returns whether the node leads the ballot that it promised.
     pub fn leads(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// Its accepted values in memory. The latest may not be durable yet.
+    /// The node's accepted values in memory. The latest may not be durable yet.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -366,7 +378,7 @@ impl Paxos {
         self.decided
     }
 
-    /// Its latest snapshot; an empty one if it never took or received one.
+    /// The node's latest snapshot. It is empty if the node never took or received a snapshot.
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
@@ -385,6 +397,7 @@ impl Paxos {
         }
     }
 
+    /// Promises `ballot`, and becomes a follower.
     fn follow(&mut self, ballot: Ballot, step: &mut Step<'_>) {
         self.promised = ballot;
         if self.seen_round <= ballot.round {
@@ -396,6 +409,7 @@ impl Paxos {
         self.stop_leading(step);
     }
 
+    /// Becomes a follower without a known leader. A leader answers its open requests.
     fn stop_leading(&mut self, step: &mut Step<'_>) {
         self.leader = None;
         self.carried_lease.0 = 0;
@@ -440,8 +454,10 @@ impl Paxos {
 struct Step<'a> {
     config: &'a Config,
     clock: Clock,
+    /// True if the step has changed the promised ballot.
     promises: bool,
     records: Vec<Record>,
+    /// The slots in which the step has accepted values.
     slots: BTreeSet<Slot>,
     outputs: Outputs<Paxos>,
 }
@@ -458,7 +474,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Answers do not wait for this disk: a quorum has the value, and a refusal promises nothing.
+    /// Responds to a client without waiting for this node's disk: a quorum has the value, and a
+    /// refusal promises nothing.
     fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
         self.outputs.answer(id, outcome, Gate::Now);
     }
@@ -493,6 +510,8 @@ impl Machine for Paxos {
                 commands,
             } => durable.log.accept(*ballot, *first, commands),
             Record::Snapshot { snapshot, base } => {
+                // The snapshot may only refer to the log. Build its data from the previous snapshot
+                // and the calls since, before those slots are deleted.
                 let previous = &durable.snapshot;
                 let calls = durable.log.calls_between(previous.head, snapshot.head);
                 durable.snapshot = compaction::resolve(snapshot, previous, calls);
@@ -508,6 +527,7 @@ impl Machine for Paxos {
         // Only the snapshot is known to be decided. The node learns later decisions again.
         let snapshot = durable.snapshot.clone();
         let founding = context.config.sessions_founding;
+        // Slot 0 means that the node has no snapshot yet.
         let store = match snapshot.head {
             0 => Store::new(founding),
             _ => Store::from_parts(founding, &snapshot.parts),
@@ -619,7 +639,8 @@ impl Paxos {
         }
     }
 
-    /// The durable records may complete a quorum with this node.
+    /// Handles the report that `count` persists are durable. With them, this node may complete a
+    /// quorum.
     fn on_persisted(&mut self, count: usize, step: &mut Step<'_>) {
         self.forget_outstanding(count);
         match self.role {

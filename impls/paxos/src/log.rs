@@ -41,7 +41,8 @@ pub struct Accepted {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Log {
     base: Slot,
-    /// Copies of a node share them: models copy and compare a node at most of its steps.
+    /// The values after `base`. Copies of a node share them, because models copy and compare a node
+    /// at most of its steps.
     accepted: Arc<BTreeMap<Slot, Accepted>>,
 }
 

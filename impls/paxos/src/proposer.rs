@@ -21,44 +21,50 @@ use tribunal_machine::quorum::Phase;
 use tribunal_machine::sorted::Map;
 use tribunal_machine::weight::Weigh;
 
+/// The state of a node in phase 1, which collects promises.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PrepareState {
     pub(super) promised_by: BTreeSet<NodeId>,
     /// For each slot, the reported value with the highest ballot.
     pub(super) reported: BTreeMap<Slot, Accepted>,
-    /// The last slot that another node has only in a snapshot, with this node.
+    /// The last slot that any promise has only in a snapshot, and the node that has the snapshot.
     pub(super) compacted: (Slot, NodeId),
 }
 
+/// The state that only a leader has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Leadership {
+    /// The slot of the next proposal.
     next: Slot,
     /// The last slot that may contain a decision of an earlier leader.
     pub(super) recovered: Slot,
     /// The slots with a proposal that is not applied yet.
     pub(super) open: Map<Slot, OpenSlot>,
+    /// The requests that wait for a free slot.
     pub(super) waiting: VecDeque<(Command, RequestId)>,
     /// The values for the slots from `next` to `recovered`, which come before all waiting requests.
     backlog: HashedIfSet<VecDeque<Command>>,
-    /// For each acceptor that was sent a long repetition: the heartbeats until the next.
+    /// For each acceptor that was sent a long repeated proposal, the number of heartbeats until the
+    /// next repetition.
     rests: HashedIfSet<BTreeMap<NodeId, u64>>,
-    /// The nodes heard since the last [`Timer::Quorum`].
+    /// The nodes that have replied since the last [`Timer::Quorum`].
     pub(super) heard: BTreeSet<NodeId>,
     /// The end of the lease that each node has granted, by this node's clock.
     pub(super) leases: Map<NodeId, u64>,
-    /// Whether the last [`Timer::Quorum`] found no quorum, so that only a lease keeps it in office.
+    /// True if the last [`Timer::Quorum`] found no quorum, so that only a lease keeps the leader in
+    /// office.
     pub(super) has_lost_quorum: HashedIfSet<bool>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct OpenSlot {
-    /// The other nodes that have accepted it.
+    /// The other nodes that have accepted the proposal.
     pub(super) accepted_by: BTreeSet<NodeId>,
     asked_by: Option<RequestId>,
 }
 
 impl Leadership {
-    /// The requests without an answer, and whether each has been proposed.
+    /// Returns the unanswered requests, each with a flag that is true if it has been proposed.
     pub(super) fn open_requests(self) -> impl Iterator<Item = (RequestId, bool)> {
         let open = self.open.into_values().filter_map(|open| open.asked_by);
         let waiting = self.waiting.into_iter().map(|(_, id)| (id, false));
@@ -80,12 +86,14 @@ impl Paxos {
 
         self.leader = None;
         step.outputs.set_timer(Timer::Election, Span::Election);
+        // A node that has granted a lease to another node must not promise its own ballot.
         if !self.is_bound_against(step.config.id, step) {
             self.prepare(step);
         }
     }
 
-    /// Phase 1a. This node first promises the ballot itself, durably, so no ballot is used twice.
+    /// Starts phase 1a with a new ballot. This node first promises the ballot itself, durably, so
+    /// no ballot is used twice.
     fn prepare(&mut self, step: &mut Step<'_>) {
         let config = step.config;
         let highest = self.promised.round.max(self.seen_round);
@@ -93,6 +101,7 @@ impl Paxos {
             round: highest + 1,
             node: config.id,
         };
+        // `follow` clears the lease, so save its end for the new ballot.
         let lease_end = self.lease_to_carry(step);
         self.follow(ballot, step);
         self.carried_lease.0 = lease_end;
@@ -111,7 +120,7 @@ impl Paxos {
         step.send_peers(&Message::Prepare { ballot, from }, Gate::Durable);
     }
 
-    /// Phase 1b.
+    /// Handles a promise (phase 1b), or one page of it.
     pub(super) fn on_promise(
         &mut self,
         from: NodeId,
@@ -165,8 +174,8 @@ impl Paxos {
         self.lead_if_promised(step);
     }
 
-    /// Becomes leader once a quorum has promised, including this node durably, and this node has
-    /// all slots that others have only in a snapshot.
+    /// Becomes leader once a quorum has promised, and this node has all slots that other nodes have
+    /// only in a snapshot. This node's own promise counts only once it is durable.
     pub(super) fn lead_if_promised(&mut self, step: &mut Step<'_>) {
         let config = step.config;
         let Role::Preparing(preparing) = &mut self.role else {
@@ -240,7 +249,7 @@ impl Paxos {
         self.propose_backlog(step);
     }
 
-    /// Proposes the next page of the reported values, once the previous one is decided.
+    /// Proposes the next page of the reported values, once the previous page is decided.
     fn propose_backlog(&mut self, step: &mut Step<'_>) {
         let leadership = self.role.leadership_mut();
         if leadership.backlog.0.is_empty() || !leadership.open.is_empty() {
@@ -259,7 +268,7 @@ impl Paxos {
         self.propose(page, step);
     }
 
-    /// A mistake: stops at the first slot without a value, and gives new commands later slots.
+    /// A seeded bug: stops at the first slot without a value, and gives new commands later slots.
     fn propose_reported_leaving_gaps(
         &mut self,
         slots: Range<Slot>,
@@ -274,6 +283,7 @@ impl Paxos {
         self.role.leadership_mut().next = slots.end;
     }
 
+    /// Queues a client's command for a slot, or refuses it if the queue is full.
     pub(super) fn enqueue(&mut self, command: Command, id: RequestId, step: &mut Step<'_>) {
         let leadership = self.role.leadership_mut();
         if leadership.waiting.len() >= step.config.limits().count(step.config.waiting_max) {
@@ -284,9 +294,11 @@ impl Paxos {
         self.fill_window(step);
     }
 
+    /// Proposes as many waiting commands as the window and one message allow.
     fn fill_window(&mut self, step: &mut Step<'_>) {
         let end = self.decided.saturating_add(step.config.window);
         let leadership = self.role.leadership_mut();
+        // The values of earlier ballots come before any new command.
         if !leadership.backlog.0.is_empty() {
             return self.propose_backlog(step);
         }
@@ -299,7 +311,7 @@ impl Paxos {
         self.propose(taken, step);
     }
 
-    /// Phase 2a, in the next slots.
+    /// Proposes `commands` in the next slots (phase 2a).
     fn propose(&mut self, commands: Vec<(Command, Option<RequestId>)>, step: &mut Step<'_>) {
         let leadership = self.role.leadership_mut();
         if commands.is_empty() {
@@ -338,7 +350,7 @@ impl Paxos {
         }
     }
 
-    /// Phase 2b.
+    /// Handles an acceptor's acknowledgement (phase 2b).
     pub(super) fn on_accepted(
         &mut self,
         from: NodeId,
@@ -383,7 +395,8 @@ impl Paxos {
         self.fill_window(step);
     }
 
-    /// Whether a quorum of phase 2 has accepted this leader's proposal for the slot (PMS §2.3).
+    /// Returns whether a quorum of phase 2 has accepted this leader's proposal for the slot (PMS
+    /// §2.3).
     fn is_chosen(&self, slot: Slot, step: &Step<'_>) -> bool {
         let leadership = self.role.leadership();
         let Some(open) = leadership.open.get(&slot) else {
@@ -408,13 +421,15 @@ impl Paxos {
         is_chosen
     }
 
+    /// Returns whether this node's own value for `slot` is on its disk.
     fn has_durably(&self, slot: Slot, step: &Step<'_>) -> bool {
-        // With a slow disk, the list is long, and a slot that others have just accepted is near its end.
+        // Search from the end: with a slow disk, the list is long, and a slot that other nodes have
+        // just accepted is near its end.
         let mut outstanding = self.outstanding.iter().rev().map(|each| &each.slots);
         !step.slots.contains(&slot) && !outstanding.any(|slots| slots.contains(&slot))
     }
 
-    /// Repeats messages that may have been lost.
+    /// Sends a heartbeat, and repeats the proposals that may have been lost.
     pub(super) fn on_heartbeat_timeout(&mut self, step: &mut Step<'_>) {
         if !self.leads() {
             return;
@@ -436,6 +451,7 @@ impl Paxos {
     /// Sends an acceptor all proposals that it has not accepted, from the first open slot on.
     fn propose_again(&mut self, to: NodeId, step: &mut Step<'_>) {
         let leadership = self.role.leadership_mut();
+        // After a long repetition, skip this acceptor for some heartbeats.
         if let Some(rest) = leadership.rests.0.remove(&to) {
             leadership
                 .rests
@@ -455,7 +471,8 @@ impl Paxos {
         }
     }
 
-    /// To repeat a long message at each heartbeat would fill a slow link with copies.
+    /// Pauses the repetitions to `to` after a message of this weight. Repeating a long message at
+    /// each heartbeat would fill a slow link with copies.
     fn rest_after_repeating(&mut self, to: NodeId, weight: u64, step: &Step<'_>) {
         let allowed = step.config.repeated_bytes();
         if let Role::Leader(leadership) = &mut self.role
@@ -466,6 +483,7 @@ impl Paxos {
         }
     }
 
+    /// Handles the reply to a heartbeat, and notes the lease that it grants.
     pub(super) fn on_following(
         &mut self,
         from: NodeId,
@@ -494,8 +512,8 @@ impl Paxos {
         }
     }
 
-    /// Steps down if no quorum was heard since the last call, so that its clients can ask others.
-    /// The holder of a lease first lets it run out.
+    /// Steps down if the leader has not heard from a quorum since the last call, so that its
+    /// clients can ask other nodes. The holder of a lease first lets the lease run out.
     pub(super) fn on_quorum_timeout(&mut self, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &mut self.role else {
             return;
@@ -512,9 +530,9 @@ impl Paxos {
         }
     }
 
-    /// Another node has promised a higher ballot, so this node's ballot is over. It need not
-    /// promise the other one, but needs a higher ballot next time. If a lease prevents others from
-    /// leading, it prepares one at once.
+    /// Handles a refusal: another node has promised a higher ballot, so this node's ballot is over.
+    /// This node need not promise that ballot, but must exceed it next time. If a lease prevents
+    /// other nodes from leading, it prepares a higher ballot at once.
     pub(super) fn on_refused(&mut self, promised: Ballot, step: &mut Step<'_>) {
         if promised <= self.promised {
             return;
@@ -529,7 +547,7 @@ impl Paxos {
         self.stop_leading(step);
     }
 
-    /// Whether this leader has applied all decisions that its predecessors may have made.
+    /// Returns whether this leader has applied all decisions that its predecessors may have made.
     pub(super) fn has_recovered(&self) -> bool {
         let Role::Leader(leadership) = &self.role else {
             return false;

@@ -105,12 +105,14 @@ impl ServerMachine for Paxos {
 
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
+        // The releases with this bug had these limits.
         if bug == UNBOUNDED {
             (config.batch_max, config.chunk_max) = (512, 512);
         }
     }
 
-    /// A value that one quorum has chosen may be missing from every quorum of another kind.
+    /// Stores the quorum rule, which must not change: a value that one quorum has chosen may be
+    /// missing from every quorum of another kind.
     fn stored_settings(role: &NodeConfig, _: &Config) -> Vec<(&'static str, String)> {
         let quorums = role.settings.get(QUORUMS).unwrap_or("majority");
         vec![(QUORUMS, quorums.to_owned())]
@@ -160,6 +162,7 @@ impl ServerMachine for Paxos {
     }
 }
 
+/// Parses the setting `quorums`, such as `counts:4,2`.
 fn parse_quorums(text: &str, members: &BTreeSet<NodeId>) -> Option<Rule> {
     let pair = |text: &str| -> Option<(u64, u64)> {
         let (one, two) = text.split_once(',')?;
@@ -185,6 +188,7 @@ fn parse_quorums(text: &str, members: &BTreeSet<NodeId>) -> Option<Rule> {
                 weights.insert(*member, given.next()?.parse().ok()?);
             }
             let rule = Rule::Weights { weights, one, two };
+            // There must be exactly one weight for each member.
             given.next().is_none().then_some(rule)
         }
         _ => None,

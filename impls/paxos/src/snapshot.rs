@@ -7,8 +7,9 @@
 //! A snapshot contains only decided slots, so it never undoes anything.
 //!
 //! The snapshot of a large store takes many steps ([`compaction`]), and its transfer many messages.
-//! The sender keeps the slots that follow it meanwhile: otherwise, the receiver would need the next
-//! snapshot, and never reach the log.
+//! Meanwhile, the sender keeps the slots that follow the snapshot: otherwise, the receiver would
+//! need the next snapshot, and never reach the log. On disk, such a snapshot is recorded as a
+//! *recipe*, which refers to the log instead of containing the data.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
 use tribunal_machine::weight::Weigh;
 
-/// The object after all slots up to the head.
+/// The state of the replicated object after all slots up to the snapshot's head.
 pub type Snapshot = snapshot::Snapshot<Slot>;
 /// A chunk of a snapshot.
 pub type Chunk = snapshot::Chunk<Slot>;
@@ -38,6 +39,7 @@ impl Paxos {
         step.answer(id, outcome);
     }
 
+    /// Compacts the log if it has at least `compact_after` decided slots.
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
         let Some(most) = step.config.compact_after else {
             return;
@@ -49,13 +51,15 @@ impl Paxos {
         }
     }
 
-    /// A wrong version never does, because a recipe would not repeat its mistakes.
+    /// Returns whether snapshots are taken over many steps. With a seeded bug they never are,
+    /// because a recipe would not repeat the bug's mistakes.
     fn compacts_gradually(&self, config: &Config) -> bool {
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
         is_correct && compaction::is_large(&self.store, config.limits())
     }
 
-    /// Begins a snapshot once the log outweighs the previous one, and copies a little in each call.
+    /// Begins a snapshot once the log outweighs the previous snapshot, and copies a little of the
+    /// store in each call.
     fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
         let due = least.max(compaction::weight_in_entries(&self.snapshot));
         if self.decided - self.snapshot.head >= due && !self.compactor.is_busy() {
@@ -65,7 +69,8 @@ impl Paxos {
             return;
         };
 
-        // A node that is still further behind is slower than the writes, or has stopped fetching.
+        // The copy is complete. Keep the slots that fetching nodes need, up to a limit. A node that
+        // is still further behind is slower than the writes, or has stopped fetching.
         let (config, head) = (step.config, snapshot.head);
         let kept_max = KEPT_PER_SNAPSHOT * compaction::weight_in_entries(&snapshot);
         let earliest = head.saturating_sub(kept_max).max(self.log.base());
@@ -77,11 +82,12 @@ impl Paxos {
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot);
 
+        // Persist only a recipe. `Machine::apply` builds the data from the log.
         let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
         step.records.push(Record::Snapshot { snapshot, base });
     }
 
-    /// Notes which slots a node will need that has just asked for those from `next` on.
+    /// Notes which slots `node` will need, after it has asked for the slots from `next` on.
     pub(super) fn note_fetch(&mut self, node: NodeId, next: Slot, config: &Config) {
         if self.compacts_gradually(config) {
             let lent = self.lent.get(&node).map(|lent| lent.head);
@@ -90,7 +96,7 @@ impl Paxos {
         }
     }
 
-    /// Takes a snapshot of all decided slots, and deletes all of them except the last few.
+    /// Takes a snapshot of all decided slots, and deletes all of them except the last `keep`.
     fn compact(&mut self, keep: u64, step: &mut Step<'_>) {
         // The sessions belong to the object: without their answers, a retry is applied twice.
         let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
@@ -115,7 +121,7 @@ impl Paxos {
         arrived: Option<(Slot, u64)>,
         step: &mut Step<'_>,
     ) {
-        // Keeps this snapshot until it has arrived, because the node may compact often.
+        // Keep this snapshot until the receiver has all of it, because this node may compact often.
         let lent = self.lent.get_or_insert_with(to, || self.snapshot.clone());
         let offset = match arrived {
             Some((head, count)) if head == lent.head => count,
@@ -127,7 +133,7 @@ impl Paxos {
 
         let config = step.config;
         let chunk = lent.chunk_within(offset, config.chunk_max, config.message_weight_max());
-        // Its content is durable on a quorum, and need not wait for this node's disk.
+        // The chunk's content is durable on a quorum, so it need not wait for this node's disk.
         let install = Message::Install { chunk };
         step.outputs.send_gated(to, install, Gate::Now);
     }
@@ -158,7 +164,9 @@ impl Paxos {
         }
     }
 
-    /// Two transfers at once would displace each other forever, so only one node may begin again.
+    /// Returns whether `chunk` would displace the arriving snapshot, although it is not from the
+    /// node that this one fetches from. Two transfers at once would displace each other forever, so
+    /// only one sender may start a new transfer.
     fn is_competing_transfer(&self, from: NodeId, chunk: &Chunk) -> bool {
         let source = match &self.role {
             Role::Preparing(preparing) => Some(preparing.compacted.1),

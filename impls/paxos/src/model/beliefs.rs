@@ -1,7 +1,8 @@
-//! Whatever a node believes of others is true. A false belief shows many steps before its harm.
+//! Properties that check that a node's beliefs about other nodes are true. A false belief shows
+//! many steps before it does harm.
 //!
-//! The truth is the other node's disk, since a belief must survive that node's restart. The
-//! believer's own restart clears every field below, except `promised` and `granted`.
+//! A belief is compared with the other node's disk, since it must survive that node's restart. A
+//! restart of the believing node clears every field below, except `promised` and `granted`.
 //!
 //! | field | a reply of an earlier ballot | property |
 //! |---|---|---|
@@ -63,7 +64,8 @@ pub(super) fn properties() -> [Property<PaxosSystem>; 4] {
     ]
 }
 
-/// A node that has stopped for good acts on no belief, and its clock stands still.
+/// Returns the running nodes that have no outputs waiting. A node that has stopped for good acts on
+/// no belief, and its clock stands still.
 fn believers(cluster: &Nodes) -> impl Iterator<Item = (NodeId, &Paxos)> {
     cluster
         .running()
@@ -77,7 +79,8 @@ fn leaders(cluster: &Nodes) -> impl Iterator<Item = (&Paxos, &Leadership)> {
     })
 }
 
-/// The proposer of `ballot` believes that `acceptor` takes part in it.
+/// Checks that the disk of `acceptor` has promised `ballot` or a higher one, as the ballot's
+/// proposer believes.
 fn has_joined(cluster: &Nodes, acceptor: NodeId, ballot: Ballot) -> Judgement {
     let promised = cluster.durable(acceptor).promised;
     if promised < ballot {
@@ -123,6 +126,7 @@ fn promises_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
     Ok(())
 }
 
+/// Checks the promises that a preparing node has collected against the disks of their senders.
 fn reports_are_true(cluster: &Nodes, node: &Paxos, preparing: &PrepareState) -> Judgement {
     let (ballot, id) = (node.promised, node.promised.node);
     let (compacted, holder) = preparing.compacted;
@@ -150,7 +154,9 @@ fn reports_are_true(cluster: &Nodes, node: &Paxos, preparing: &PrepareState) -> 
     Ok(())
 }
 
-/// A leader has forgotten the single promises, and keeps only its conclusions from them.
+/// Checks that a quorum has promised the leader's ballot, and that no earlier ballot has chosen a
+/// slot that the leader considers free. A leader has forgotten the single promises, and keeps only
+/// its conclusions from them.
 fn phase_one_is_over(
     system: &PaxosSystem,
     cluster: &Nodes,
@@ -205,6 +211,7 @@ fn leases_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
         for (&granter, &until) in leadership.leases.iter() {
             has_joined(cluster, granter, node.promised)?;
 
+            // Skip the grants that the leader no longer trusts.
             let wrong = if cluster.clock(id).0 + margin(length) >= until {
                 continue;
             } else if cluster.believed(granter).granted <= cluster.clock(granter) {

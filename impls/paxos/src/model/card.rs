@@ -1,4 +1,4 @@
-//! A node as `explore` draws it.
+//! The card of a node: the fields and the log that `explore` draws.
 
 use tribunal_search::card::{LogCell, NodeCard};
 use tribunal_search::register::describe_value;
@@ -24,7 +24,8 @@ pub(super) fn node(machine: &Paxos, durable: &Durable) -> NodeCard {
     card
 }
 
-/// Slots are filled in any order. A gap gets a cell too, so that the logs of all nodes line up.
+/// Returns the cell of one slot. Slots are filled in any order. A gap gets a cell too, so that the
+/// logs of all nodes line up.
 fn slot_cell(slot: Slot, machine: &Paxos, durable: &Durable) -> LogCell {
     let is_committed = slot <= machine.decided();
     let Some(accepted) = machine.log().get(slot) else {

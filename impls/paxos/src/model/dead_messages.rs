@@ -1,4 +1,5 @@
-//! The messages that their receiver will ignore forever.
+//! Finds dead messages: those that their receiver will ignore forever. The model need not deliver
+//! them.
 //!
 //! A node prepares only ballots above its promise, and leads only the ballot that it has just
 //! prepared. It restarts as a follower, with its durable promise or a higher one. So up to that
@@ -16,6 +17,7 @@ pub(super) fn is_dead(
         Message::Promise { ballot, .. } => !may_prepare(receiver, durable, ballot),
         Message::Accepted { ballot, .. } => !may_lead(receiver, durable, ballot),
         Message::Following { ballot, lease } => {
+            // The leader uses this reply only for its quorum check and its lease.
             let is_counted = config.check_quorum || lease.is_some();
             !is_counted || !may_lead(receiver, durable, ballot)
         }
@@ -24,13 +26,13 @@ pub(super) fn is_dead(
     }
 }
 
-/// Whether the node is in phase 1 of the ballot, or can still get there.
+/// Returns whether the node is in phase 1 of the ballot, or can still get there.
 fn may_prepare(node: &Paxos, durable: &Durable, ballot: Ballot) -> bool {
     let is_preparing = node.promised == ballot && matches!(node.role, Role::Preparing(_));
     is_preparing || ballot > durable.promised
 }
 
-/// Whether the node is in phase 2 of the ballot, or can still get there.
+/// Returns whether the node is in phase 2 of the ballot, or can still get there.
 fn may_lead(node: &Paxos, durable: &Durable, ballot: Ballot) -> bool {
     let is_leading = node.promised == ballot && node.leads();
     is_leading || may_prepare(node, durable, ballot)

@@ -1,4 +1,4 @@
-//! Nodes and messages in words, for paths.
+//! Describes nodes and messages in words, for the steps of a counterexample.
 
 use crate::flow::MORE_PAGES;
 use crate::{Accepted, Command, Durable, Lease, Log, Message, Paxos, Slot};
@@ -16,6 +16,7 @@ pub(super) fn node(machine: &Paxos, durable: &Durable) -> String {
     if let Some(value) = machine.store().read(KEY) {
         parts.push(format!("value {value}"));
     }
+    // Mention the disk only where it differs from memory.
     if durable.promised != machine.promised() {
         parts.push(format!("on disk promised {}", durable.promised));
     }

@@ -1,4 +1,5 @@
-//! The bases and the features of Paxos's generated searches.
+//! The bases and the features of Paxos's generated searches. A *base* is a minimal search. A
+//! *feature* is a setting or a kind of event, which generated searches add to the bases.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::Phase;
@@ -13,10 +14,11 @@ use super::{
 };
 use crate::{Paxos, Role, margin};
 
-/// Servers have a window of 256, which no search fills either.
+/// The settings of a real server. Servers have a window of 256; no search fills a window of 255
+/// either.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (WINDOW.name, u8::MAX)];
 
-/// A leader trusts it until its next tick.
+/// The shortest useful lease, in ticks. A leader trusts it until its next tick.
 const SHORTEST_LEASE: u8 = margin(0) as u8 + 1;
 
 const FULL_WINDOW: &str = "full-window";
@@ -40,7 +42,7 @@ pub(super) fn bases() -> Vec<Profile> {
         Profile::new("elected", Bounds::of(3)).behind("elected"),
         Profile::new("decided", written.with(Limit::Elections, 1)).behind("decided"),
         Profile::new("lagging", written.with(Limit::Timers, 1)).behind("lagging"),
-        // The smallest cluster in which a snapshot travels, so that several writes fit next to it.
+        // The smallest cluster in which a snapshot is sent, which leaves room for several writes.
         Profile::new(
             "fetching",
             written
@@ -74,20 +76,23 @@ pub(super) fn features() -> Vec<Feature> {
     ]
 }
 
-/// A leader asks for its lease with a heartbeat.
+/// Turns leases on for `feature`. This needs a timer, because a leader asks for its lease with a
+/// heartbeat.
 fn with_lease(feature: Feature) -> Feature {
     feature
         .setting(LEASE.name, SHORTEST_LEASE)
         .needing(Limit::Timers, 1)
 }
 
-/// Its searches grow by further writes, because a prefix may have used some.
+/// Returns a feature that needs at least `least` writes. Its searches grow by further writes,
+/// because a prefix may have used some.
 fn of_writes(name: &str, least: u8) -> Feature {
     let mut feature = Feature::named(name).needing(Limit::Operations, least);
     feature.event = Some(Limit::Operations);
     feature
 }
 
+/// Returns whether `feature` has had an effect on node `id` in this state of the cluster.
 pub(super) fn shows_at(
     system: &PaxosSystem,
     feature: &str,
@@ -116,10 +121,12 @@ pub(super) fn shows_at(
         let mut others = cluster.nodes().filter(|other| *other != id);
         others.all(|other| cluster.believed(other).log.last() < node.decided)
     } else if feature == WINDOW.name {
+        // Several slots are open at once.
         node.log.from(node.decided + 1).count() > 1
     } else if feature == FULL_WINDOW {
         leadership.is_some_and(|leadership| !leadership.waiting.is_empty())
     } else if feature == COMPACT_AFTER.name {
+        // A compaction has kept some of the slots that its snapshot covers.
         node.snapshot.head > node.log.base()
     } else if feature == CHUNK.name {
         node.arriving.is_some()
@@ -128,7 +135,8 @@ pub(super) fn shows_at(
     }
 }
 
-/// A leader lets its lease run out, or has stepped down although it knows of no higher round.
+/// Returns whether a quorum check has failed: the leader lets its lease run out, or has stepped
+/// down although it knows of no higher round.
 fn has_failed_check(id: NodeId, node: &Paxos) -> bool {
     let ballot = node.promised;
     match &node.role {

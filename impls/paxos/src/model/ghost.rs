@@ -1,5 +1,6 @@
-//! The history of a Paxos cluster that its current state does not show: proposals, votes,
-//! decisions, and answers to clients.
+//! The *ghost*: the history of a Paxos cluster that its current state does not show. It has the
+//! proposals, votes, decisions, and responses to clients. The model updates it after each event of
+//! a node, and the properties read it.
 
 use crate::{Ballot, Command, Durable, Message, Paxos, Role, Slot, Snapshot};
 use tribunal_machine::machine::{Clock, NodeId, Outcome};
@@ -14,9 +15,10 @@ use tribunal_search::votes::{Ledger, Votes, Voting};
 pub struct Ghost {
     /// The proposals, votes and decisions.
     pub votes: Votes<Ballot, Command>,
-    /// The last slot without a gap before it when a client last received a result.
+    /// The last slot up to which all slots were decided when a client last received a result.
     pub acknowledged: Slot,
-    /// The end of the last lease that each node has held, by its clock, until it follows again.
+    /// The end of the last lease that each node has held, by its own clock. The entry is removed
+    /// when the node becomes a follower.
     lease_ends: Map<NodeId, u64>,
 }
 
@@ -33,6 +35,7 @@ impl Voting for Ghost {
     }
 }
 
+/// Updates the ghost with one event of a node, and adds any violations to `broken`.
 pub(super) fn observe(
     system: &PaxosSystem,
     ghost: &mut Draft<'_, Ghost>,
@@ -69,6 +72,7 @@ pub(super) fn observe(
     }
 }
 
+/// Records the events of Paxos nodes in the ghost, and checks them.
 struct PaxosRecorder<'a, 'g> {
     system: &'a PaxosSystem,
     ledger: Ledger<'a, 'g, Ghost>,
@@ -79,6 +83,7 @@ impl PaxosRecorder<'_, '_> {
         self.ledger.broken.push(Violation::new(property, why));
     }
 
+    /// Records the promises, proposals and votes that a message implies.
     fn on_sent(&mut self, from: NodeId, message: &Message) {
         match message {
             Message::Prepare { ballot, .. } | Message::Promise { ballot, .. } => {
@@ -109,13 +114,13 @@ impl PaxosRecorder<'_, '_> {
         }
     }
 
-    /// No client requests no-ops.
+    /// Records a proposal. A no-op is always valid, although no client requests one.
     fn record_proposal(&mut self, slot: Slot, ballot: Ballot, command: &Command) {
         let is_wanted = *command == Command::Noop || self.system.is_requested(command);
         self.ledger.proposal(slot, ballot, command, is_wanted);
     }
 
-    /// A durable value on a node counts as its vote, because a leader sends itself no message.
+    /// Records the durable values of a node as its votes, because a leader sends itself no message.
     fn on_persisted(&mut self, node: NodeId, durable: &Durable) {
         for (slot, accepted) in durable.log.from(0) {
             let (ballot, command) = (accepted.ballot, &accepted.command);
@@ -127,7 +132,8 @@ impl PaxosRecorder<'_, '_> {
         }
     }
 
-    /// A Lease Is Kept: its holder does not step down before it ends, in whichever ballot.
+    /// Checks A Lease Is Kept: the holder of a lease does not step down before the lease ends, in
+    /// any ballot.
     fn check_lease(&mut self, node: NodeId, after: &Paxos, clock: Clock) {
         let known = self.ledger.ghost.lease_ends.get(&node).copied();
         if let Some(end) = after.lease_end(self.system.config_of(node))
@@ -153,8 +159,8 @@ impl PaxosRecorder<'_, '_> {
     }
 
     fn record_decisions(&mut self, node: NodeId, before: Option<&Paxos>, after: &Paxos) {
-        // Of compacted slots, only the missing ones are recorded. With the same log, so are all
-        // earlier decisions.
+        // Skip the slots that the ghost already has: the compacted ones up to its first gap and, if
+        // the log is unchanged, all earlier decisions.
         let compacted = self.ledger.ghost.votes.learned_without_gap();
         let compacted = compacted.min(after.log().base());
         let unchanged = before.filter(|before| before.log() == after.log());
@@ -192,7 +198,7 @@ impl PaxosRecorder<'_, '_> {
         self.report("Snapshot Integrity", why);
     }
 
-    /// Whether the decisions up to the snapshot's end have another result.
+    /// Returns whether replaying the decisions up to the snapshot's end gives other data.
     fn snapshot_differs(&self, node: NodeId, snapshot: &Snapshot) -> bool {
         let config = self.system.config_of(node);
         let mut store = self.system.first_store.clone();

@@ -1,4 +1,5 @@
-//! The properties of progress, and the states in which they are not judged.
+//! The properties of progress, and the states in which they are not checked. Each says that from
+//! certain states, the cluster can still reach a goal within a small budget of events.
 
 use tribunal_search::bounds::{Bounds, Limit};
 use tribunal_search::cluster::Cluster;
@@ -12,7 +13,8 @@ const CATCHING_UP: &str = "Catching Up";
 
 pub(super) fn properties() -> [Property<PaxosSystem>; 3] {
     [
-        // A new ballot repairs much that its leader should have repaired, so this one gets none.
+        // This property allows no election: a new ballot repairs much that the current leader
+        // should have repaired.
         Property {
             name: CATCHING_UP,
             about: "once all faults have ended, the current leader can decide all that it has \
@@ -63,11 +65,12 @@ pub(super) fn properties() -> [Property<PaxosSystem>; 3] {
     ]
 }
 
-/// Termination implies it.
+/// Returns *Nothing Is Left Behind*, which *Termination* implies.
 pub(super) fn left_behind() -> Property<PaxosSystem> {
     Property::left_behind(|_, _| true, ballot_bounds)
 }
 
+/// Describes the states in which `property` is not checked, for the report.
 pub(super) fn exemption(property: &str) -> Option<&'static str> {
     Some(match property {
         CATCHING_UP => "while no node leads the highest ballot, where Termination applies",
@@ -78,7 +81,8 @@ pub(super) fn exemption(property: &str) -> Option<&'static str> {
     })
 }
 
-/// The first ballot reveals the highest one, and the next wins, once every lease has ended.
+/// Returns the budget for electing a leader. The first election reveals the highest ballot, and the
+/// second wins, once every lease has ended.
 fn ballot_bounds(bounds: Bounds) -> Bounds {
     let lease = bounds.setting(SETTINGS, LEASE.name);
     bounds
@@ -94,6 +98,7 @@ fn leader(cluster: &Cluster<PaxosSystem>) -> Option<&Paxos> {
     highest.filter(|node| node.leads())
 }
 
+/// Returns whether every running node has decided the leader's whole log.
 fn have_caught_up(cluster: &Cluster<PaxosSystem>) -> bool {
     let Some(leader) = leader(cluster) else {
         return false;

@@ -1,4 +1,5 @@
-//! Multi-Paxos as a system to check.
+//! The model of Multi-Paxos: its settings, clients, properties and searches, for the model checker
+//! and the simulator.
 
 mod beliefs;
 mod card;
@@ -45,7 +46,7 @@ pub struct PaxosSystem {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Command>,
-    /// The commands of the further clients that low limits bring.
+    /// The commands of the extra clients that the setting `limit` adds.
     further: Vec<Command>,
 }
 
@@ -81,8 +82,8 @@ impl PaxosSystem {
         self.bounds.setting(SETTINGS, setting.name)
     }
 
-    /// Whether beliefs are judged only on request. A broken rule is there to show the harm that the
-    /// catalogue lists, and a false belief would end the search before that.
+    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
+    /// the catalogue lists, and a false belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.configs[0].bug.is_some()
     }
@@ -104,6 +105,7 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
         _ => u64::from(set(&SHORTER)),
     };
     let low = LowLimits::of(bounds, SETTINGS);
+    // `compact_keep` also encodes the low limits and the `LaterBug`s.
     let keep = low.limits.mark(set(&KEEP).into());
     let usual = Config::new(node, quorums.clone());
     Config {
@@ -121,7 +123,8 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
     }
 }
 
-/// Without a session, a snapshot of the one key has a single part.
+/// Returns the number of sessions that are open from the start. `chunk=0` needs at least one:
+/// without a session, a snapshot of the one key has a single part.
 fn founding_sessions(bounds: &Bounds) -> u64 {
     let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
     let further = LowLimits::of(bounds, SETTINGS).founding_sessions();
@@ -135,11 +138,11 @@ fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     }
 }
 
-/// The values of [`PHASE_1`] that stand for other rules than a number of nodes.
+/// The values of [`PHASE_1`] that select a rule other than a number of nodes.
 const GRID: usize = 10;
 const WEIGHTS: usize = 11;
 
-/// A quorum has more than half of the weight.
+/// Returns a rule in which n1 has weight 2, and a quorum has more than half of the total weight.
 fn first_counts_twice(nodes: u8) -> Rule {
     let weight = |id| (NodeId(id), if id == 1 { 2 } else { 1 });
     let needed = u64::from(nodes).div_ceil(2) + 1;
@@ -153,6 +156,7 @@ fn first_counts_twice(nodes: u8) -> Rule {
 fn quorums(bounds: &Bounds) -> Result<Quorums, QuorumError> {
     let size = |setting: &Setting| usize::from(bounds.setting(SETTINGS, setting.name));
     let count = usize::from(bounds.nodes);
+    // The smallest quorum of the other phase that intersects every quorum of `given` nodes.
     let rest = |given: usize| (count + 1).saturating_sub(given);
     let counts = |one, two| Rule::Counts { one, two };
     let rule = match (size(&PHASE_1), size(&PHASE_2)) {
@@ -175,7 +179,7 @@ impl ModelSystem for PaxosSystem {
     const NAME: &'static str = Paxos::NAME;
     const ABOUT: &'static str = Paxos::ABOUT;
     const VOUCHES_FOR_REDUCTIONS: bool = true;
-    /// They take about as long as the written searches.
+    /// The generated searches take about as long as the predefined ones.
     const GENERATED_STATES: Option<u64> = Some(7_500_000);
     const UNSEARCHED: Option<&'static str> =
         Some("reads of a second key, retries after the end of a session, batches above 2");
@@ -244,6 +248,7 @@ impl ModelSystem for PaxosSystem {
         let disjoint = quorums(bounds).err().map(|why| why.to_string());
         let lease = u64::from(set(&LEASE));
         let least = lease.saturating_sub(u64::from(set(&SHORTER)));
+        // A leader would never trust a lease that is no longer than the margin.
         let short = (lease > 0 && least <= margin(lease)).then(|| {
             format!(
                 "expected lease to be 0, or more than {}, because clocks can differ by that much, not \
@@ -394,7 +399,8 @@ impl ModelSystem for PaxosSystem {
         self.quorums.is_quorum(Phase::One, &core) && self.quorums.is_quorum(Phase::Two, &core)
     }
 
-    /// A leader that does not check its quorum renews its lease with any node that it reaches.
+    /// A leader that does not check its quorum renews its lease with any node that it reaches. So
+    /// this needs `check-quorum`, or no leases.
     fn survives_partial_partitions(&self) -> bool {
         self.setting(&CHECK_QUORUM) > 0 || self.setting(&LEASE) == 0
     }
@@ -428,7 +434,7 @@ impl ModelSystem for PaxosSystem {
     }
 }
 
-/// Multi-Paxos, compiled here so that other crates need not.
+/// Returns the model of Multi-Paxos. It is compiled here, so that other crates need not compile it.
 pub fn system() -> Box<dyn System> {
     erased::<PaxosSystem>()
 }

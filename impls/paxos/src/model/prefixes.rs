@@ -144,7 +144,8 @@ fn settle() -> PrefixStep<Paxos> {
     Settle(vec![N1, N2, N3])
 }
 
-/// `acceptor` promises a ballot to `node`, which leads. Its messages to others stay in transit.
+/// `acceptor` promises a ballot to `node`, which then leads. The messages from `node` to other
+/// nodes stay in transit.
 fn elect(node: NodeId, acceptor: NodeId) -> Vec<PrefixStep<Paxos>> {
     vec![
         Expire(node, Timer::Election),

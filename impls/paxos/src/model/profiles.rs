@@ -1,4 +1,5 @@
-//! The searches that make a check of Paxos. Each tests for one kind of mistake.
+//! The predefined searches of a check of Paxos. Each tests for one kind of mistake. `behind` names
+//! the prefix that a search starts from, and `finds` says which mistake it finds.
 
 use super::{CAS, LEASE, PHASE_1, PaxosSystem, SHORTER, SKEW, WINDOW};
 use tribunal_search::bounds::{ANY, Bounds, Limit, Profile, Setting, WHOLE};
@@ -23,7 +24,7 @@ pub(super) fn profiles() -> Vec<Profile> {
     let renewed = crash(0).with(Limit::Timers, 1);
     let copies = three(0, 2).with(Limit::Duplicates, 1);
     let again = cas(1).with(Limit::Retries, 1);
-    // It has a ninth of the states of the same search without a duplicate.
+    // With duplicates, this search has a ninth of the states that it has without them.
     let whole = PaxosSystem::default_bounds().with(Limit::Duplicates, ANY);
     vec![
         Profile::new("late", cas(1))

@@ -10,7 +10,7 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::system::{Check, Goal, Judgement, Property};
 
-/// A goal that some quorums make impossible.
+/// The name of a goal that some quorums make unreachable.
 const GAP: &str = "a gap is filled";
 
 pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
@@ -139,7 +139,8 @@ fn any_leader(cluster: &Cluster<PaxosSystem>) -> Option<&Paxos> {
     shown.find(|machine| machine.leads())
 }
 
-/// Everything that a node has sent is on its disk, or replaced by a snapshot.
+/// Checks that every promise and vote that a node has sent is on its disk, or replaced by a
+/// snapshot.
 fn promises_kept(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) -> Judgement {
     let (votes, durable) = (&cluster.ghost().votes, cluster.durable(node));
     if let Some(promised) = votes.promised_by(node)
@@ -149,7 +150,7 @@ fn promises_kept(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) 
         return Err(format!("{node} sent {promised}, but its disk has {found}"));
     }
 
-    // Both are in the order of their slots.
+    // The votes and the log are both sorted by slot, so walk them together.
     let mut on_disk = durable.log.from(0).peekable();
     for (slot, ballot) in votes.votes_after(durable.log.base(), node) {
         while on_disk.next_if(|(other, _)| *other < slot).is_some() {}
@@ -193,6 +194,7 @@ fn one_lease(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement 
 fn durability(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement {
     let ghost = cluster.ghost();
     let disks: Vec<_> = cluster.nodes().map(|node| cluster.durable(node)).collect();
+    // Skip the slots that every disk has in its snapshot.
     let in_all = disks.iter().map(|disk| disk.snapshot.head).min();
 
     for slot in in_all.unwrap_or(0) + 1..=ghost.acknowledged {
@@ -204,6 +206,7 @@ fn durability(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement
             let has_it = |accepted: &Accepted| accepted.command == *command;
             durable.snapshot.head >= slot || durable.log.get(slot).is_some_and(has_it)
         };
+        // If the nodes without the value form a quorum of phase 1, a new leader could miss it.
         if system
             .quorums
             .is_quorum_where(Phase::One, |node| !holds(node))
