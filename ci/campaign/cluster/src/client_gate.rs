@@ -1,4 +1,5 @@
-//! Holds clients back or hurries them, and tells when none of them has an open operation.
+//! Pauses, slows down or speeds up the clients of a run, and detects when none of them has an open
+//! operation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +15,14 @@ pub struct ClientGate(watch::Sender<GateState>);
 #[derive(Default)]
 struct GateState {
     open_operations: usize,
+    /// The number of live `PauseGuard`s.
     pauses: usize,
+    /// The number of live `BurstGuard`s.
     bursts: usize,
     relief: Relief,
 }
 
-/// Less load for a system that is slow to recover.
+/// A reduction of the load, for a system that is slow to recover.
 #[derive(Default, PartialEq, Eq)]
 pub struct Relief {
     /// The pause before each operation.
@@ -34,13 +37,13 @@ impl GateState {
     }
 }
 
-/// An open operation. It counts until this is dropped.
+/// Counts one operation as open until the guard is dropped.
 pub struct OperationGuard(Arc<ClientGate>);
 
-/// No client begins an operation until this is dropped.
+/// Keeps all clients from beginning operations until the guard is dropped.
 pub struct PauseGuard(Arc<ClientGate>);
 
-/// Clients ignore their rate until this is dropped.
+/// Makes clients ignore their rate limit until the guard is dropped.
 pub struct BurstGuard(Arc<ClientGate>);
 
 impl ClientGate {
@@ -66,10 +69,12 @@ impl ClientGate {
         let mut state = self.0.subscribe();
         let rest = state.borrow().relief.rest;
         if !rest.is_zero() {
+            // End the rest early if the relief is lifted.
             let _ = timeout(rest, state.wait_for(|state| state.relief.rest.is_zero())).await;
         }
 
         loop {
+            // Check and count in one step, so that `close` cannot miss an operation.
             let begins = self.0.send_if_modified(|state| {
                 state.open_operations += usize::from(state.is_open_for(node));
                 state.is_open_for(node)
@@ -77,13 +82,13 @@ impl ClientGate {
             if begins {
                 return OperationGuard(Arc::clone(self));
             }
-            // The sender lives as long as this.
+            // The wait cannot fail, because `self` holds the sender.
             let _ = state.wait_for(|state| state.is_open_for(node)).await;
         }
     }
 
-    /// Stops clients, and waits until all open operations have their answers. Returns whether that
-    /// was so within `limit`.
+    /// Pauses the clients, and waits until all open operations have their responses. The flag is
+    /// true if that happened within `limit`.
     pub async fn close(self: &Arc<Self>, limit: Duration) -> (PauseGuard, bool) {
         self.0.send_modify(|state| state.pauses += 1);
         let pause = PauseGuard(Arc::clone(self));

@@ -1,4 +1,4 @@
-//! The command of a node, and an operator's commands around it: `prepare` and `setup`.
+//! Builds the command that starts a node, and runs the manifest's `prepare` and `setup` commands.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,17 +12,19 @@ use tribunal_nemesis::process::{
 use tribunal_nemesis::{Node, node_name};
 use tribunal_terminal::units::HumanTime;
 
-/// The number of last lines of an output that an error shows, and their maximum length.
+/// The number of trailing lines of output that an error shows, and their maximum length.
 const LINES_SHOWN: usize = 5;
 const LINE_LENGTH_MAX: usize = 300;
 
-/// A program that has shown no progress for this long is not just between two steps.
+/// The time without progress after which a program counts as stuck, and not just between two steps.
 pub(crate) const PROGRESS_WINDOW: Duration = Duration::from_secs(4);
 
-/// Says what to do about a command with this log, whose time is up. It has a space before it.
+/// A function that takes the log of a command that timed out, and returns advice with a leading
+/// space.
 type Advise = fn(&Path) -> String;
 
-/// The command that starts a node now. With `is_watched`, it gets a folder for its assertions.
+/// Returns the current command that starts a node. With `is_watched`, the node gets a folder for
+/// its assertions.
 pub fn node_command(
     system: &dyn System,
     plan: &NodePlan,
@@ -62,7 +64,8 @@ pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), St
     Ok(())
 }
 
-/// Runs the commands that make a cluster of the ready nodes of a service, whose first node this is.
+/// Runs the commands that join the ready nodes of a service into a cluster. `plan` is that of the
+/// service's first node.
 pub async fn set_up_service(system: &dyn System, plan: &NodePlan) -> Result<(), String> {
     for line in system.service_setup_commands(plan) {
         let command = OperatorCommand {
@@ -88,7 +91,8 @@ pub async fn run_once(
     run_to_success(&name, command, setup, limit, advise_at_start).await
 }
 
-/// The folder of the manifest, or that of the run for a system that comes with this program.
+/// Returns the folder of the manifest, or the folder of the run for a system that comes with this
+/// program.
 pub fn manifest_folder(system: &dyn System, plan: &NodePlan) -> PathBuf {
     let here = system.described_in().and_then(Path::parent);
     here.filter(|it| it.is_dir())
@@ -102,7 +106,7 @@ fn node_folder(plan: &NodePlan) -> PathBuf {
 
 /// A command of a manifest that must exit with 0.
 pub struct OperatorCommand {
-    /// Its field in the manifest.
+    /// The command's field in the manifest.
     pub name: String,
     pub line: CommandLine,
     pub directory: PathBuf,
@@ -116,7 +120,7 @@ impl OperatorCommand {
         self.run_with_advice(limit, advise_at_start).await
     }
 
-    /// Returns how it has failed, with the end of its output.
+    /// Runs the command. An error says how it failed, with the end of its output.
     pub async fn run(self, limit: Duration) -> Result<(), String> {
         self.run_with_advice(limit, |_| String::new()).await
     }
@@ -137,7 +141,8 @@ impl OperatorCommand {
     }
 }
 
-/// More time is advice only for a command that is still printing.
+/// Returns advice for a start command that timed out. Suggests more time only if the command is
+/// still printing.
 fn advise_at_start(log: &Path) -> String {
     let file = log.metadata().ok().filter(|file| file.len() > 0);
     let silence = file.and_then(|file| file.modified().ok()?.elapsed().ok());
@@ -147,7 +152,7 @@ fn advise_at_start(log: &Path) -> String {
     " (`limits.start`), and prints no progress".to_owned()
 }
 
-/// Returns how a command has failed, with the end of its output.
+/// Runs a command that must exit with 0. An error says how it failed, with the end of its output.
 async fn run_to_success(
     name: &str,
     command: NodeCommand,
@@ -156,6 +161,7 @@ async fn run_to_success(
     advise: Advise,
 ) -> Result<(), String> {
     let (log, program) = (command.log.clone(), command.program.clone());
+    // Earlier commands may share the log. Quote only the output of this command.
     let from = log.metadata().map_or(0, |file| file.len());
     let running = async {
         let stop = Box::pin(sleep(limit));

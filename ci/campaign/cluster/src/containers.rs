@@ -1,5 +1,4 @@
-//! What the containers of a run need before any of them starts: their disks, and their published
-//! ports.
+//! Sets up the disks and the published ports of a run's containers, before any container starts.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -17,7 +16,8 @@ use tribunal_terminal::exit::usage;
 
 use super::port_forward::forward_all;
 
-/// Lives as long as the nodes.
+/// The layout, disks and published ports of a run's containers. Keep this value as long as the
+/// nodes run.
 pub struct RunContainers {
     pub layout: RunLayout,
     _ports: JoinSet<()>,
@@ -25,7 +25,7 @@ pub struct RunContainers {
 }
 
 impl RunContainers {
-    /// `None` if the system has no containers.
+    /// Creates the disks and publishes the ports. Returns `None` if the system has no containers.
     pub fn prepare(
         info: &SystemInfo,
         plans: &[NodePlan],
@@ -76,7 +76,8 @@ fn describe_node(stack: &Stack, plan: &NodePlan, gateway: Ipv4Addr) -> Option<Ru
     })
 }
 
-/// For many clients, `localhost` is `::1` first. This socket takes both kinds of address.
+/// Listens on a port for both IPv6 and IPv4, because many clients resolve `localhost` to `::1`
+/// first. Falls back to IPv4 only.
 fn listen(port: u16) -> io::Result<TcpListener> {
     let listener = std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, port))
         .or_else(|_| std::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))?;

@@ -4,7 +4,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 use tribunal_report::run::CpuUsage;
 
-/// The seconds of the harness, and of its children that have exited.
+/// Returns the processor seconds used by the harness, and by its children that have exited.
 pub fn seconds_used() -> [f64; 2] {
     [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN].map(|who| {
         let time = getrusage(who).map(|usage| usage.user_time() + usage.system_time());
@@ -12,6 +12,7 @@ pub fn seconds_used() -> [f64; 2] {
     })
 }
 
+/// Returns the processor time used since `seconds_used` returned `before`.
 pub fn since(before: [f64; 2]) -> CpuUsage {
     let now = seconds_used();
     let [harness, nodes] = [0, 1].map(|who| (now[who] - before[who]).max(0.0));

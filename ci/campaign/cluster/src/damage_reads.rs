@@ -1,7 +1,7 @@
 //! Reads at a node that has restarted with damaged files.
 //!
 //! The load reads mostly new data, and by the end of a run the node may have repaired or replaced
-//! the rest. So these reads ask for old data, at once, next to the load.
+//! the rest. So these reads ask for old data right after the restart, while the load continues.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,9 +15,10 @@ use tribunal_workload::{REST_AFTER_FAILURE, ReadProgress};
 
 use super::run_state::RunState;
 
-/// No further read begins after this time.
+/// The time after which no further read of a restarted node begins.
 const READING_TIME: Duration = Duration::from_secs(3);
 
+/// A queue of the restarted nodes whose data is still to be read.
 pub struct DamageReads {
     announce: mpsc::UnboundedSender<Node>,
     restarted: Mutex<mpsc::UnboundedReceiver<Node>>,
@@ -37,7 +38,7 @@ impl DamageReads {
         let _ = self.announce.send(node);
     }
 
-    /// Ends only with an error of the recorder.
+    /// Reads at each requested node in turn. Returns only if the recorder fails.
     pub async fn run_during_load(&self, run: &Arc<RunState>) -> anyhow::Error {
         let mut restarted = self.restarted.lock().await;
         while let Some(node) = restarted.recv().await {
@@ -49,9 +50,9 @@ impl DamageReads {
     }
 }
 
-/// Performs the final reads of the workload, as far as the time allows.
+/// Performs the final reads of the workload at one node, as far as the time allows.
 async fn read_at(run: &RunState, node: Node) -> anyhow::Result<()> {
-    // The final reads of other workloads change something, or mark the end of the run.
+    // Skip workloads whose final reads change something, or mark the end of the run.
     if !run.entry.can_have_many_clients() || run.workload().drains() {
         return Ok(());
     }
@@ -66,6 +67,7 @@ async fn read_at(run: &RunState, node: Node) -> anyhow::Result<()> {
             Completion::Ok(answer) => run.workload().read_progress(&read, answer),
             _ => ReadProgress::Behind,
         };
+        // An operation with an unknown outcome may still be running, so continue as a new process.
         if let Completion::Info(_) = done {
             (process, client) = run.client(index);
         }
@@ -73,7 +75,7 @@ async fn read_at(run: &RunState, node: Node) -> anyhow::Result<()> {
         match progress {
             ReadProgress::Complete => {}
             ReadProgress::Continue(next) => reads.push_front(next),
-            // One key that cannot be read must not take all the time.
+            // Retry this read last, so that one unreadable key does not take all the time.
             ReadProgress::Behind => {
                 reads.push_back(read);
                 sleep(REST_AFTER_FAILURE).await;

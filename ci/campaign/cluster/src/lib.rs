@@ -1,5 +1,5 @@
-//! The second step of a run: a plan becomes running nodes, their network and their clients.
-//! Nothing here knows a verdict, and systems are only seen through their adapter.
+//! The second step of a run: turns a plan into running nodes, their network and their clients. This
+//! crate decides no verdict, and sees systems only through their adapter.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
@@ -70,8 +70,8 @@ pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
         .start_for(plan.load.workload, system.bug.as_deref(), tuning)
 }
 
-/// Gets the open files and the network that a plan needs, before this process has threads. It may go
-/// on in a namespace, and then never returns.
+/// Obtains the limit on open files and the network that a plan needs. Call it before this process
+/// has threads. It may continue the program in a namespace, and then never returns.
 pub fn prepare_machine(plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
     fd_limit::raise(&plan.system, &plan.load)?;
     net_choice::enter_namespace(plan, leave_running)

@@ -9,10 +9,10 @@
 //! | [`side_services`] | the containers that nothing waits for |
 //! | `lifetimes` | whether a node without a probe is ready |
 //!
-//! Every system is a list of services here (`SystemPlan::services`), and `[node]` or a built-in system
-//! is a list of one. A rule about several services asks `SystemInfo::is_composed`. The spelling of a
-//! manifest still decides its names, its networks, and whether random faults may overlap within a
-//! service.
+//! This module treats every system as a list of services (`SystemPlan::services`). A manifest with
+//! `[node]`, or a built-in system, is a list of one. Rules that apply only to several services
+//! check `SystemInfo::is_composed`. The form of a manifest still decides its names, its networks,
+//! and whether random faults may overlap within a service.
 
 mod fixed_ports;
 mod lifetimes;
@@ -45,17 +45,19 @@ use self::restarts::Restarts;
 use crate::commands;
 use crate::live::LiveCluster;
 
-/// How long a node may take to stop before it is killed.
+/// The time that a node may take to stop before it is killed.
 pub const STOP_GRACE: Duration = Duration::from_secs(5);
 
+/// The state needed to start, probe and restart the nodes of one cluster.
 pub struct Lifecycle {
-    /// Whether tests or a workload will wait for the services that they need.
+    /// True if tests or a workload will wait for the services that they need.
     has_clients: bool,
     info: SystemInfo,
     stack: Stack,
     /// All nodes, including those that run once.
     plans: Arc<[NodePlan]>,
-    /// `None` if the nodes run elsewhere, where commands have started them.
+    /// The local processes. `None` if the nodes run on other hosts, where commands have started
+    /// them.
     local: Option<LocalProcesses>,
     /// The nodes that a script starts for the first time.
     late_nodes: Vec<Node>,
@@ -112,19 +114,20 @@ impl LiveCluster {
         &self.lifecycle.restarts
     }
 
-    /// The recorder of all nodes, if the cluster is for `crashes`.
+    /// Returns the recorder of file calls that all nodes share, if the cluster is for the command
+    /// `crashes`.
     pub fn recorder(&self) -> Option<Arc<CallRecorder>> {
         let (_, setup) = &self.lifecycle.local.as_ref()?.by_node[&1];
         setup.disk.as_ref()?.recorder()
     }
 
-    /// Whether a node still waits for its `start`.
+    /// Returns whether a node still waits for the `start` step of its script.
     pub fn is_unstarted(&self, node: Node) -> bool {
         self.lifecycle.late_nodes.contains(&node)
             && matches!(self.host.state(node), ProcessState::Absent)
     }
 
-    /// Those of these nodes that should be running by now.
+    /// Returns the given nodes, except those that still wait for their `start` step.
     fn due_among(&self, nodes: impl IntoIterator<Item = Node>) -> Vec<Node> {
         nodes
             .into_iter()
@@ -132,6 +135,7 @@ impl LiveCluster {
             .collect()
     }
 
+    /// Prepares a node that began down, and starts its first process.
     pub(crate) async fn launch_late(&self, node: Node, command: NodeCommand) -> Result<(), String> {
         commands::prepare_node(&*self.run.system, self.lifecycle.plan(node)).await?;
 
@@ -164,7 +168,8 @@ impl LiveCluster {
         }
     }
 
-    /// The last output of a node. In a crash loop, only the process before the present one has any.
+    /// Returns the last output of a node. In a crash loop the current process has none, so this
+    /// falls back to the previous process.
     pub fn last_lines(&self, node: Node) -> Vec<String> {
         let lines = self.host.last_lines(node);
         match self.restarts().failures_of(node).pop() {
@@ -185,7 +190,7 @@ impl LiveCluster {
     pub async fn kill_all(&self) {
         self.restarts().suspend().await;
         for node in self.nodes() {
-            // It may be dead already.
+            // Ignore the error, because the node may be dead already.
             let _ = self.host.kill(node).await;
         }
         self.restarts().catch_up().await;
@@ -201,7 +206,8 @@ impl LiveCluster {
         let refused = self.nodes().into_iter().filter(is_refused);
         self.restarts().end_first_start(refused.collect());
 
-        // An entry point does what `prepare` does for a process, and few sync the settings that they write.
+        // Treat the containers' files as synced. An entry point does the work of `prepare`, and few
+        // entry points sync the settings that they write.
         if self.lifecycle.info.containers.is_some() {
             if let Some(recorder) = self.recorder() {
                 return recorder.assume_sync();

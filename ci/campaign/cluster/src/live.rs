@@ -41,7 +41,7 @@ use super::run_state::RunState;
 use super::workers::has_timed_out;
 use super::{commands, quiet_period};
 
-/// How long to wait for other nodes once a leader is known.
+/// The time to wait for the other nodes' statuses once a leader is known.
 const LEADER_GRACE: Duration = Duration::from_millis(500);
 
 /// The time limit for questions about short-lived states, such as an open transaction.
@@ -49,26 +49,28 @@ const ROLE_TIMEOUT: Duration = Duration::from_millis(50);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// A handle on the running nodes, through which faults are injected and statuses are read.
 pub struct LiveCluster {
     pub run: Arc<RunState>,
     pub host: Arc<dyn NodeHost>,
     pub links: Box<dyn Network>,
     pub maintenance: Maintenance,
     pub damage_reads: DamageReads,
-    /// The nodes among which a plain `leader` is looked for: those of one service.
+    /// The nodes of the one service in which a plain `leader` is looked for.
     electorate: Vec<Node>,
-    /// What each node needs at its start, unless it is restarted anyway.
+    /// The services that each node needs at its start, unless it is restarted anyway.
     dependencies: BTreeMap<Node, Vec<Dependency>>,
     pub(crate) lifecycle: Lifecycle,
     /// The command that installs a third-party system.
     pub needs: Option<String>,
     has_bursts: bool,
-    /// Polls share the lock of their node, and a fault on its clients has it alone.
+    /// A lock for each node. Polls share it, and a fault on the node's clients holds it
+    /// exclusively.
     poll_locks: BTreeMap<Node, Arc<RwLock<()>>>,
     version_spans: Mutex<Vec<VersionSpan>>,
 }
 
-/// The result of polling every node, which ends when this is dropped.
+/// The state collected by polling every node. Dropping this value stops the polls.
 pub struct NodePoller<T> {
     state: Arc<Mutex<T>>,
     _polls: JoinSet<()>,
@@ -98,7 +100,7 @@ impl LiveCluster {
             damage_reads: DamageReads::new(),
             needs: service
                 .map(|it| it.needs.to_owned())
-                // A flag that the system needs has been given by now.
+                // Leave out a flag that the system needs, because the user has already given it.
                 .filter(|it| !it.is_empty() && !it.starts_with("--")),
             has_bursts: plan.faults.has_bursts,
             poll_locks: run
@@ -113,7 +115,7 @@ impl LiveCluster {
         }
     }
 
-    /// Lets a node restart with the command that the system has for it now.
+    /// Sets the command for a node's next start to the system's current command for it.
     fn update_command(&self, plan: &NodePlan) -> Result<(), String> {
         if !self.run.system.is_elsewhere() {
             self.host.set_command(plan.node, self.command_of(plan)?);
@@ -126,8 +128,8 @@ impl LiveCluster {
         commands::node_command(&*self.run.system, plan, is_watched)
     }
 
-    /// Lets a node use the command for restarts from now on. Until it has served, it may still need
-    /// the one that creates or joins the cluster.
+    /// Switches a node to the command for restarts. Until the node has served, it may still need
+    /// the command that creates or joins the cluster.
     pub fn use_restart_command(&self, plan: &NodePlan) -> Result<(), String> {
         if self.run.system.end_first_start(plan)? {
             self.update_command(plan)?;
@@ -135,13 +137,13 @@ impl LiveCluster {
         Ok(())
     }
 
-    /// The status of every node that is running and answers.
+    /// Returns the status of every node that is running and responds.
     pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
         let limit = self.run.system.patience().status;
         self.statuses_within(&self.nodes(), limit, false).await
     }
 
-    /// All of these nodes that report that they lead.
+    /// Returns those of the given nodes that report that they lead.
     pub async fn leaders_among(&self, nodes: &[Node]) -> Vec<Leader> {
         let limit = self.run.system.patience().status;
         let statuses = self.statuses_within(nodes, limit, true).await.into_iter();
@@ -154,8 +156,8 @@ impl LiveCluster {
             .collect()
     }
 
-    /// Polls every node. `record` receives the times of the request and of the answer since the run
-    /// began, and no status if the process is not running.
+    /// Polls every node. `record` receives the times of the request and of the response since the
+    /// run began, and no status if the process is not running.
     pub fn poll_nodes<T: Send + 'static>(
         self: &Arc<LiveCluster>,
         pause: Duration,
@@ -176,13 +178,14 @@ impl LiveCluster {
                         status = cluster.status(plan).await.ok();
                     }
 
-                    // A running node that does not answer may still lead, so its status is unknown.
+                    // A running node that does not respond may still lead, so record nothing for
+                    // it.
                     if status.is_some() || !cluster.is_running(plan.node) {
                         let answered = cluster.run.recorder.started().elapsed();
                         record(&mut state.lock(), plan.node, asked..answered, status);
                     }
 
-                    // The connection of the probe is closed within this time.
+                    // Keep the lock until the connection of the probe has had time to close.
                     sleep(POLL_INTERVAL).await;
                     drop(permit);
                     cluster.await_next_poll(plan.node, asked + pause).await;
@@ -197,15 +200,17 @@ impl LiveCluster {
         }
     }
 
-    /// Waits until this time of the run. The end of the node is reported at once.
+    /// Waits until the run's time `due`. Returns early if the node is not running, so that its exit
+    /// is reported at once.
     async fn await_next_poll(&self, node: Node, due: Duration) {
         while self.run.recorder.started().elapsed() < due && self.is_running(node) {
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Like [`Self::statuses`], with a time limit. With `until_leader`, does not wait long for the others
-    /// once a node has reported that it leads.
+    /// Returns the statuses of `nodes`, like [`Self::statuses`] but with a time limit. With
+    /// `until_leader`, does not wait long for the other nodes once a node has reported that it
+    /// leads.
     async fn statuses_within(
         &self,
         nodes: &[Node],
@@ -225,6 +230,8 @@ impl LiveCluster {
         }
         let mut statuses = BTreeMap::new();
         let soon = Instant::now() + LEADER_GRACE;
+        // Each request has its own timeout. This deadline only cuts the wait short once a leader is
+        // known.
         let mut until = soon + limit;
         while let Ok(Some(answer)) = timeout_at(until, requests.join_next()).await {
             if let Ok(Some((node, status))) = answer {
@@ -237,7 +244,7 @@ impl LiveCluster {
         statuses
     }
 
-    /// The calls of the nodes on their files, if they were counted.
+    /// Returns the nodes' system calls on their files, if they were counted.
     pub fn counted_calls(&self) -> Vec<NodeCalls> {
         let origin = self.run.recorder.started();
         let mut all = Vec::new();
@@ -258,7 +265,7 @@ impl LiveCluster {
         all
     }
 
-    /// An error message with the last lines of the node's log.
+    /// Returns the error message `why`, followed by the last lines of the node's log.
     pub fn with_log_tail(&self, node: Node, why: &str) -> String {
         const LINES: usize = 3;
         self.with_lines(node, why, &log_tail(self.last_lines(node), LINES))
@@ -290,7 +297,7 @@ impl LiveCluster {
     }
 }
 
-/// The nodes of the first service that has a leader, beginning with those that get clients.
+/// Returns the nodes of the first service that has a leader, preferring services that get clients.
 fn find_electorate(system: &SystemPlan) -> Vec<Node> {
     let with_leader = system.info.services().filter(|it| it.leader.is_some());
     let first = with_leader
@@ -299,6 +306,8 @@ fn find_electorate(system: &SystemPlan) -> Vec<Node> {
     first.map_or(1..=system.nodes, |it| it.nodes()).collect()
 }
 
+/// Returns, for each node, the services that it needs at its start, and how many nodes each can
+/// spare.
 fn find_dependencies(system: &SystemPlan) -> BTreeMap<Node, Vec<Dependency>> {
     let mut dependencies = BTreeMap::new();
     let stack = &system.services();
@@ -328,6 +337,7 @@ impl Cluster for LiveCluster {
     fn leader_among<'a>(&'a self, nodes: &'a [Node]) -> BoxFuture<'a, Option<Leader>> {
         Box::pin(async {
             let leaders = self.leaders_among(nodes).await;
+            // If several nodes claim to lead, believe the highest epoch.
             leaders.into_iter().max_by_key(|it| it.epoch)
         })
     }
@@ -337,6 +347,7 @@ impl Cluster for LiveCluster {
     }
 
     fn note_survivor(&self, node: Node) {
+        // Without a client to probe it, a node that is about to exit still looks healthy.
         if !self.can_ask_as_client(node) {
             self.restarts().allow_late_exit(node);
         }
@@ -417,7 +428,8 @@ impl Cluster for LiveCluster {
             match done {
                 Ok(Completion::Info(why)) => Err(why),
                 Ok(Completion::Fail(why)) if is_timeout || plans.len() == 1 => Err(why),
-                // The node may refer clients to another one.
+                // A prompt refusal counts as a response, because the node may refer clients to
+                // another node.
                 Ok(_) => Ok(()),
                 Err(_) => Err("no response".to_owned()),
             }

@@ -1,7 +1,7 @@
-//! The commands of `[maintenance]`: during the load, and just before a node crashes.
+//! Runs the commands of `[maintenance]` during the load, and just before a node crashes.
 //!
-//! They are no faults. A command may fail while its node is broken, so only one that fails on a
-//! healthy cluster is an error.
+//! These commands are not faults. A command may fail while its node is broken, so a failure is an
+//! error only on a healthy cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,25 +24,27 @@ use super::run_state::RunState;
 /// The time between two commands during the load, in seconds.
 const PAUSE: std::ops::Range<f64> = 0.2..2.0;
 
-/// The share of crashes that come with maintenance.
+/// The share of crashes that are preceded by a maintenance command.
 const SHARE_OF_CRASHES: f64 = 2.0 / 3.0;
 
-/// When such a crash comes, as a multiple of the time that the command took the last time. The first
-/// part of that is only the start of its program.
+/// The delay of such a crash, as a multiple of the command's last duration. The first part of that
+/// duration is only the start-up of its program.
 const CRASH_MOMENT: std::ops::Range<f64> = 0.3..1.3;
 
-/// A crash waits no longer, because the wait is part of its fault's time.
+/// The longest delay of a crash. The delay is part of the fault's time.
 const CRASH_DELAY_MAX: Duration = Duration::from_millis(500);
 
-/// The executions of one command whose times the report has. They fill a load of half an hour.
+/// The number of executions of one command whose times the report keeps. It is enough for a load of
+/// half an hour.
 const SPANS_MAX: usize = 1_000;
 
+/// Mixed into the seed, to give maintenance its own stream of random numbers. It spells "maintain".
 const STREAM: u64 = 0x6d61_696e_7461_696e;
 
 pub struct Maintenance {
     run: Arc<RunState>,
     names: Vec<String>,
-    /// The nodes that have each of them.
+    /// The nodes that have each command, by the command's name.
     nodes: BTreeMap<String, Vec<Node>>,
     seed: u64,
     state: Arc<Mutex<State>>,
@@ -53,7 +55,7 @@ pub struct Maintenance {
 #[derive(Default)]
 struct State {
     counts: BTreeMap<String, MaintenanceCounts>,
-    /// How long each command took when it last succeeded.
+    /// The duration of each command when it last succeeded.
     times: BTreeMap<String, Duration>,
     /// The nodes at which a command is running.
     busy: BTreeSet<Node>,
@@ -95,7 +97,7 @@ impl Maintenance {
         Ok(())
     }
 
-    /// Runs a command at one node after the other until it succeeds, since a standby may refuse it.
+    /// Runs a command at each node in turn until it succeeds, since a standby may refuse it.
     pub async fn run_anywhere(&self, name: &str) -> anyhow::Result<()> {
         let mut first_error = None;
         for &node in &self.nodes[name] {
@@ -112,7 +114,7 @@ impl Maintenance {
         )))
     }
 
-    /// Begins commands at random moments and nodes. Never ends.
+    /// Starts commands at random times and on random nodes. Never returns.
     pub async fn run_during_load(&self) {
         *self.tasks.lock() = Some(JoinSet::new());
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
@@ -124,7 +126,7 @@ impl Maintenance {
         std::future::pending().await
     }
 
-    /// Ends the commands that are running, and begins no more.
+    /// Aborts the commands that are running, and starts no more.
     pub fn stop(&self) {
         self.tasks.lock().take();
     }
@@ -133,11 +135,14 @@ impl Maintenance {
     pub async fn begin_before_crash(&self, nodes: &[Node], seed: u64) -> Option<String> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
         let mut names: Vec<&String> = self.names.iter().collect();
+        // Choose among the commands that all of these nodes have.
         names.retain(|name| nodes.iter().all(|node| self.nodes[*name].contains(node)));
         let name = *names.choose(&mut rng)?;
         if !rng.random_bool(SHARE_OF_CRASHES) {
             return None;
         }
+        // `count` makes sure that the command is started on every node, where `any` would stop
+        // early.
         if nodes.iter().filter(|node| self.begin(name, **node)).count() == 0 {
             return None;
         }
@@ -155,7 +160,8 @@ impl Maintenance {
         self.state.lock().counts.values().cloned().collect()
     }
 
-    /// Returns false if the node is busy with another command, or the load is over.
+    /// Starts a command in the background. Returns false if the node is busy with another command,
+    /// or the load is over.
     fn begin(&self, name: &str, node: Node) -> bool {
         let mut tasks = self.tasks.lock();
         let Some(tasks) = tasks.as_mut() else {
@@ -165,10 +171,11 @@ impl Maintenance {
             return false;
         }
 
+        // Discard the tasks that have finished.
         while tasks.try_join_next().is_some() {}
         let command = self.command(name, node);
         let counted: BoxFuture<'static, ()> = Box::pin(async {
-            // It has been counted, and its log has the reason.
+            // The result has been counted, and the command's log has the reason for a failure.
             let _ = command.await;
         });
         tasks.spawn(counted);

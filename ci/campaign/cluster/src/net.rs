@@ -28,7 +28,7 @@ use tribunal_terminal::exit::usage;
 use super::containers::RunContainers;
 use super::purpose::Purpose;
 
-/// Lets the names of the nodes resolve, if this thread has its own mounts.
+/// Makes the host names of the nodes resolve, if this thread has its own mounts.
 pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> anyhow::Result<()> {
     let nodes = &network.plans;
     let info = &plan.system.info;
@@ -38,7 +38,7 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> any
     let names_of = |node: &NodePlan| {
         let service = manifest.says.service_of(node.node);
         let mut names = vec![service.nodes.host(node.node), node_name(node.node)];
-        // So the name of a service has the addresses of all its nodes.
+        // Add the service's name, so that it resolves to the addresses of all its nodes.
         names.extend(service.name.map(str::to_owned));
         if let Some(containers) = &network.containers {
             names.clone_from(&containers.layout.host_names[usize::from(node.node) - 1]);
@@ -57,6 +57,7 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> any
         ))
     };
 
+    // A failure matters only if the plan needs the host names.
     match published {
         Err(error) if plan.needs_host_names() => {
             refuse!("the host names of {} cannot be set up: {error}", info.name)
@@ -65,7 +66,7 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> any
     }
 }
 
-/// A network without nodes.
+/// The network of a run, before any node has started.
 pub struct RunNetwork {
     pub plans: Arc<[NodePlan]>,
     pub links: Box<dyn Network>,
@@ -108,9 +109,10 @@ pub async fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Res
     }
 }
 
-/// For nodes that accept any port: all share the address of this machine.
+/// Links nodes that accept any port. They all share the address of this host.
 async fn link_ports(layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     let nodes = usize::from(layout.system.nodes);
+    // Each node needs one port for peers and one for clients.
     let ports = ports::lease(2 * nodes).context("find free ports")?;
     let (for_peers, for_clients) = ports.split_at(nodes);
     let addresses = |ports: &[PortLease]| -> BTreeMap<Node, SocketAddr> {
@@ -124,7 +126,7 @@ async fn link_ports(layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     Ok(RunNetwork::proxied(plans, links, ports))
 }
 
-/// For nodes that all use the same ports: each has its own address.
+/// Links nodes that all use the same ports. Each gets its own loopback address.
 async fn link_addresses(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     let loopback = Loopback::lease().context("find free addresses")?;
     let mut routes = Vec::new();
@@ -137,7 +139,7 @@ async fn link_addresses(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Resul
     }
 
     for port in ports {
-        // A server that listens on all addresses would block the port.
+        // Check that the port is free. A server that listens on all addresses would block it.
         TcpListener::bind((loopback.of(1), *port)).map_err(|error| {
             usage(format!(
                 "the nodes of {} cannot use port {port} ({error}): stop the program that listens on it, \
@@ -158,7 +160,8 @@ async fn link_addresses(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Resul
 
     let own = |node| SocketAddr::from((loopback.of(node), ports[0]));
     let between = |from, to| {
-        // `crashes` cuts no link, and many nodes know each other by their own addresses.
+        // Bypass the proxies: `crashes` cuts no link, and many nodes know each other by their own
+        // addresses.
         if layout.shares_disks {
             return own(to);
         }
@@ -173,11 +176,11 @@ pub struct NodeLayout<'a> {
     system: &'a SystemPlan,
     seed: u64,
     folder: &'a RunFolder,
-    /// A name that is unique on this machine, unless a later run opens the same disks.
+    /// A name that is unique on this host, unless a later run opens the same disks.
     cluster_name: String,
-    /// Whether other clusters open the same disks, and so need the same addresses.
+    /// True if other clusters open the same disks, and so need the same addresses.
     shares_disks: bool,
-    /// Whether tests see the bind mounts of containers. That needs disks that stay in place.
+    /// True if tests see the bind mounts of containers. That needs disks that stay in place.
     #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     has_host_view: bool,
 }
@@ -205,8 +208,8 @@ impl<'a> NodeLayout<'a> {
         (1..=count).collect()
     }
 
-    /// `own` returns a node's addresses for peers and for clients, and `between` the address at which
-    /// the first node reaches the second.
+    /// Builds the plans of all nodes. `own` returns a node's addresses for peers and for clients,
+    /// and `between` the address at which the first node reaches the second.
     fn with_addresses(
         &self,
         own: impl Fn(Node) -> (SocketAddr, SocketAddr),

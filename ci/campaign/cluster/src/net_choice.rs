@@ -1,4 +1,5 @@
-//! Decides how the nodes of a run are linked: by a switch, a router or proxies.
+//! Decides how the nodes of a run are linked: by a virtual network (a switch, in the code), by a
+//! router of messages, or by proxies.
 
 use anyhow::Context;
 use tribunal_containers::Session;
@@ -30,12 +31,12 @@ pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Pl
     Ok(plan)
 }
 
-/// The reasons for which a run may need a switch.
+/// The reasons why a run may need a virtual network.
 struct SwitchNeeds {
-    /// A requested fault that only a switch can produce.
+    /// A requested fault that only a virtual network can inject.
     fault: Option<String>,
     has_host_names: bool,
-    /// Whether the user may ask for such a fault later.
+    /// True if the user may ask for such a fault later.
     may_get_any_fault: bool,
 }
 
@@ -62,13 +63,14 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
             check_without_switch(system, &needs)?;
             Ok(system.net)
         }
+        // This process is the second execution of the program, already inside its namespace.
         _ if is_inside() => Ok(system.net),
         NetKind::Auto if may_route => Ok(NetKind::Router),
         _ => try_switch(system, needs, leave_running),
     }
 }
 
-/// Names the first fault of a schedule that only a switch can produce.
+/// Names the first fault of a schedule that only a virtual network can inject.
 pub fn find_switch_fault(system: &SystemPlan, schedule: &Schedule) -> Option<String> {
     for fault in &schedule.faults {
         let kind = fault.fault;
@@ -118,7 +120,8 @@ fn check_without_switch(system: &SystemPlan, needs: &SwitchNeeds) -> anyhow::Res
     }
 }
 
-/// Goes on inside a namespace if a switch is needed or useful. Returns only if there is none.
+/// Continues the program inside a namespace if a virtual network is needed or useful. Returns only
+/// if the run has no virtual network.
 fn try_switch(
     system: &SystemPlan,
     needs: SwitchNeeds,
@@ -135,13 +138,16 @@ fn try_switch(
         );
     }
 
-    // Nodes with ports of their own only know the ports that they received, which belong to
-    // proxies. Other nodes may tell each other their real addresses, and some are known to.
+    // Nodes with ports of their own only know the ports that they were given, which belong to
+    // proxies. Nodes that share ports may tell each other their real addresses and bypass the
+    // proxies, and some are known to.
     let is_useful = (system.info.shares_ports() || needs.may_get_any_fault) && !leave_running;
     if !is_needed && !is_useful {
         return Ok(system.net);
     }
 
+    // If namespaces work here, the inner process performs the run, and this one exits with its
+    // code.
     let Err(obstacle) = netns::probe() else {
         std::process::exit(run_again(system)?)
     };

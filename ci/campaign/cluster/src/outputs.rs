@@ -1,5 +1,6 @@
-//! Watches what programs write during a run: the logs of nodes, and the assertions of Antithesis's
-//! SDKs. So each finding has a time, whatever the format of its line.
+//! Watches the output of programs during a run: the logs of nodes, and the assertions of
+//! Antithesis's SDKs. Reading it live gives each finding a time, whatever the format of its line. A
+//! *claim* is a term, vote or decision that a node has logged.
 //!
 //! | module | holds |
 //! |---|---|
@@ -55,16 +56,17 @@ use super::purpose::Purpose;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_WITHOUT_LEASES: Duration = Duration::from_millis(2);
 
-/// New files of the SDKs are taken at once, and reading must not get in the way of that. So it has
-/// an interval, and only a small share of the time if there are many files.
+/// The shortest interval between reads of the SDKs' files. New files must be collected at once, and
+/// reading must not delay that. With many files, `READ_SHARE_DIVISOR` limits reading to a small
+/// share of the time.
 const READ_INTERVAL: Duration = Duration::from_millis(200);
 const READ_SHARE_DIVISOR: u32 = 50;
 
-/// Watches until it is finished or dropped.
+/// Watches logs and assertions on background threads, until it is finished or dropped.
 #[derive(Default)]
 pub struct OutputWatch {
     shared: Arc<WatchState>,
-    /// The nodes of a service share one.
+    /// The watch for each node's claims. The nodes of a service share one watch.
     protocols: BTreeMap<Node, Arc<ProtocolWatch>>,
     /// The logs of the services that may make claims in files of their own.
     claim_files: Vec<Arc<Mutex<NodeLogs>>>,
@@ -81,7 +83,7 @@ struct WatchState {
     is_over: AtomicBool,
 }
 
-/// Takes the new files of the SDKs, and reads them from time to time.
+/// Collects the new files of the SDKs, and reads them from time to time.
 struct SdkPoller {
     /// The longest wait before the next poll.
     pause: Duration,
@@ -95,6 +97,7 @@ impl SdkPoller {
         for folder in folders.iter_mut() {
             folder.take_new_file(&state.leases);
         }
+        // A lease wakes this thread when a file is opened. Without leases, poll often.
         self.pause = if folders.iter().all(SdkFolder::has_lease) {
             POLL_INTERVAL
         } else {
@@ -104,7 +107,7 @@ impl SdkPoller {
         let began = Instant::now();
         if began >= self.next_read {
             for folder in folders.iter_mut() {
-                // The last read reports the errors that have stayed.
+                // Ignore errors here. The final read reports those that persist.
                 folder.read(&state.findings);
             }
             self.next_read = began + READ_INTERVAL.max(READ_SHARE_DIVISOR * began.elapsed());
@@ -121,6 +124,7 @@ impl OutputWatch {
         plans: &[NodePlan],
     ) -> std::io::Result<Self> {
         let mut watch = OutputWatch::default();
+        // A cluster for `crashes` watches no output.
         if purpose.records_calls() {
             return Ok(watch);
         }
@@ -157,7 +161,8 @@ impl OutputWatch {
             }
         })?;
 
-        // Patterns can be slow, and must not delay the files of the SDKs.
+        // Read the logs on separate threads, because patterns can be slow and must not delay the
+        // files of the SDKs.
         for service in manifest.says.services() {
             let shared = SharedLogs::new(system, plans);
             let mut plans = plans.to_vec();
@@ -199,7 +204,8 @@ impl OutputWatch {
         })
     }
 
-    /// The logs of nodes that run elsewhere arrive in one piece, after the run.
+    /// Starts a thread that records how the logs grow. Skips remote nodes, whose logs arrive in one
+    /// piece after the run.
     fn index_logs(&self, system: &dyn System, plans: &[NodePlan]) -> std::io::Result<()> {
         if system.is_elsewhere() {
             return Ok(());
@@ -211,7 +217,7 @@ impl OutputWatch {
         })
     }
 
-    /// Repeats a step on a thread. Its last time begins after the end of the watch.
+    /// Repeats a step on a new thread. The step runs one last time after the watch has ended.
     fn repeat(
         &self,
         name: &str,
@@ -248,7 +254,7 @@ impl OutputWatch {
         folder.finish(&self.shared.findings, end)
     }
 
-    /// Notes that the nodes have started. From now on, a gap in a log counts.
+    /// Notes that the nodes have started. After this call, a gap in a log is recorded.
     pub fn note_serving(&self) {
         self.shared.is_serving.store(true, Ordering::Relaxed);
     }
@@ -260,7 +266,7 @@ impl OutputWatch {
         }
     }
 
-    /// Whether a program has reported `setup_complete`.
+    /// Returns whether a program has reported `setup_complete`.
     pub fn is_set_up(&self) -> bool {
         self.shared.findings.lock().is_set_up
     }
@@ -279,7 +285,8 @@ impl OutputWatch {
             .applied_gap(service, node)
     }
 
-    /// The position of a node and that of the most advanced one, by their `applied` lines.
+    /// Returns the positions of a node and of the most advanced node, according to their `applied`
+    /// lines.
     pub fn applied_progress(&self, node: Node) -> Option<(u64, u64)> {
         let service = self.protocols.get(&node)?.service.as_deref();
         let findings = self.shared.findings.lock();
@@ -290,7 +297,7 @@ impl OutputWatch {
         self.shared.findings.lock().claims.has_violation()
     }
 
-    /// The patterns for claims that no line has matched so far.
+    /// Returns the patterns for claims that no line has matched so far.
     pub fn unmatched_patterns(&self) -> Vec<String> {
         let findings = self.shared.findings.lock();
         findings
@@ -308,14 +315,15 @@ impl OutputWatch {
         status
     }
 
-    /// Whether the status of a node has its own word on its role.
+    /// Returns whether a node is asked for its role, rather than the role being inferred from its
+    /// log.
     pub fn is_role_asked(&self, node: Node) -> bool {
         self.protocols
             .get(&node)
             .is_none_or(|it| it.asks_for_roles())
     }
 
-    /// Must be called before the crashed nodes start again.
+    /// Notes which log lines a crash has cut off. Call it before the crashed nodes start again.
     pub fn note_crash(&self) {
         for logs in &self.claim_files {
             logs.lock().note_crash(&self.shared.findings);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tribunal_adapter::{BoxFuture, Client, Completion, Invocation, NodeNumber};
 use tribunal_workload::Padding;
 
-/// The length of an error in the history. It may quote a whole value.
+/// The maximum length of an error in the history. An error may quote a whole large value.
 const ERROR_CHARACTERS_MAX: usize = 1000;
 
 pub struct PaddedClient {

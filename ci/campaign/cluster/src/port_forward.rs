@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 /// The pause after an error of a listener, such as a lack of descriptors.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Runs until it is dropped, which ends all connections.
+/// Forwards every accepted connection to `target`. Dropping the future closes all connections.
 pub async fn forward_all(listener: TcpListener, target: SocketAddr) {
     let mut connections = JoinSet::new();
     loop {
@@ -17,11 +17,12 @@ pub async fn forward_all(listener: TcpListener, target: SocketAddr) {
             Ok((client, _)) => drop(connections.spawn(forward(client, target))),
             Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
         }
+        // Discard the connections that have finished.
         while connections.try_join_next().is_some() {}
     }
 }
 
-/// The way on leads through the switch, so it has the faults of clients.
+/// Forwards one connection. It goes through the virtual network, so faults on clients affect it.
 async fn forward(mut client: TcpStream, target: SocketAddr) {
     let forwarding = async {
         let mut server = TcpStream::connect(target).await?;
@@ -30,7 +31,8 @@ async fn forward(mut client: TcpStream, target: SocketAddr) {
         tokio::io::copy_bidirectional(&mut client, &mut server).await
     };
 
-    // An orderly end could look like a complete answer.
+    // Reset the connection after an error, because an orderly close could look like a complete
+    // response.
     if forwarding.await.is_err() {
         let _ = client.set_zero_linger();
     }

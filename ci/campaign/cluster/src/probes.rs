@@ -9,17 +9,18 @@ use tribunal_workload::REST_AFTER_FAILURE;
 
 use super::run_state::RunState;
 
-/// A probe comes at most this part of the wait so far too late.
+/// The ratio of the time waited so far to the pause before the next probe.
 const RETRY_DIVISOR: u32 = 20;
 const RETRY_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const RETRY_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
-/// The pause after a probe that has failed. It grows, so that probes alone use up no rate limit.
+/// Returns the pause after a failed probe. It grows, so that the probes do not use up a rate limit.
 pub fn retry_interval(waited: Duration) -> Duration {
     (waited / RETRY_DIVISOR).clamp(RETRY_INTERVAL_MIN, RETRY_INTERVAL_MAX)
 }
 
-/// Sends reads that are not recorded until a node answers. Returns the last error at the deadline.
+/// Sends unrecorded reads to each node in turn until one responds. Returns the last error at the
+/// deadline.
 pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), String> {
     if run.entry.has_only_tests() {
         return Ok(());
@@ -42,7 +43,8 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
         if let Some(why) = run.system.gives_up() {
             return Err(why);
         }
-        // An immediate answer also counts after the deadline.
+        // Check the deadline here too, because `timeout_at` lets an immediate response through
+        // after it.
         if Instant::now() >= deadline {
             return Err(last);
         }
@@ -51,7 +53,7 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
     }
 }
 
-/// Performs an operation that is not recorded. A node may only learn of the last decision with it.
+/// Performs an operation that is not recorded. A node may need it to learn of the last decision.
 pub async fn send_noop(run: &RunState, index: usize) {
     let invocation = run.workload().next(0);
     let _ = timeout(run.options.timeout, run.invoke(index, &invocation)).await;
@@ -62,7 +64,7 @@ pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
     let Some(invocation) = run.workload().set_up() else {
         return Ok(());
     };
-    // The first node may be a standby.
+    // Try the nodes in turn, because the first may be a standby.
     let mut index = 0;
     loop {
         let why = match timeout_at(deadline, run.invoke(index, &invocation)).await {
@@ -72,7 +74,7 @@ pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
                 return Ok(());
             }
             Ok(Completion::Fail(why) | Completion::Refused(why)) => why,
-            // It may still take effect, so it must not be repeated.
+            // The write may still take effect, so it must not be repeated.
             Ok(Completion::Info(why)) => {
                 return Err(format!("whether the keys were set up is not known: {why}"));
             }
@@ -87,8 +89,8 @@ pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
     }
 }
 
-/// Waits until no node answers these reads from a copy that `is_behind`. Nodes that refuse reads are
-/// left out.
+/// Waits until no node responds to these reads with a value that `is_behind`. Skips nodes that
+/// refuse reads.
 pub async fn await_values(
     run: &RunState,
     reads: &[Invocation],

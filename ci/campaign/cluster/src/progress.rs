@@ -1,6 +1,6 @@
-//! The progress of a run on stderr: a line for each finished scenario. Below them, a terminal has an
-//! updated line, and a log gets that line after a long silence. A run in a series leaves no lines, because
-//! the series reports its result.
+//! Shows the progress of a run on stderr, with a line for each finished scenario. On a terminal, a
+//! status line below them is updated in place. A log gets the status line only after a long
+//! silence. A run in a series leaves no lines, because the series reports its result.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -15,11 +15,12 @@ use tribunal_terminal::progress::{period, redraw};
 
 const SPINNER: &[char] = &['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
 
-/// Most scenarios take less, so their lines are enough to show that a run is alive.
+/// The silence after which a log gets a status line. Most scenarios take less, so their lines are
+/// enough to show that a run is alive.
 const SILENCE_MAX: Duration = Duration::from_secs(9);
 
 pub struct RunProgress {
-    /// When the run began, for the user.
+    /// The time when the run began, as the user sees it.
     pub began: Instant,
     is_terminal: bool,
     /// The prefix for a run in a series.
@@ -32,10 +33,10 @@ struct ProgressState {
     phase: String,
     /// The finished and the total number of steps in this phase.
     done: Option<(usize, usize)>,
-    /// The time of the run at which the last line was printed that stays.
+    /// The time of the run at which the last permanent line was printed.
     printed: Duration,
     open_faults: BTreeMap<u64, String>,
-    /// When and with which counts the line was last updated.
+    /// The time and the counts of the last update of the status line.
     shown: Duration,
     shown_counts: OpCounts,
     /// The current line on the terminal, and the number of lines so far.
@@ -53,7 +54,8 @@ impl RunProgress {
         }
     }
 
-    /// The same display for a further run of this command.
+    /// Returns a fresh display with the same start time and prefix, for a further run of this
+    /// command.
     pub fn for_next_run(&self) -> RunProgress {
         RunProgress::new(self.began, self.prefix.clone())
     }
@@ -70,7 +72,7 @@ impl RunProgress {
             let seconds = self.began.elapsed().as_secs_f64();
             self.redraw(&mut state, &format!("{seconds:>6.1} s  {name}"));
         } else if phase == Phase::Check {
-            // No tick shows that this phase goes on.
+            // Print a line for the log, because no tick comes during this phase.
             drop(state);
             self.print_line(name);
         }
@@ -91,7 +93,7 @@ impl RunProgress {
         }
     }
 
-    /// Prints a line that stays.
+    /// Prints a permanent line, unless the run is part of a series.
     pub fn print_line(&self, line: &str) {
         if self.prefix.is_some() {
             return;
@@ -99,6 +101,7 @@ impl RunProgress {
         let line = format!("{:>6.1} s  {line}", self.began.elapsed().as_secs_f64());
         let mut state = self.state();
         state.printed = self.began.elapsed();
+        // Clear the status line, print the permanent line, and draw the status line again below it.
         if self.is_terminal {
             let _ = redraw("");
         }
@@ -122,7 +125,7 @@ impl RunProgress {
         let line = state.line(counts, self.began.elapsed());
         match (self.is_terminal, &self.prefix) {
             (true, _) => self.redraw(&mut state, &line),
-            // A log is as narrow as the report that follows.
+            // Cut the line to the width of the report that follows it in the log.
             (false, None) if state.shown >= state.printed + SILENCE_MAX => {
                 state.printed = state.shown;
                 eprintln!("{}", cut(&line, summary_width()));
@@ -138,7 +141,7 @@ impl RunProgress {
             Some(place) => format!("{spinner} {place}  {}", line.trim_start()),
             None => format!("{spinner} {line}"),
         };
-        // The run does not depend on the display.
+        // Ignore errors, because the run does not depend on the display.
         let _ = redraw(&state.line);
     }
 
@@ -156,6 +159,7 @@ impl RunProgress {
 
 impl ProgressState {
     fn line(&mut self, counts: OpCounts, elapsed: Duration) -> String {
+        // The minimum avoids a division by zero.
         let since = elapsed.saturating_sub(self.shown).as_secs_f64().max(1e-3);
         let rate = |now: u64, before: u64| (now.saturating_sub(before)) as f64 / since;
         let before = std::mem::replace(&mut self.shown_counts, counts);

@@ -2,11 +2,13 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// The logs and assertions of the nodes are watched.
+    /// An ordinary run, which watches the logs and assertions of the nodes.
     Run,
-    /// The calls of the nodes are recorded instead, and later runs open the same disks.
+    /// A run for the command `crashes`, which records the nodes' file calls instead. Later runs
+    /// open the same disks.
     Crashes {
-        /// Whether the thread that starts the nodes has its own mounts, although it has no switch.
+        /// True if the thread that starts the nodes has its own mounts, although it has no virtual
+        /// network.
         has_private_mounts: bool,
     },
 }

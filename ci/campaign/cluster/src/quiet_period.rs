@@ -1,5 +1,5 @@
-//! Moments without requests of clients. If a node is killed then, the last acknowledged write is
-//! known, and the run can read it back.
+//! Creates periods without client requests. If a node is killed in such a period, the last
+//! acknowledged write is known, and the run can read it back.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,17 +13,18 @@ use tribunal_workload::REST_AFTER_FAILURE;
 
 use super::run_state::RunState;
 
-/// How long to wait for open operations, for the last write, and for the read of it. Other faults
-/// may delay each of them for longer.
+/// The time to wait for each of: the open operations, the last write, and the read of that write.
+/// Other faults may delay each of them for longer.
 const QUIET_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// How long to wait for one node to write, before another one is asked.
+/// The time to wait for a write at one node, before another node is asked.
 const NODE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Stops all clients, and writes one more time, if possible through one of these nodes.
 pub async fn begin(run: &Arc<RunState>, nodes: &[Node]) -> QuietPeriod {
     let (clients, _) = run.gate.close(QUIET_TIMEOUT).await;
     let mut indices: Vec<usize> = (0..run.client_plans().len()).collect();
+    // `false` sorts first, which puts the given nodes in front.
     indices.sort_by_key(|index| !nodes.contains(&run.plans[*index].node));
     let mut open = JoinSet::new();
     let read = write_fresh_key(run, &indices, &mut open).await;
@@ -34,14 +35,14 @@ pub async fn begin(run: &Arc<RunState>, nodes: &[Node]) -> QuietPeriod {
             if let Some(read) = read {
                 read_back(&run, index, &read).await;
             }
-            // The history needs an end of every operation.
+            // Wait for the open writes, because the history needs a completion for every operation.
             open.join_all().await;
         }),
         clients: Box::new(clients),
     }
 }
 
-/// Writes a fresh key while the other clients go on. The final reads include it.
+/// Writes a fresh key while the other clients continue. The final reads include that key.
 pub async fn write_marker(run: Arc<RunState>) {
     let indices: Vec<usize> = (0..run.client_plans().len()).collect();
     let mut open = JoinSet::new();
@@ -49,7 +50,8 @@ pub async fn write_marker(run: Arc<RunState>) {
     open.join_all().await;
 }
 
-/// Returns the read of the first write that is acknowledged in time. Others stay open.
+/// Writes a fresh key at each node in turn, until a write is acknowledged or the time is up.
+/// Returns the read for that write. Slow writes stay in `open`.
 async fn write_fresh_key(
     run: &Arc<RunState>,
     indices: &[usize],
@@ -57,7 +59,8 @@ async fn write_fresh_key(
 ) -> Option<Invocation> {
     let until = Instant::now() + QUIET_TIMEOUT;
     for index in indices.iter().copied().cycle() {
-        // No value may be written twice, even if the first write had no effect.
+        // Use a new key each time. No value may be written twice, even if the first write had no
+        // effect.
         let [write, read] = run.workload().write_to_fresh_key()?;
         let writer = Arc::clone(run);
         let writing: BoxFuture<'static, _> = Box::pin(async move {
@@ -70,7 +73,8 @@ async fn write_fresh_key(
         let limit = until.min(Instant::now() + NODE_TIMEOUT);
         match timeout_at(limit, open.join_next()).await {
             Ok(Some(Ok(Some(read)))) => return Some(read),
-            // The node may refer clients to another one.
+            // The write failed, perhaps because the node refers clients to another node. Try the
+            // next.
             Ok(_) => sleep(REST_AFTER_FAILURE).await,
             Err(_) => {}
         }
@@ -81,7 +85,7 @@ async fn write_fresh_key(
     None
 }
 
-/// Reads until there is an answer, or until the time is up. The final reads include it, too.
+/// Repeats a read until it succeeds, or until the time is up. The final reads include the key too.
 async fn read_back(run: &RunState, index: usize, read: &Invocation) {
     let until = Instant::now() + QUIET_TIMEOUT;
     while Instant::now() < until {

@@ -1,4 +1,4 @@
-//! The shared state of a run, and how its clients perform and record operations.
+//! Holds the shared state of a run, through which its clients perform and record operations.
 //!
 //! A request is recorded before its first byte leaves, and a response after its last byte has arrived.
 //! Otherwise an error of the recorder could look like an error of the system.
@@ -34,20 +34,23 @@ use super::padded_client::PaddedClient;
 use super::workers::is_late;
 use crate::progress::RunProgress;
 
-/// How long to wait for a client after its own timeout before it counts as stuck.
+/// The extra time that a client gets after its own timeout, before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
 const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The state that the clients, the nemesis and the conductor of one run share: the history, the
+/// workload and the running totals.
 pub struct RunState {
     pub system: Arc<dyn System>,
     pub plans: Arc<[NodePlan]>,
     client_nodes: usize,
-    /// Whether a node with clients may refuse them all while others serve.
+    /// True if a node with clients may refuse them all while other nodes serve.
     pub has_standbys: bool,
-    /// Whether a follower may refuse its clients. Those of built-in systems redirect them.
+    /// True if a follower may refuse its clients. The followers of built-in systems redirect them.
     pub may_refuse: bool,
-    /// The manifest's `limits.settle`, which raises every wait for reads that lag. Zero without it.
+    /// The manifest's `limits.settle`, which extends every wait for reads that lag. Zero if it is
+    /// not set.
     pub promised_settle: Duration,
     pub options: ClientOptions,
     has_mixed_clients: bool,
@@ -58,11 +61,11 @@ pub struct RunState {
     pub entry: &'static WorkloadInfo,
     pub gate: Arc<ClientGate>,
     pub outputs: OutputWatch,
-    /// Clients besides the workers. Their last operations may end only after the heal.
+    /// The clients other than the workers. Their last operations may end only after the heal.
     pub side_clients: Mutex<JoinSet<anyhow::Result<()>>>,
     padding: Option<Arc<Padding>>,
     has_failed_test: AtomicBool,
-    /// Set when eventual reads have had all their time.
+    /// True once eventual reads have had all their time to settle.
     is_settle_time_up: AtomicBool,
     workload: Mutex<Box<dyn Workload>>,
     unread_writes: Mutex<UnreadWrites>,
@@ -75,21 +78,23 @@ pub struct RunState {
     written_keys: Mutex<BTreeSet<Value>>,
     unsettled_keys: Mutex<BTreeSet<Value>>,
     next_process: AtomicU64,
-    /// The lowest number of a process that began after the last crash.
+    /// The lowest process number that was given out after the last crash.
     first_process_since_crash: AtomicU64,
 }
 
-/// An operation whose invocation is recorded.
+/// An operation whose invocation has been recorded, and whose completion has not.
 pub struct OpenOperation<'a> {
     invocation: &'a Invocation,
     recorded: recorder::Invocation,
     asked_node: Node,
-    /// `None` for an execution of a test, which has its own limits.
+    /// The request as the recovery rule tracks it. `None` for an execution of a test, which has its
+    /// own limits.
     request: Option<Request>,
     began: Instant,
     /// The kinds of fault that were active at its invocation.
     conditions: Vec<String>,
-    /// The faults that were open then, and those that it has met at its node.
+    /// The faults that were open at the invocation. `met_faults` has those that affected the
+    /// operation's node.
     open_faults: Vec<u64>,
     met_faults: Vec<u64>,
 }
@@ -169,19 +174,22 @@ impl RunState {
         self.has_failed_test.store(true, Ordering::Relaxed);
     }
 
-    /// While it is up, eventual reads are recorded as final, so that their answers count.
+    /// Sets whether the time to settle is up. While it is, eventual reads are recorded as final, so
+    /// that their responses count.
     pub fn set_settle_time_up(&self, is_up: bool) {
         self.is_settle_time_up.store(is_up, Ordering::Relaxed);
     }
 
-    /// An eventual read is final only after its time. So a run that ends before has no wrong one.
+    /// Returns whether an operation is recorded as a final read. An eventual read is final only
+    /// once its time is up, so a run that ends earlier has no wrong final read.
     fn is_final_read(&self, f: &str) -> bool {
         let is_due = if self.entry.is_eventual(f) {
             self.is_settle_time_up.load(Ordering::Relaxed)
         } else {
             self.entry.has_own_operations()
         };
-        // Workers that stall have their deadline during the load.
+        // Jobs can have final reads during the load, because stalled job workers reach their
+        // deadline there.
         is_due && (self.entry.has_jobs() || self.timeline().phase() == Phase::FinalReads)
     }
 
@@ -200,7 +208,8 @@ impl RunState {
         }
     }
 
-    /// The nodes that get clients: the first ones of `plans`, and all without services.
+    /// Returns the nodes that get clients. They come first in `plans`. In a system without
+    /// services, every node gets clients.
     pub fn client_plans(&self) -> &[NodePlan] {
         &self.plans[..self.client_nodes]
     }
@@ -209,10 +218,12 @@ impl RunState {
         usize::from(node) <= self.client_nodes
     }
 
-    /// A client for the node at `index` among those with clients, with the number of a new process.
+    /// Returns a new process number, and a client for the node at `index` among the nodes with
+    /// clients.
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
         let plan = &self.plans[index % self.client_nodes];
-        // Each node gets both kinds. The first one is also that of probes, which must not turn to other nodes.
+        // With mixed clients, every second client of a node retries. The first does not, because
+        // probes use it and must not turn to other nodes.
         let mut options = self.options.clone();
         options.retry |= self.has_mixed_clients && index / self.client_nodes % 2 == 1;
 
@@ -227,6 +238,8 @@ impl RunState {
         self.next_process.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// Notes a crash for the workload and the logs, and marks the existing processes as older than
+    /// it.
     pub fn note_crash(&self) {
         self.workload().note_crash();
         self.outputs.note_crash();
@@ -236,8 +249,9 @@ impl RunState {
             .store(next, Ordering::Relaxed);
     }
 
-    /// The number under which a client goes on. A crash ends the sessions of registers: a node that
-    /// reads locally may come back with an older state, and no client can tell it what it has seen.
+    /// Returns the process number under which a client continues. A crash ends the sessions of
+    /// registers: a node that reads locally may come back with an older state, and a client cannot
+    /// tell the node what it has seen.
     pub fn continue_process(&self, process: u64) -> u64 {
         if self.entry.is_register()
             && process < self.first_process_since_crash.load(Ordering::Relaxed)
@@ -286,10 +300,12 @@ impl RunState {
         let met_faults = self.exposure().faults_at(&node);
 
         let Invocation { f, key, value } = invocation;
-        // Operations on several keys have them in their value, and the only object needs no name.
+        // Record no key for an operation on several keys, which has them in its value, or for a
+        // workload with a single object.
         let is_single = self.entry.is_converging();
         let key = Some(key).filter(|key| **key != Value::Null && !is_single);
         let is_own = self.entry.has_own_operations();
+        // A built-in scan is recorded as a transaction.
         let recorded = if f == SCAN && !is_own {
             TXN
         } else {
@@ -331,7 +347,8 @@ impl RunState {
         })
     }
 
-    /// Records the completion of an operation, which `answered_by` has given.
+    /// Records the completion of an operation, and updates all totals. `answered_by` is the node
+    /// that responded.
     pub fn complete(
         &self,
         operation: OpenOperation<'_>,
@@ -350,9 +367,11 @@ impl RunState {
         } = operation;
         let Invocation { f, value, .. } = invocation;
         let latency = began.elapsed();
+        // If the harness has run out of files, the completion says nothing about the system.
         fd_limit::check()?;
 
-        // A failure proves nothing, but a cas that has found another value is an answer, like a read.
+        // A failure proves nothing, but a compare-and-set that found another value is an
+        // observation, like a read.
         let is_mismatch =
             self.checks_refused_cas && f == "cas" && matches!(completion, Completion::Refused(_));
         let (kind, value, error) = match completion {
@@ -366,7 +385,7 @@ impl RunState {
             .complete(recorded, kind, value, error, Some(&answered))
             .map_err(history_error)?;
 
-        // Another node may have answered after a redirect.
+        // Another node may have responded after a redirect.
         if answered_by != asked_node {
             met_faults.extend(self.exposure().faults_at(&answered));
         }
@@ -392,6 +411,7 @@ impl RunState {
         if let Some(request) = &request {
             self.note_response(request, f, completion, latency);
         }
+        // A write with an unknown outcome may have changed its keys too.
         if is_write && kind != Kind::Fail && !is_mismatch {
             self.written_keys().extend(self.entry.keys_of(invocation));
         }
@@ -412,7 +432,8 @@ impl RunState {
         Ok(())
     }
 
-    /// Waits until the operations from now on reach a goal. Returns whether they did within the limit.
+    /// Waits until the operations after this call reach a goal. Returns whether they did within the
+    /// limit.
     pub async fn await_goal(&self, goal: Goal, away: &[Node], limit: Duration) -> bool {
         let now = self.recorder.started().elapsed();
         self.observations.send_modify(|seen| seen.restart(now));
@@ -422,12 +443,12 @@ impl RunState {
         tokio::time::timeout(limit, reached).await.is_ok()
     }
 
-    /// What clients have done since the last wait for a goal began.
+    /// Returns the clients' activity since the last wait for a goal began.
     pub fn observations(&self) -> Observations {
         self.observations.borrow().clone()
     }
 
-    /// The time of the history, on a clock that tests can pause.
+    /// Returns the current time of the history, on a clock that tests can pause.
     pub fn now(&self) -> Duration {
         self.origin.elapsed()
     }
@@ -436,7 +457,7 @@ impl RunState {
         self.recovery.lock()
     }
 
-    /// Tells the rule for recovery how a request has ended.
+    /// Reports the outcome of a request to the recovery rule.
     pub fn note_response(
         &self,
         request: &Request,
@@ -448,6 +469,7 @@ impl RunState {
             Completion::Ok(_) => Response::Served,
             _ if self.entry.is_answer(completion) => Response::Served,
             Completion::Refused(_) if self.entry.is_conditional(f) => Response::Declined,
+            // A prompt failure is a refusal. A late one counts as a missing response.
             Completion::Fail(why) | Completion::Refused(why)
                 if !is_late(self, completion, took) =>
             {
@@ -460,12 +482,13 @@ impl RunState {
         self.recovery().note_response(request, response, self.now());
     }
 
-    /// The keys that may have changed since they were last read back.
+    /// Returns the keys that may have changed since they were last read back.
     pub fn written_keys(&self) -> MutexGuard<'_, BTreeSet<Value>> {
         self.written_keys.lock()
     }
 
-    /// The keys of the user's model that have changed since their eventual reads were last right.
+    /// Returns the keys of the user's model that have changed since their eventual reads were last
+    /// right.
     pub fn unsettled_keys(&self) -> MutexGuard<'_, BTreeSet<Value>> {
         self.unsettled_keys.lock()
     }
@@ -483,6 +506,7 @@ impl RunState {
         self.exposure().on_notice(notice);
 
         let is_skipped = notice.report.outcome == Outcome::Skipped;
+        // A fault whose heal has failed stays in place for the recovery rule.
         match notice.edge {
             Edge::Begin if !is_skipped => self.recovery().note_fault(fault),
             Edge::End if is_skipped || notice.report.healed => self.recovery().note_heal(fault),
@@ -496,7 +520,7 @@ impl RunState {
         self.progress.set_phase(phase);
     }
 
-    /// Takes the sums of all operations, after the last one.
+    /// Takes the totals of all operations. Call it after the last operation.
     pub fn take_clients(&self) -> ClientRecord {
         ClientRecord {
             meter: std::mem::take(&mut self.meter()),
@@ -519,7 +543,7 @@ impl RunState {
         self.unread_writes.lock()
     }
 
-    /// Which operations met which faults.
+    /// Returns the record of which operations met which faults.
     pub fn exposure(&self) -> MutexGuard<'_, FaultExposure> {
         self.exposure.lock()
     }
@@ -529,6 +553,7 @@ impl RunState {
     }
 }
 
+/// Returns the limits and exceptions with which the recovery rule applies to this run.
 fn recovery_terms(
     plan: &Plan,
     system: &dyn System,
@@ -552,7 +577,7 @@ fn recovery_terms(
     }
 }
 
-/// The error if the history cannot be written, with what to do next.
+/// Adds advice to an error in writing the history.
 fn history_error(error: io::Error) -> anyhow::Error {
     let judged = "what was recorded is kept, and `tribunal verify` checks the run's folder";
     anyhow::Error::new(error).context(format!("write the history ({judged})"))

@@ -13,17 +13,19 @@ use tribunal_terminal::interrupt::Interrupt;
 
 use super::live::LiveCluster;
 
-/// The nodes, with everything that must live as long. Dropping it ends all processes and links.
+/// The nodes, with everything that must live as long as they do. Dropping this value ends all
+/// processes and links.
 pub struct RunningCluster {
     pub live: Arc<LiveCluster>,
-    /// The processes that end without being asked to, and are not restarted.
+    /// The exits that were unexpected, and after which the node was not restarted.
     pub exits: mpsc::UnboundedReceiver<ExitEvent>,
-    /// The beginning of the start, and the processor time that had been used before.
+    /// The time when the start began. `cpu_before` is the processor time that had been used by
+    /// then.
     pub began: Instant,
     pub cpu_before: [f64; 2],
-    /// How long each service took to become ready.
+    /// The time that each service took to become ready.
     pub start_times: BTreeMap<String, Duration>,
-    /// Reserves the addresses of the nodes, and has the disks of containers.
+    /// Reserves the addresses of the nodes, and keeps the disks of containers alive.
     pub(super) _leases: Box<dyn Any + Send + Sync>,
 }
 
@@ -47,7 +49,7 @@ impl RunningCluster {
         self.stop().await;
     }
 
-    /// Takes the exits so far.
+    /// Takes the exits that have been reported so far.
     pub fn take_exits(&mut self) -> Vec<ExitEvent> {
         std::iter::from_fn(|| self.exits.try_recv().ok()).collect()
     }

@@ -31,25 +31,27 @@ use super::running::RunningCluster;
 use super::{commands, cpu};
 use crate::progress::RunProgress;
 
-/// All that the start of a cluster depends on.
+/// The inputs for setting up a cluster.
 pub struct ClusterStart<'a> {
     pub plan: &'a Plan,
-    /// Its faults decide whether the nodes get a faulty clock and a faulty disk.
+    /// The schedule, whose faults decide whether the nodes get a faulty clock and a faulty disk.
     pub schedule: &'a Schedule,
     pub purpose: Purpose,
     pub folder: &'a RunFolder,
     pub progress: &'a Arc<RunProgress>,
 }
 
+/// The handles for controlling a cluster's nodes, whether they are local or remote.
 struct NodeControl {
     host: Arc<dyn NodeHost>,
-    /// The processes that end by themselves.
+    /// The exits of processes that end by themselves.
     exits: mpsc::UnboundedReceiver<ExitEvent>,
     local: Option<LocalProcesses>,
 }
 
 impl ClusterStart<'_> {
-    /// Leaves the start of the nodes to [`await_service`](crate::readiness::await_service).
+    /// Sets up the cluster, but leaves the start of the nodes to
+    /// [`await_service`](crate::readiness::await_service).
     pub async fn run(
         &self,
         system: Arc<dyn System>,
@@ -70,7 +72,8 @@ impl ClusterStart<'_> {
             () = interrupt.wait() => return Err(interrupt.to_error("before the nodes were started")),
         };
 
-        // What has run once is no node of the run any more.
+        // Leave out the services with `once`, which come last. They are not nodes of the run after
+        // the start.
         let plans = network.plans[..plan.system.nodes.into()].into();
         let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
         let lifecycle = Lifecycle::new(plan, network.plans, control.local);
@@ -104,7 +107,7 @@ impl ClusterStart<'_> {
             let started = RemoteNodes::start(Arc::clone(system), Arc::clone(&network.plans));
             return Ok(NodeControl {
                 host: Arc::new(started.await.map_err(|why| usage(why.to_string()))?),
-                // Nobody sees the end of a process on another machine, so the channel is closed.
+                // Exits on other hosts cannot be observed, so use a closed channel.
                 exits: mpsc::unbounded_channel().1,
                 local: None,
             });
@@ -122,7 +125,8 @@ impl ClusterStart<'_> {
         })
     }
 
-    /// `crashes` takes every disk back to the moment of a crash, and such a volume is on none.
+    /// Refuses `crashes` if containers share a written volume. That command rolls every disk back
+    /// to the time of a crash, and a shared volume is on no node's disk.
     fn check_shared_volumes(&self, network: &RunNetwork) -> anyhow::Result<()> {
         let mut volumes = network
             .containers
@@ -141,7 +145,7 @@ impl ClusterStart<'_> {
         usage(format!("{}: {why}", self.plan.system.name()))
     }
 
-    /// The command of each node, with its network, clock and disk.
+    /// Returns the command of each node, with its network, clock and disk.
     fn describe_processes(
         &self,
         system: &dyn System,
@@ -171,6 +175,7 @@ impl ClusterStart<'_> {
                 clock: None,
                 disk: None,
             };
+            // A service with `once` gets no faulty disk or clock.
             if index < lasting.len() {
                 let disk = match &recorder {
                     Some(recorder) => Some(FaultyDisk::recorded(Arc::clone(recorder), index)),
@@ -186,13 +191,15 @@ impl ClusterStart<'_> {
         Ok(processes)
     }
 
-    /// The disk of a node, if a fault needs its calls or a soak counts them.
+    /// Returns a faulty disk for a node, if a fault needs to intercept its calls or a soak counts
+    /// them.
     fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
         if self.may_be_asked_for(FaultScope::Disks) {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
         }
 
-        // Scenarios choose their targets during the run.
+        // Scenarios choose their targets during the run, so prepare every node that could lose
+        // power.
         let faults = &self.plan.faults;
         let may_be_drawn = faults.may_cut_any_power()
             && !faults.is_on_demand
@@ -222,6 +229,7 @@ impl ClusterStart<'_> {
         let disk = if may_lose_power {
             FaultyDisk::new(node.data.clone(), calls.unwrap_or_default())
         } else {
+            // Without a power loss, the disk is needed only if some calls must be intercepted.
             FaultyDisk::new(node.data.clone(), calls?).without_account()
         };
 
@@ -233,10 +241,11 @@ impl ClusterStart<'_> {
         Some(disk)
     }
 
-    /// The clock of the node in this folder, if any fault changes a clock.
+    /// Returns a fake clock for the node in this folder, if any fault changes a clock.
     fn make_clock(&self, directory: &Path) -> anyhow::Result<Option<Arc<FakeClock>>> {
         if self.may_be_asked_for(FaultScope::Clocks) {
-            // Few users ask for this fault, and its report says if a node has no clock.
+            // Ignore a failure: few users ask for this fault, and its report says if a node has no
+            // clock.
             return Ok(FakeClock::new(directory).ok().map(Arc::new));
         }
 
@@ -254,7 +263,7 @@ impl ClusterStart<'_> {
         }
     }
 
-    /// Whether the user can ask for a fault on this part of the nodes during the run.
+    /// Returns whether the user can ask for a fault on this part of the nodes during the run.
     fn may_be_asked_for(&self, scope: FaultScope) -> bool {
         let faults = &self.plan.faults;
         let has_scope = |kind: &FaultKind| kind.info().strikes == scope;

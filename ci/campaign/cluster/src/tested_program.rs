@@ -8,7 +8,7 @@ use tribunal_report::tested_program::{OWN_VERSION, TestedImage, TestedProgram};
 use tribunal_runtime::adapter::{NodePlan, System};
 use tribunal_terminal::units::format_utc;
 
-/// Asks for the program of a node. Nodes that run elsewhere must still be up.
+/// Asks which program a node runs, and in which version. Nodes on other hosts must still be up.
 pub async fn find(described: &SystemInfo, system: &dyn System, plan: &NodePlan) -> TestedProgram {
     let containers = described
         .services()
@@ -27,6 +27,7 @@ pub async fn find(described: &SystemInfo, system: &dyn System, plan: &NodePlan) 
     let info = system.program_info(plan).await;
     let version = match (info.version, system.described_in()) {
         (Some(version), _) => version,
+        // A built-in system has the version of Tribunal itself.
         (None, None) => Ok(OWN_VERSION.to_owned()),
         (None, Some(file)) if file.is_file() => {
             let service = system.stack().and_then(|stack| stack.service_of(plan.node));

@@ -1,4 +1,4 @@
-//! The clients during the load.
+//! Runs the workers: the clients that perform the workload's operations during the load.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use tribunal_workload::REST_AFTER_FAILURE;
 use super::fd_limit::BACKGROUND_MAX;
 use super::run_state::RunState;
 
-/// How far a worker may fall behind its pace. More would cause a burst after a long fault.
+/// The most that a worker may fall behind its pace. More would cause a burst after a long fault.
 const LAG_MAX: Duration = Duration::from_millis(500);
 
-/// No client gives up on a response sooner.
+/// The shortest plausible timeout. No client gives up on a response sooner.
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
 /// The random pace of a worker, so that workers do not run in lockstep. Its mean gives the rate.
@@ -29,18 +29,21 @@ struct WorkerPace {
 }
 
 impl WorkerPace {
-    /// `workers` share `rate` operations per second.
+    /// Returns the pace of one of `workers` workers, which share `rate` operations per second.
     fn new(seed: u64, worker: usize, workers: usize, rate: f64) -> WorkerPace {
         let mut stream = ChaCha8Rng::seed_from_u64(seed);
         stream.set_stream(worker as u64);
         WorkerPace {
             stream,
+            // The cap of an hour keeps a tiny rate from overflowing the duration.
             mean: Duration::from_secs_f64((workers as f64 / rate).min(3600.0)),
             next: Instant::now(),
         }
     }
 
+    /// Returns the time at which the next operation is due.
     fn next(&mut self, now: Instant) -> Instant {
+        // The factor averages 1, so the mean pause is kept.
         let factor = self.stream.random_range(0.0..2.0);
         let earliest = now.checked_sub(LAG_MAX).unwrap_or(self.next);
         self.next = self.next.max(earliest) + self.mean.mul_f64(factor);
@@ -60,12 +63,12 @@ pub struct LoadPace {
     pub seed: u64,
     /// Operations per second.
     pub rate: f64,
-    /// How long an operation may take before another client takes over.
+    /// The time that an operation may take before another client takes over.
     pub patience: Duration,
 }
 
 impl Workers {
-    /// Starts the workers with these numbers, each at the node of that position.
+    /// Starts the workers with these numbers. A worker's number selects its node.
     pub fn spawn(run: &Arc<RunState>, numbers: &[usize], pace: LoadPace) -> Workers {
         let mut tasks = JoinSet::new();
         let stop = watch::Sender::new(false);
@@ -93,7 +96,7 @@ impl Workers {
         }
     }
 
-    /// Lets no more operations begin.
+    /// Tells the workers to begin no more operations.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
@@ -116,7 +119,7 @@ pub async fn join_all(tasks: &mut JoinSet<anyhow::Result<()>>) -> anyhow::Result
 /// process continues at the same node.
 ///
 /// An operation that takes longer than `patience` stays open in the background while a new process
-/// goes on. Otherwise all workers would soon hang on a paused or isolated leader, and no client
+/// continues. Otherwise all workers would soon hang on a paused or isolated leader, and no client
 /// would reach its successor.
 async fn run_worker(
     run: Arc<RunState>,
@@ -148,6 +151,7 @@ async fn run_worker(
         };
 
         let invocation = run.workload().next(worker);
+        // Operations on a lasting stream, such as a watch, have a client of their own.
         let free = if run.workload().is_on_lasting_stream(worker, &invocation) {
             &mut stream_client
         } else {
@@ -158,6 +162,7 @@ async fn run_worker(
         let mut pending: BoxFuture<'static, _> =
             Box::pin(invoke(Arc::clone(&run), worker, client, invocation.clone()));
         let has_room = background.len() < BACKGROUND_MAX;
+        // If the background is full, wait for this operation however long it takes.
         let (client, completion) = tokio::select! {
             asked = &mut pending => asked?,
             () = sleep(patience), if has_room => {
@@ -167,12 +172,13 @@ async fn run_worker(
         };
         drop(operation);
 
+        // Reuse the client, unless the outcome is unknown and its operation may still be running.
         if !matches!(completion, Completion::Info(_)) {
             *free = Some(client);
         }
         let is_usual = run.entry.refusable.contains(&invocation.f.as_str());
         if matches!(completion, Completion::Fail(_)) && !is_usual {
-            // A healthy system would not fail, so give it time.
+            // A healthy system would not fail, so back off briefly.
             let _ = timeout(REST_AFTER_FAILURE, stop.wait_for(|stop| *stop)).await;
         }
 
@@ -187,6 +193,7 @@ async fn run_worker(
     Ok(())
 }
 
+/// A client with its process number in the history.
 type ProcessClient = (u64, Box<dyn Client>);
 
 async fn invoke(
@@ -201,12 +208,14 @@ async fn invoke(
     Ok(((process, client), completion))
 }
 
-/// Whether a driver has declared that it got no response. A quick failure only repeats a server's words.
+/// Returns whether a driver has reported a timeout of its own. A quick failure only repeats a
+/// server's error, whatever its words.
 pub fn has_timed_out(completion: &Completion, took: Duration) -> bool {
     completion.is_timeout() && took >= TIMEOUT_MIN
 }
 
-/// Whether a node of a third-party system or of a user's protocol refused the request before the timeout, like a standby.
+/// Returns whether a node of a third-party system or of a user's protocol refused the request
+/// before the timeout, as a standby does.
 pub fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
     let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
     has_failed && !is_late(run, completion, took) && run.may_refuse

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 
 use tribunal_terminal::output::joined;
 
-/// The value of `localhost-ports` for nodes with these listeners, if each has ports of its own and
-/// uses no other address. The manifest must have `named` one of them, or they may be random ones.
+/// Suggests a value of `localhost-ports` for nodes with these listeners, if each has ports of its
+/// own and uses no other address. One of the ports must be `named` in the manifest, because
+/// otherwise they may be random.
 pub fn suggest_ports(listeners: &[Vec<SocketAddr>], named: &[u16]) -> Option<String> {
     let mut all = listeners.iter().flatten();
     let is_local = all
@@ -20,6 +21,7 @@ pub fn suggest_ports(listeners: &[Vec<SocketAddr>], named: &[u16]) -> Option<Str
     let nodes = Vec::from_iter(listeners.iter().map(ports_of));
     let each = nodes[0].len();
     let different = BTreeSet::from_iter(nodes.iter().flatten()).len();
+    // Every node must have the same number of ports, and no two nodes may share a port.
     if nodes.iter().any(|ports| ports.len() != each) || different != each * nodes.len() {
         return None;
     }
@@ -33,6 +35,7 @@ pub fn suggest_ports(listeners: &[Vec<SocketAddr>], named: &[u16]) -> Option<Str
     Some(format!("[{}]", joined(lists, ", ")))
 }
 
+/// Formats one node's ports, with the port at position `first` in front.
 fn describe_ports(ports: &BTreeSet<u16>, first: usize) -> String {
     let mut ports = Vec::from_iter(ports);
     ports.swap(0, first);

@@ -1,7 +1,7 @@
 //! Decides whether a node is alive, whatever its probe says.
 //!
-//! A probe may ask nothing of the process: a line stays in the log, and a worker has no probe at
-//! all. Such a worker counts as ready only when it has outlived its start.
+//! A probe may never contact the process: a line stays in the log after a crash, and a worker has
+//! no probe at all. A node without a probe counts as ready once it has stayed up for `START_TIME`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -13,13 +13,13 @@ use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::Node;
 use tribunal_nemesis::process::ProcessState;
 
-/// A program that cannot load or cannot connect ends within this time, as supervisord's `startsecs`
-/// assumes too.
+/// The time for which a node without a probe must stay up. A program that cannot load or cannot
+/// connect exits sooner, as supervisord's `startsecs` also assumes.
 const START_TIME: Duration = Duration::from_secs(1);
 
 pub struct Lifetimes {
     without_probe: BTreeSet<Node>,
-    /// The latest process of each of these, and when it was first seen.
+    /// The latest process id of each node without a probe, and the time when it was first seen.
     seen: Mutex<BTreeMap<Node, (u32, Instant)>>,
 }
 
@@ -39,7 +39,8 @@ impl Lifetimes {
         !self.without_probe.contains(&node)
     }
 
-    /// Returns why a node in this state is not ready, if the state alone shows that.
+    /// Returns an error with the reason if the process state is enough to show that a node is not
+    /// ready.
     pub fn check(&self, node: Node, state: ProcessState) -> Result<(), String> {
         let pid = match state {
             ProcessState::Exited { exit, .. } => {
@@ -51,6 +52,7 @@ impl Lifetimes {
         };
 
         let mut seen = self.seen.lock();
+        // A new process id means a restart, so the clock starts again.
         let known = seen.get(&node).filter(|(known, _)| *known == pid);
         let since = known.map_or_else(Instant::now, |(_, since)| *since);
         seen.insert(node, (pid, since));

@@ -1,7 +1,7 @@
-//! Starts the services of a system side by side, each as soon as those on which it depends are ready.
+//! Starts the services of a system concurrently, each as soon as its dependencies are ready.
 //!
-//! Only the first start runs `prepare`, `setup` and the services with `once`. Their work is on the
-//! disks after that.
+//! Only the first start runs `prepare`, `setup` and the services with `once`. Later starts find
+//! their results on the disks.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -21,28 +21,31 @@ use super::start_watch::{StartFailure, StartWatch, WAIT_NOTICE};
 use crate::commands;
 use crate::live::LiveCluster;
 
-/// With `service_started`, a container waits this long for another one to be ready. Docker does not
-/// wait, and is so slow that many files work all the same. But the other one may need this one first,
-/// as the members of a cluster do.
+/// The longest time that a container waits for a `service_started` dependency to be ready. Docker
+/// does not wait, but is so slow that many Compose files work anyway. The wait is limited because
+/// the dependency may need this container first, as the members of a cluster do.
 const HEAD_START: Duration = Duration::from_secs(3);
 
-/// Receives a node that is not ready, and the reason.
+/// A callback that receives a node that is not ready, and the reason.
 pub type OnWait<'a> = &'a (dyn Fn(Node, &str) + Sync);
 
+/// Distinguishes the first start of a cluster from a restart on existing files.
 #[derive(Clone, Copy)]
 enum Occasion<'a> {
     First(&'a StartWatch<'a>),
     Again(OnWait<'a>),
 }
 
+/// One start of all services, while it is in progress.
 struct StackStart<'a> {
     cluster: &'a LiveCluster,
     occasion: Occasion<'a>,
-    /// The services whose processes run. Those that are ready have the time that they took.
+    /// The services whose processes run, each with the time it took to become ready. `None` until
+    /// it is ready.
     started: watch::Sender<BTreeMap<String, Option<Duration>>>,
 }
 
-/// Returns how long each service took to become ready.
+/// Starts all services for the first time. Returns the time that each took to become ready.
 pub(super) async fn start_first(
     cluster: &LiveCluster,
     watch: &StartWatch<'_>,
@@ -59,7 +62,8 @@ pub async fn start_again(cluster: &LiveCluster, on_wait: OnWait<'_>) -> anyhow::
     }
 }
 
-/// The time for all services to restart: the sum of their limits along the longest way.
+/// Returns the time allowed for all services to restart: the sum of their limits along the longest
+/// chain of dependencies.
 pub fn restart_limit(cluster: &LiveCluster) -> Duration {
     let services = cluster.stack().lasting_services();
     services
@@ -77,6 +81,7 @@ fn limit_until_ready(cluster: &LiveCluster, service: &StackService) -> Duration 
         .map(|it| limit_until_ready(cluster, it))
         .max()
         .unwrap_or_default();
+    // A service with `once` does not run again, so it adds no time.
     if service.duty == Duty::Once {
         return waiting;
     }
@@ -88,7 +93,8 @@ fn limit_until_ready(cluster: &LiveCluster, service: &StackService) -> Duration 
             .restart
 }
 
-/// The pause before the next question, after a wait of this length. It adds 5 % to that at most.
+/// Returns the pause before the next probe, after a wait of this length. The pause adds at most 5 %
+/// to the wait.
 pub fn poll_interval(waited: Duration) -> Duration {
     (waited / 20).min(Duration::from_millis(100))
 }
@@ -105,6 +111,8 @@ async fn start_all(
     };
 
     let services = cluster.stack().services();
+    // Each of these futures completes only if its service fails, so the first failure ends the
+    // start.
     let failures = services.iter().map(|service| async move {
         match start.start_service(service).await {
             Ok(()) => pending().await,
@@ -156,6 +164,7 @@ impl StackStart<'_> {
         Ok(())
     }
 
+    /// Tells dependent services that a service has started (`None`) or is ready (`Some`).
     fn publish(&self, service: &StackService, took: Option<Duration>) {
         self.started.send_modify(|all| {
             all.insert(service.name.clone(), took);
@@ -173,6 +182,7 @@ impl StackStart<'_> {
     async fn await_dependency(&self, service: &StackService, needed: &str) {
         let container = self.cluster.lifecycle.info.container_of(service.own_name());
         if container.and_then(|it| it.depends_on.get(needed)) == Some(&Condition::Started) {
+            // Wait until the dependency has started, and then only briefly for it to be ready.
             let _ = self
                 .started
                 .subscribe()
@@ -194,7 +204,7 @@ impl StackStart<'_> {
         let nodes = self.cluster.due_among(service.nodes());
         for &node in &nodes {
             commands::prepare_node(&*run.system, lifecycle.plan(node)).await?;
-            // The recording has begun before the node was prepared.
+            // The recording began before the node was prepared, so let it adopt the prepared files.
             if let Some(recorder) = self.cluster.recorder() {
                 recorder
                     .adopt_folder(usize::from(node) - 1)
@@ -212,7 +222,8 @@ impl StackStart<'_> {
         Ok(())
     }
 
-    /// Returns how long a probe has seen the service not to be ready.
+    /// Waits until all nodes of a service are ready. Returns the time for which a probe saw the
+    /// service as not ready.
     async fn await_nodes(&self, service: &StackService) -> Result<Duration, StartFailure> {
         self.publish(service, None);
         let began = Instant::now();
@@ -228,6 +239,7 @@ impl StackStart<'_> {
                 return Ok(took);
             };
 
+            // A node without a probe only sits out a fixed time, which does not count.
             if self.cluster.lifecycle.lifetimes.has_probe(*first) {
                 took = asked;
             }
@@ -239,6 +251,8 @@ impl StackStart<'_> {
         }
     }
 
+    /// Runs the `setup` commands of a service, and prints that the service is ready if it has a
+    /// name of its own.
     async fn set_up(&self, service: &StackService, began: Instant) -> Result<(), String> {
         let LiveCluster { lifecycle, run, .. } = self.cluster;
         let first = lifecycle
@@ -262,7 +276,7 @@ impl StackStart<'_> {
         Ok(())
     }
 
-    /// Returns how long it ran.
+    /// Runs a service with `once` to its end. Returns the time that it took.
     async fn run_once(&self, service: &StackService) -> Result<Duration, String> {
         let LiveCluster { lifecycle, run, .. } = self.cluster;
         let (node, name) = (*service.nodes().start(), &service.name);

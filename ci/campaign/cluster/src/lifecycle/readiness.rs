@@ -20,17 +20,18 @@ use crate::running::RunningCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The outcome of a start that is not the user's or the harness's fault.
+/// The outcome of a cluster's first start, unless the user or the harness is to blame for a
+/// failure.
 pub enum FirstService {
     Serves,
-    /// The time was up, for this reason.
+    /// The cluster did not serve in time, for this reason.
     Silent(String),
-    /// A node of a built-in system ended.
+    /// A node of a built-in system exited.
     Crashed(ExitEvent),
 }
 
 impl FirstService {
-    /// Says why the cluster does not serve, for commands that do not judge a start.
+    /// Converts a failure to its description, for commands that give no verdict on a start.
     pub fn into_result(self) -> Result<(), String> {
         match self {
             FirstService::Serves => Ok(()),
@@ -51,7 +52,7 @@ impl FirstService {
 pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<FirstService> {
     let cluster = &*running.live;
     let system = &cluster.run.system;
-    // The user's clients may have failed to draw the first operation.
+    // The user's clients may have failed to generate the first operation.
     if let Some(why) = cluster.run.entry.failure() {
         refuse!("{why}");
     }
@@ -65,6 +66,8 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
             () = report_long_wait(cluster) => unreachable!("it never ends"),
         })
     };
+    // `biased` checks for an exited node first, so a crash takes priority over the result of the
+    // start.
     let started = tokio::select! {
         biased;
         Some(event) = running.exits.recv() => return explain_exit(cluster, event),
@@ -85,12 +88,13 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
             cluster.end_first_start();
             return Ok(FirstService::Serves);
         }
-        // A probe of the log passes wherever a node listens.
+        // A probe of the log passes on whichever port a node listens, so check for fixed ports.
         Ok(Err(why)) => match watch.find_fixed_ports(1) {
             Some(advice) => format!("{why}\n{advice}"),
             None => why,
         },
-        // Among several services, others have never been started, so there is no run to judge.
+        // With several services, the dependent ones have never been started, so there is no run to
+        // check.
         Err(StartFailure::Late(why)) if !cluster.lifecycle.info.is_composed() => why,
         Err(StartFailure::Late(why) | StartFailure::Broken(why)) => {
             refuse!("{}: {why}", system.name())
@@ -126,7 +130,7 @@ async fn await_first_operations(
     probes::set_up(&cluster.run, deadline).await
 }
 
-/// Prints once what a slow start waits for. Never ends.
+/// Prints the reason for a slow start, once. Never returns.
 async fn report_long_wait(cluster: &LiveCluster) {
     sleep(WAIT_NOTICE).await;
 
@@ -141,9 +145,11 @@ async fn report_long_wait(cluster: &LiveCluster) {
     std::future::pending().await
 }
 
-/// Decides who is to blame for a node that ended before the cluster served.
+/// Decides whether the user, the harness or the system is to blame for a node that exited before
+/// the cluster served.
 fn explain_exit(cluster: &LiveCluster, event: ExitEvent) -> anyhow::Result<FirstService> {
     let (node, exit) = (node_name(event.node), event.exit);
+    // With a manifest, an early exit is reported as a usage error.
     if let Some(file) = cluster.run.system.described_in() {
         let why = if has_failed_to_launch(cluster, &event) {
             format!("{node} cannot start")
@@ -157,7 +163,7 @@ fn explain_exit(cluster: &LiveCluster, event: ExitEvent) -> anyhow::Result<First
         return Err(usage(cluster.with_lines(event.node, &why, &lines)));
     }
 
-    // The harness gave a built-in node its options.
+    // The harness chose the options of a built-in node, so a refusal is the harness's mistake.
     if exit == Exit::Code(EXIT_REFUSED.into()) {
         bail!(
             "{node} refused to start; the end of its log {}:\n{}",
@@ -168,10 +174,11 @@ fn explain_exit(cluster: &LiveCluster, event: ExitEvent) -> anyhow::Result<First
     Ok(FirstService::Crashed(event))
 }
 
-/// A further clause for a node of this manifest that has ended during the start.
+/// Returns a clause of advice for a node of this manifest that exited during the start.
 fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> String {
     if !cluster.lifecycle.info.is_composed() {
-        // A system that is part of this program has no file to see, but may lack a package.
+        // A system that is part of this program has no manifest file to point to, but may lack a
+        // package.
         return match &cluster.needs {
             _ if manifest.is_file() => format!("; see {}", manifest.display()),
             Some(command) => format!("; it needs `{command}`"),
@@ -201,8 +208,8 @@ fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> 
     )
 }
 
-/// Repeats `ask` until it succeeds, for at most `limits.restart`. It receives that deadline, and
-/// returns the node that fails, with the reason. The error for the user names the `fault`.
+/// Repeats `ask` until it succeeds, for at most `limits.restart`. `ask` receives that deadline, and
+/// returns the failing node with the reason. The error for the user names the `fault`.
 pub async fn await_recovery<T>(
     cluster: &LiveCluster,
     fault: &str,
@@ -250,7 +257,7 @@ pub async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(),
     Ok(())
 }
 
-/// Those of the `unready` nodes that more time would not help.
+/// Returns the `unready` nodes that more time would not help.
 pub async fn find_hung_nodes(cluster: &LiveCluster, unready: Vec<Node>) -> Vec<Node> {
     if unready.is_empty() {
         return unready;
@@ -258,7 +265,8 @@ pub async fn find_hung_nodes(cluster: &LiveCluster, unready: Vec<Node>) -> Vec<N
     StartWatch::new(cluster).find_idle(unready).await
 }
 
-/// The nodes that are not ready, or else those with clients, which must have failed to answer.
+/// Returns the nodes that are not ready. If all are ready, returns the nodes with clients, which
+/// must have failed to respond.
 pub async fn find_failing_nodes(cluster: &LiveCluster) -> Vec<Node> {
     let ready = cluster.statuses().await;
     let mut nodes = cluster.nodes();
@@ -269,7 +277,8 @@ pub async fn find_failing_nodes(cluster: &LiveCluster) -> Vec<Node> {
     nodes
 }
 
-/// `last_error` is that of the last operation, unless it succeeded.
+/// Describes why the cluster does not serve. `last_error` is the error of the last operation, if it
+/// failed.
 pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> String {
     let system = &cluster.run.system;
     let is_described = system.described_in().is_some();
@@ -289,6 +298,7 @@ pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> S
         return reasons.join("; ");
     }
 
+    // Every node is ready. For a system without a manifest, report on the leader.
     if !is_described {
         return match cluster.leader().await {
             None => "every node is ready, but none reports that it is the leader".to_owned(),

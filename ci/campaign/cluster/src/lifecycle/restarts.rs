@@ -1,8 +1,8 @@
-//! Restarts nodes that end by themselves, as systemd does: for systems whose `system.toml` has
-//! `restarts`. Galera, for one, ends a node on purpose that cannot follow the others.
+//! Restarts nodes that exit by themselves, as systemd does, for systems whose `system.toml` has
+//! `restarts`. Galera, for example, deliberately exits a node that cannot follow the others.
 //!
-//! A node that ends soon after a disk error is restarted too, as it would have been at the heal. So is
-//! one that may have failed because the harness refused it io_uring.
+//! A node that exits soon after a disk error is restarted too, as it would have been at the heal.
+//! So is a node that may have failed because the harness refused it `io_uring`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -20,29 +20,32 @@ use tribunal_plan::system::SystemPlan;
 use super::restart_policy::{RestartPolicy, SERIES_TIME};
 use crate::live::LiveCluster;
 
-/// A node that has given up may need this long to end: PostgreSQL waits 5 s for its children. Only a
-/// client's request would show that sooner, since a line in its log still says that it is ready.
-/// `limits.recovery` raises it.
+/// The time after a heal in which an exit may still be the fault's effect. A node that has given up
+/// can be slow to exit: PostgreSQL waits 5 s for its children. Only a client's request would show
+/// that sooner, since a line in its log still says that it is ready. `limits.recovery` raises this
+/// time.
 const LATE_EXIT: Duration = Duration::from_secs(15);
 
+/// The restart policies of a cluster's nodes, and the history of their exits.
 #[derive(Default)]
 pub struct Restarts {
     policies: BTreeMap<Node, RestartPolicy>,
     late_exit: Duration,
     state: Mutex<RestartState>,
-    /// A restart holds this lock, so none is under way after a change.
+    /// Decides which exits may lead to a restart. A restart holds this lock, so no restart is under
+    /// way once a change is made.
     permit: Arc<tokio::sync::Mutex<RestartPermit>>,
-    /// A question to the task that takes the ends, and its answer when it has none left.
+    /// A request to the task that handles exits, and its reply once no exits are queued.
     idle_request: Arc<Notify>,
     idle_reply: Arc<Notify>,
 }
 
-/// The ends that may lead to a restart now.
+/// The conditions under which an exit may lead to a restart.
 #[derive(Default)]
 struct RestartPermit {
-    /// Only ends after this time do, and none without it.
+    /// Only exits after this time lead to a restart. `None` suspends all restarts.
     since: Option<Instant>,
-    /// A power loss rewrites the files of these nodes, and restarts them itself.
+    /// The nodes in a power loss. That fault rewrites their files, and restarts them itself.
     without_power: BTreeSet<Node>,
 }
 
@@ -55,23 +58,25 @@ impl RestartPermit {
 
 #[derive(Default)]
 struct RestartState {
-    /// The ends after which a node was restarted.
+    /// The exits after which a node was restarted.
     events: Vec<ExitEvent>,
-    /// Those of the first start, once it is over.
+    /// The exits during the first start, which move here when that start is over.
     early_events: Vec<ExitEvent>,
     given_up: BTreeSet<Node>,
-    /// The last end of each node under a fault that may have taken its peers away.
+    /// The time of each node's last exit under a fault that may have taken its peers away.
     lonely_ends: BTreeMap<Node, Instant>,
-    /// When nodes that no client can ask were healed of a fault that may end them.
+    /// The times at which nodes were healed of a fault that may make them exit. Only for nodes that
+    /// no client can probe.
     survivors: BTreeMap<Node, Instant>,
     has_served: bool,
-    /// The nodes that were refused io_uring in the first start, and have shown that they need none.
+    /// The nodes that were refused `io_uring` in the first start, and served without it.
     served_without_async_io: BTreeSet<Node>,
-    /// The nodes that got it after all, each with the length of its log at that time.
+    /// The nodes that were later allowed `io_uring`, each with the length of its log at that time.
     async_io_grants: BTreeMap<Node, u64>,
 }
 
-/// Restarts the nodes of a cluster. Returns the ends after which a node stays down.
+/// Spawns the task that restarts the nodes of a cluster. Returns a channel of the exits after which
+/// a node stays down.
 pub fn supervise(
     cluster: &Arc<LiveCluster>,
     mut exits: UnboundedReceiver<ExitEvent>,
@@ -83,6 +88,7 @@ pub fn supervise(
 
     tokio::spawn(async move {
         loop {
+            // `biased` handles all queued exits before it replies to `catch_up`.
             tokio::select! {
                 biased;
                 Some(event) = exits.recv() => take_end(event, &cluster, &final_ends),
@@ -94,12 +100,13 @@ pub fn supervise(
     receiver
 }
 
+/// Schedules a restart after an exit, or sends the exit to `final_ends` if the node stays down.
 fn take_end(
     event: ExitEvent,
     cluster: &Weak<LiveCluster>,
     final_ends: &UnboundedSender<ExitEvent>,
 ) {
-    // Nodes end with their cluster.
+    // Ignore exits once the cluster has been dropped, because its nodes end with it.
     let Some(live) = cluster.upgrade() else {
         return;
     };
@@ -108,7 +115,7 @@ fn take_end(
     };
     live.restarts().state.lock().events.push(event.clone());
 
-    // One node's pause must not hold up the others.
+    // Wait in a separate task, so that one node's delay does not hold up the others.
     let (cluster, final_ends) = (cluster.clone(), final_ends.clone());
     tokio::spawn(async move {
         sleep(delay).await;
@@ -120,7 +127,7 @@ fn take_end(
     });
 }
 
-/// The pause before a node is restarted after this end. `None` if it stays down.
+/// Returns the delay before a node is restarted after this exit, or `None` if it stays down.
 fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
     let restarts = cluster.restarts();
     if cluster
@@ -135,16 +142,18 @@ fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
             .insert(event.node, event.at);
     }
     let delay = restarts.delay_for(event);
+    // Do not retry a container whose program could not even be launched in the first start.
     if !restarts.state.lock().has_served && has_failed_to_launch(cluster, event) {
         return None;
     }
+    // Before giving up, try once with `io_uring` allowed.
     if delay.is_none() && grant_async_io(cluster, event.node) {
         return Some(Duration::ZERO);
     }
     delay
 }
 
-/// Gives a failing node the io_uring that its disk has refused. Returns whether that may help.
+/// Allows a failing node the `io_uring` that its disk has refused. Returns whether that may help.
 pub(super) fn grant_async_io(cluster: &LiveCluster, node: Node) -> bool {
     let mut state = cluster.restarts().state.lock();
     let disk = cluster.host.disk(node);
@@ -160,7 +169,8 @@ pub(super) fn grant_async_io(cluster: &LiveCluster, node: Node) -> bool {
     true
 }
 
-/// Starts a dead node. That goes on if the caller gives up, so that no process is left unknown.
+/// Starts a dead node. The start continues if the caller is cancelled, so that no process goes
+/// untracked.
 pub(super) async fn start_dead(cluster: &LiveCluster, node: Node) -> anyhow::Result<()> {
     let turn = Arc::clone(&cluster.restarts().permit).lock_owned().await;
     let host = Arc::clone(&cluster.host);
@@ -171,12 +181,12 @@ pub(super) async fn start_dead(cluster: &LiveCluster, node: Node) -> anyhow::Res
     Ok(starting.await??)
 }
 
-/// Whether the program of a container has never run.
+/// Returns whether a container exited before its program could run.
 pub(super) fn has_failed_to_launch(cluster: &LiveCluster, event: &ExitEvent) -> bool {
     cluster.lifecycle.is_container(event.node) && event.exit == Exit::Code(START_FAILURE.into())
 }
 
-/// Returns whether the end of the node is dealt with.
+/// Restarts a node if the permit covers its exit. Returns false only if the restart failed.
 async fn restart(cluster: &LiveCluster, event: &ExitEvent) -> bool {
     let permit = cluster.restarts().permit.lock().await;
     if !permit.covers(event) {
@@ -185,11 +195,11 @@ async fn restart(cluster: &LiveCluster, event: &ExitEvent) -> bool {
 
     loop {
         match cluster.host.restart(event.node).await {
-            // The event of an end comes a moment before the new state.
+            // The exit event arrives just before the process state changes, so try again.
             Err(ProcessError::Running { pid, .. }) if pid == event.pid => {
                 tokio::task::yield_now().await
             }
-            // The heal of a fault may have come first.
+            // If the node is running, the heal of a fault may have restarted it first.
             Ok(_) | Err(ProcessError::Running { .. }) => return true,
             Err(_) => return false,
         }
@@ -206,7 +216,7 @@ impl Restarts {
         }
     }
 
-    /// Forgets all ends so far, because all nodes are about to start.
+    /// Enables restarts and forgets all earlier exits, because all nodes are about to start.
     pub(super) async fn begin(&self) {
         self.permit.lock().await.since = Some(Instant::now());
         let mut state = self.state.lock();
@@ -214,7 +224,7 @@ impl Restarts {
         state.given_up.clear();
     }
 
-    /// No node is restarted after this has returned.
+    /// Stops restarts. No node is restarted after this has returned.
     pub(super) async fn suspend(&self) {
         self.permit.lock().await.since = None;
     }
@@ -228,14 +238,16 @@ impl Restarts {
         }
     }
 
-    /// Waits until all ends so far have been decided on.
+    /// Waits until all exits so far have been handled.
     pub(super) async fn catch_up(&self) {
+        // Listen before asking, so that the reply cannot be missed.
         let idle_reply = self.idle_reply.notified();
         self.idle_request.notify_one();
         idle_reply.await;
     }
 
-    /// The ends so far may only have waited for other nodes, so they begin no series.
+    /// Marks the end of the first start. Nodes may have exited only because they waited for others,
+    /// so those exits do not count towards a series.
     pub(super) fn end_first_start(&self, without_async_io: BTreeSet<Node>) {
         let mut state = self.state.lock();
         state.has_served = true;
@@ -243,12 +255,13 @@ impl Restarts {
         state.early_events = std::mem::take(&mut state.events);
     }
 
-    /// The next exit of a node may still be the effect of a fault that was healed just now.
+    /// Notes that the next exit of a node may still be the effect of a fault that has just been
+    /// healed.
     pub(crate) fn allow_late_exit(&self, node: Node) {
         self.state.lock().survivors.insert(node, Instant::now());
     }
 
-    /// Whether a node that has ended by itself may come back.
+    /// Returns whether a node that exits by itself may be restarted.
     pub(crate) fn keeps_alive(&self, node: Node, wants_async_io: bool) -> bool {
         let state = self.state.lock();
         let may_get_async_io = wants_async_io && !state.served_without_async_io.contains(&node);
@@ -261,13 +274,17 @@ impl Restarts {
 
     fn give_up(&self, event: ExitEvent, final_ends: &UnboundedSender<ExitEvent>) {
         self.state.lock().given_up.insert(event.node);
-        // Without a receiver, the run is over.
+        // If the receiver is gone, the run is over.
         let _ = final_ends.send(event);
     }
 
+    /// Returns the delay that the node's policy gives for this exit, or `None` if the node stays
+    /// down.
     fn delay_for(&self, event: &ExitEvent) -> Option<Duration> {
         let mut state = self.state.lock();
         let healed = state.survivors.remove(&event.node);
+        // An exit soon after a heal is put down to the fault, so restart at once, whatever the
+        // policy.
         if healed.is_some_and(|at| at.elapsed() < self.late_exit) {
             return Some(Duration::ZERO);
         }
@@ -276,9 +293,11 @@ impl Restarts {
             .policies
             .get(&event.node)
             .filter(|it| it.covers(event.exit))?;
-        // At the first start, a node may fail until its peers are there. `start_watch` ends that.
+        // At the first start, a node may keep failing until its peers are up. `start_watch` limits
+        // that wait.
         policy.is_endless |= !state.has_served && self.policies.len() > 1;
-        // So it may under a fault, and these ends are no part of a later series.
+        // A node may also keep failing while a fault takes its peers away. Those exits must not
+        // count against a later series.
         policy.is_endless |= state
             .lonely_ends
             .get(&event.node)
@@ -290,15 +309,15 @@ impl Restarts {
         policy.delay_after(lately.count())
     }
 
-    /// The failures after which a node was restarted.
+    /// Returns the exits with an error after which a node was restarted.
     pub(super) fn failures_of(&self, node: Node) -> Vec<ExitEvent> {
         let state = self.state.lock();
         let own = state.events.iter().filter(|it| it.node == node);
         own.filter(|it| it.exit != Exit::Code(0)).cloned().collect()
     }
 
-    /// The last failure of each node that has failed just now, and may be about to fail again. The
-    /// pause before a restart and a start fit into that time.
+    /// Returns the last failure of each node that has just failed, and may be about to fail again.
+    /// `RECENT` is long enough for the restart delay and a start.
     pub fn recent_failures(&self) -> Vec<ExitEvent> {
         const RECENT: Duration = Duration::from_secs(3);
         let last = self

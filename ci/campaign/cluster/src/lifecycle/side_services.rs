@@ -1,5 +1,6 @@
-//! The containers that no other service waits for. Docker goes on whatever they do, so many files have one
-//! that never gets ready, or a job that is still running when all others serve.
+//! Handles side services: the containers that no other service waits for. Docker carries on
+//! whatever they do. So many Compose files have one that never gets ready, or a job that is still
+//! running when all other services serve.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,21 +20,24 @@ use crate::live::LiveCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// No client has begun yet, so a worker has nothing to do. A job that has a connection is seldom idle for
-/// so long.
+/// The idle time after which a container with a connection no longer counts as a job. No client has
+/// begun yet, so a worker has nothing to do, while a connected job is seldom idle for this long.
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
-/// One without any connection may be in the longest usual `sleep` of a script, which is 30 s.
+/// The idle time after which a container without a connection no longer counts as a job. It may be
+/// in a script's `sleep`, and the longest usual one is 30 s.
 const SLEEPING_JOB_WAIT: Duration = Duration::from_secs(35);
 
-/// Docker's default interval. A longer one is meant for monitoring, and not for the start.
+/// The longest wait for a first health check: Docker's default interval. A longer interval is meant
+/// for monitoring, and not for the start.
 const FIRST_CHANCE_MAX: Duration = Duration::from_secs(30);
 
-/// Whole commands that cannot end, and only keep a container running.
+/// Commands that never end, and only keep a container running.
 const ENDLESS_COMMANDS: [&str; 2] = ["sleep infinity", "tail -f /dev/null"];
 
 impl Lifecycle {
-    /// The container of a node, unless another service waits until that is ready or has ended.
+    /// Returns the container of a node, unless another service waits for it to be ready or to
+    /// finish.
     pub(super) fn side_service(&self, node: Node) -> Option<&ContainerService> {
         let container = self.container(node)?;
         if self
@@ -53,7 +57,8 @@ impl Lifecycle {
         service.depends_on.contains(needed) && condition != Some(&Condition::Started)
     }
 
-    /// A further clause for a side service that fails, with a semicolon before it.
+    /// Returns a clause that suggests `--without` for a failing side service, with a leading
+    /// semicolon. Empty for other nodes.
     pub(super) fn suggest_without(&self, node: Node) -> String {
         match self.side_service(node) {
             Some(service) if self.stack.services().len() > 1 => {
@@ -64,7 +69,8 @@ impl Lifecycle {
     }
 }
 
-/// The time before which a container cannot have failed to get ready. `None` if it needs no sign for that.
+/// Returns the earliest time at which a container can count as having failed to get ready. `None`
+/// if it is ready without a health check or an open port.
 pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
     match &container.readiness {
         Readiness::Health { times, .. } => Some(
@@ -78,11 +84,11 @@ pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
     }
 }
 
-/// Waits for the containers that may be jobs. Only an exit tells a job from a worker.
+/// Waits for the containers that may be jobs. Only an exit distinguishes a job from a worker.
 pub async fn await_jobs(cluster: &LiveCluster) {
     let mut nodes = cluster.nodes();
     nodes.retain(|node| may_be_running_job(cluster, *node));
-    // Such a stack says by itself when it is set up.
+    // A stack with test templates reports by itself when it is set up.
     if nodes.is_empty() || cluster.lifecycle.info.has_templates() {
         return;
     }
@@ -100,9 +106,11 @@ pub async fn await_jobs(cluster: &LiveCluster) {
     }
 }
 
-/// Waits until each of these has ended, listens, or has been idle for its time.
+/// Waits until each of these nodes has exited, listens on a port, or has been idle for too long to
+/// be a job.
 async fn await_ends(cluster: &LiveCluster, watch: &StartWatch<'_>, mut nodes: Vec<Node>) {
-    // A job may only count its rows, so any other line shows work.
+    // Any change in the output counts as work here, even in a number, because a job may only print
+    // a count of rows.
     let mut outputs = BTreeMap::from_iter(
         nodes
             .iter()
@@ -130,6 +138,7 @@ async fn await_ends(cluster: &LiveCluster, watch: &StartWatch<'_>, mut nodes: Ve
     }
 }
 
+/// Returns whether a node is a container that may be a job and has not finished.
 fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
     let Some(container) = cluster.lifecycle.container(node) else {
         return false;
@@ -139,6 +148,7 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
     }
 
     let data = &cluster.lifecycle.plan(node).data;
+    // A container that has ever listened on a port is no job.
     if Note::Finished.exists(data) || Note::Listened.exists(data) {
         return false;
     }
@@ -148,6 +158,7 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
     }
 }
 
+/// Returns whether a container's description shows that it runs until it is stopped.
 fn is_meant_to_last(container: &ContainerService) -> bool {
     let command = match &container.process.arguments[..] {
         [_shell, flag, script] if flag == "-c" => script.clone(),
@@ -175,7 +186,7 @@ pub fn describe_unready(cluster: &LiveCluster) -> Vec<String> {
         .collect()
 }
 
-/// The notes on side services for the report.
+/// Returns the notes on side services for the report.
 pub fn describe_all(cluster: &LiveCluster) -> Vec<String> {
     let mut notes = describe_unready(cluster);
     for plan in cluster

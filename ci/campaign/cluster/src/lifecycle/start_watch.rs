@@ -1,4 +1,8 @@
-//! Finds out why a start does not end, and whether more time would help.
+//! Watches nodes while they start, to find out why a start does not finish and whether more time
+//! would help.
+//!
+//! An *obstacle* is a known cause of a failed start: a crash loop, fixed ports on localhost, or a
+//! wrong address. A *side service* is a container that no other service waits for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -20,34 +24,35 @@ use super::side_services::first_chance;
 use crate::commands::PROGRESS_WINDOW;
 use crate::live::LiveCluster;
 
-/// The user learns what the start waits for after this time.
+/// The time after which the user is shown what the start is waiting for.
 pub const WAIT_NOTICE: Duration = Duration::from_secs(4);
 
-/// A start with a known obstacle is given up when no node has made progress for this long. Scripts
-/// often sleep for five seconds while they wait for a server.
+/// The time without progress on any node after which a start with a known obstacle is abandoned.
+/// Scripts often sleep for five seconds while they wait for a server.
 const STANDSTILL_MAX: Duration = Duration::from_secs(10);
 
-/// The same for a side service, if no test will wait for it either.
+/// The time that an idle side service gets to become ready, if no test will wait for it either.
 const UNAWAITED_STANDSTILL_MAX: Duration = Duration::from_secs(25);
 
-/// A side service that keeps working gets so many times as long.
+/// The factor by which the wait grows for a side service that keeps working.
 const BUSY_FACTOR: u32 = 3;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The processor time in a sample that shows work. Timers and probes take less.
+/// The least processor time per sample that counts as work. Timers and probes take less.
 const WORK_MIN: Duration = Duration::from_millis(100);
 
-/// One failure may have come only because another service was not there yet.
+/// The number of failures that make a crash loop. A single failure may only mean that another
+/// service was not up yet.
 const LOOP_FAILURES_MIN: usize = 2;
 
 pub const LOG_LINES: usize = 8;
 
-/// The reason for the user why a service has not started.
+/// The reason why a service has not started, as a message for the user.
 pub enum StartFailure {
-    /// Its description or its program needs a correction.
+    /// The service's description or its program needs a correction.
     Broken(String),
-    /// Its time is up, and the cause is not known.
+    /// The time limit has passed, and the cause is not known.
     Late(String),
 }
 
@@ -57,20 +62,24 @@ impl From<String> for StartFailure {
     }
 }
 
+/// Samples the activity of starting nodes, and decides when to stop waiting for them.
 pub struct StartWatch<'a> {
     cluster: &'a LiveCluster,
     nodes: Mutex<BTreeMap<Node, NodeActivity>>,
-    /// The number of jobs and commands that are running, and the end of the last one.
+    /// The number of jobs and commands that are running. `last_busy` is when the last one ended.
     busy: AtomicUsize,
     last_busy: Mutex<Instant>,
+    /// The services for which "still waiting" has been printed.
     announced: Mutex<BTreeSet<String>>,
 }
 
-/// A node makes progress while it computes, or logs something new.
+/// The signs of progress of one node. A node makes progress while it computes, or logs something
+/// new.
 #[derive(Default)]
 struct NodeActivity {
     cpu_time: Duration,
-    /// Without their digits, so that a repeated complaint is nothing new.
+    /// The log lines seen so far, without their digits, so that a repeated complaint does not count
+    /// as new.
     lines: BTreeSet<String>,
     last_progress: Option<Instant>,
     listeners: Vec<SocketAddr>,
@@ -78,7 +87,7 @@ struct NodeActivity {
 
 impl NodeActivity {
     fn update(&mut self, cpu_time: Option<Duration>, lines: &[String]) {
-        // Nobody knows that a node on another machine is idle.
+        // The processor time of a node on another host is unknown, so assume that it is working.
         let mut has_progressed = cpu_time.is_none_or(|now| now >= self.cpu_time + WORK_MIN);
         self.cpu_time = cpu_time.unwrap_or_default();
         for line in lines {
@@ -105,7 +114,7 @@ impl<'a> StartWatch<'a> {
         }
     }
 
-    /// Never ends.
+    /// Samples the activity of all nodes at intervals. Never returns.
     pub async fn keep_sampling(&self) {
         loop {
             sleep(SAMPLE_INTERVAL).await;
@@ -126,7 +135,7 @@ impl<'a> StartWatch<'a> {
         }
     }
 
-    /// Whether a node has computed, or logged something new, within this time.
+    /// Returns whether a node has computed, or logged something new, within this time.
     pub fn has_progressed_within(&self, node: Node, time: Duration) -> bool {
         self.nodes
             .lock()
@@ -134,13 +143,14 @@ impl<'a> StartWatch<'a> {
             .is_some_and(|it| it.has_progressed_within(time))
     }
 
-    /// Watches these nodes for some seconds, and returns those that neither compute nor log. They get
-    /// the blame, so here even a line that differs only in a number is progress.
+    /// Watches these nodes for some seconds, and returns those that neither compute nor log. They
+    /// will be blamed, so here even a line that differs only in a number counts as progress.
     pub async fn find_idle(&self, mut nodes: Vec<Node>) -> Vec<Node> {
         let host = &self.cluster.host;
         let before = BTreeMap::from_iter(nodes.iter().map(|node| (*node, host.last_lines(*node))));
 
-        // In the first sample, everything is new.
+        // Sample for longer than `STANDSTILL_MAX`, because everything counts as new in the first
+        // sample.
         let _ = timeout(STANDSTILL_MAX + 2 * SAMPLE_INTERVAL, self.keep_sampling()).await;
 
         let activities = self.nodes.lock();
@@ -150,7 +160,7 @@ impl<'a> StartWatch<'a> {
         nodes
     }
 
-    /// Does work for which any node may be waiting.
+    /// Runs work that any node may be waiting for. The start does not count as stalled meanwhile.
     pub async fn while_busy<T>(&self, work: impl Future<Output = T>) -> T {
         self.busy.fetch_add(1, Ordering::Relaxed);
         let result = work.await;
@@ -159,8 +169,8 @@ impl<'a> StartWatch<'a> {
         result
     }
 
-    /// Fails if the wait for a service must end. `unready` has its nodes whose probes have failed after
-    /// the time `waited`, each with the reason.
+    /// Fails if the wait for a service must end. `unready` lists the nodes whose probes still fail
+    /// after the time `waited`, each with the reason.
     pub async fn check(
         &self,
         service: &StackService,
@@ -172,6 +182,7 @@ impl<'a> StartWatch<'a> {
         if waited < WAIT_NOTICE.min(limit) {
             return Ok(());
         }
+        // Take a fresh sample for the error message.
         if waited >= limit {
             unready.iter().for_each(|(node, _)| self.sample(*node));
         }
@@ -180,12 +191,13 @@ impl<'a> StartWatch<'a> {
             self.excuse_side_service(*node, why, waited);
         }
 
-        // The others may only be waiting for a node with a known obstacle.
+        // Blame a node with a known obstacle first, because the others may only be waiting for it.
         let has_obstacle = |(node, _): &&(Node, String)| self.find_obstacle(*node).is_some();
         let &(node, ref why) = unready.iter().find(has_obstacle).unwrap_or(&unready[0]);
         let (name, obstacle) = (node_name(node), self.find_obstacle(node));
 
-        // Half of the time is left for a start with io_uring.
+        // Give a node in a crash loop `io_uring` while half of the time is still left for another
+        // start.
         let is_stuck = waited >= limit / 2 || self.is_at_standstill(node);
         if is_stuck && self.find_crash_loop(node).is_some() && grant_async_io(cluster, node) {
             *self.last_busy.lock() = Instant::now();
@@ -199,7 +211,8 @@ impl<'a> StartWatch<'a> {
         }
 
         if obstacle.is_none() {
-            // This node still has its time, and a failing one may only be waiting for it.
+            // This node still has time, and a failing node may only be waiting for it. So this is
+            // no standstill.
             *self.last_busy.lock() = Instant::now();
         }
 
@@ -212,6 +225,7 @@ impl<'a> StartWatch<'a> {
             return Err(StartFailure::Late(cluster.with_lines(node, &why, &lines)));
         }
 
+        // Print the notice only once for each service.
         if self.announced.lock().insert(service.name.clone()) {
             let why = obstacle.unwrap_or_else(|| {
                 cluster.with_log_tail(node, &format!("{name} is not ready: {why}"))
@@ -224,7 +238,7 @@ impl<'a> StartWatch<'a> {
         Ok(())
     }
 
-    /// Lets a container count as ready if nothing waits for it, and it has had its time.
+    /// Lets a container count as ready if no service waits for it, and it has had enough time.
     fn excuse_side_service(&self, node: Node, why: &str, waited: Duration) {
         let lifecycle = &self.cluster.lifecycle;
         let data = &lifecycle.plan(node).data;
@@ -235,7 +249,8 @@ impl<'a> StartWatch<'a> {
             return;
         }
 
-        // Nothing else would show that this stack does not serve at all.
+        // With no clients and no listener, nothing else would show that this stack does not serve
+        // at all.
         let is_any_listening = self
             .nodes
             .lock()
@@ -270,7 +285,8 @@ impl<'a> StartWatch<'a> {
         Note::NeverReady.write(data, &note);
     }
 
-    /// Says whether these nodes need more time than the limit with this key, with a space before it.
+    /// Returns advice, with a leading space, on whether raising the limit named `key` would help
+    /// these nodes.
     pub fn advise(&self, key: &str, nodes: &[Node]) -> String {
         if self.cluster.run.system.described_in().is_none() {
             return String::new();
@@ -288,9 +304,9 @@ impl<'a> StartWatch<'a> {
         format!(" (`{key}` under [{table}limits] gives it more time)")
     }
 
-    /// Whether nothing goes on that could still help this node.
+    /// Returns whether nothing is happening that could still help this node.
     fn is_at_standstill(&self, node: Node) -> bool {
-        // The entry point of an image may keep a first server to itself while its scripts run.
+        // The entry point of an image may run a private first server while its scripts run.
         if self.cluster.lifecycle.is_container(node) && self.find_crash_loop(node).is_none() {
             return false;
         }
@@ -299,6 +315,8 @@ impl<'a> StartWatch<'a> {
         let mut active = nodes
             .iter()
             .filter(|(_, it)| it.has_progressed_within(STANDSTILL_MAX));
+        // A standstill: no job or command has run lately, and the only active nodes are in crash
+        // loops.
         self.busy.load(Ordering::Relaxed) == 0
             && self.last_busy.lock().elapsed() >= STANDSTILL_MAX
             && active.all(|(node, _)| self.find_crash_loop(*node).is_some())
@@ -310,10 +328,12 @@ impl<'a> StartWatch<'a> {
             .or_else(|| self.find_wrong_address(node))
     }
 
+    /// Describes the crash loop of a node, if it is in one.
     fn find_crash_loop(&self, node: Node) -> Option<String> {
         let failures = self.cluster.restarts().failures_of(node);
         let [before, last] = failures.last_chunk::<LOOP_FAILURES_MIN>()?;
-        // A process that outlives those before it has got further. Their pauses double.
+        // A process that outlives the earlier ones has got further. The factor allows for the
+        // restart delay, which doubles.
         if last.at.elapsed() > 2 * (last.at - before.at) + SAMPLE_INTERVAL {
             return None;
         }
@@ -379,7 +399,7 @@ impl<'a> StartWatch<'a> {
         Some(self.cluster.with_log_tail(node, &why))
     }
 
-    /// Further clauses that may explain why a node is not ready.
+    /// Returns further clauses that may explain why a node is not ready.
     fn describe_surroundings(&self, node: Node) -> String {
         let mut clauses = String::new();
         if let Some(activity) = self.nodes.lock().get(&node)

@@ -11,9 +11,12 @@ use super::LiveCluster;
 use crate::commands::{self, OperatorCommand};
 use crate::workers::has_timed_out;
 
-/// The time limit of one attempt. The member that was asked may be cut off, so another gets a turn.
+/// The time limit of one attempt. The member that was asked may be cut off, so another member gets
+/// a turn.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10);
 
+/// Builds a membership command from the plans of the node that changes and of the member that is
+/// asked.
 type MakeCommand = fn(&dyn MemberCommands, &NodePlan, &NodePlan) -> CommandLine;
 
 impl LiveCluster {
@@ -40,7 +43,7 @@ impl LiveCluster {
         Ok(format!("`{name}` at {} exited with code 0", node_name(via)))
     }
 
-    /// Unlike a node that has restarted, a new one must prove that it can serve.
+    /// Checks that a new member serves clients. A node that has only restarted need not prove that.
     async fn serves(&self, plan: &NodePlan) -> Result<(), String> {
         if self.run.entry.has_only_tests() || !self.run.has_clients(plan.node) {
             return Ok(());
@@ -52,6 +55,7 @@ impl LiveCluster {
             self.run.has_standbys || self.run.meter().last_responses.does_only_leader_serve();
         match answer.map_err(|_| "it answers no client".to_owned())? {
             done if self.run.entry.is_answer(&done) => Ok(()),
+            // A prompt refusal is enough if the node may be a standby or a follower.
             done @ Completion::Fail(_)
                 if may_refuse && !has_timed_out(&done, sent_at.elapsed()) =>
             {
@@ -104,7 +108,7 @@ impl MemberChanges for LiveCluster {
     }
 }
 
-/// The reason of a fault stands in a row of a table.
+/// Joins the lines of an error, because the reason of a fault is shown in one row of a table.
 fn in_one_line(text: String) -> String {
     joined(text.lines().map(str::trim), " / ").replacen(": / ", ": ", 1)
 }

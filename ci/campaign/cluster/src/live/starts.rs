@@ -1,4 +1,5 @@
-//! The `start` of a script: a node with other settings, arguments or an empty disk, or one that is late.
+//! Carries out the `start` step of a script. It starts a node with other settings, other arguments
+//! or an empty disk, or starts a late node for the first time.
 
 use std::path::Path;
 use std::{fs, io};
@@ -10,7 +11,7 @@ use tribunal_scripts::start_step::StartStep;
 use super::LiveCluster;
 
 impl LiveCluster {
-    /// Changes a node that is down for its next start. One that has never run also starts.
+    /// Prepares a node that is down for its next start. A node that has never run is also started.
     pub async fn prepare_start(
         &self,
         node: Node,
@@ -38,7 +39,8 @@ impl LiveCluster {
         Ok(())
     }
 
-    /// A flag such as `--force-new-cluster` must not come again with a later restart.
+    /// Removes the extra arguments of a `start` step. A later restart must not repeat a flag such
+    /// as `--force-new-cluster`.
     pub fn drop_start_arguments(&self, node: Node) -> Result<(), String> {
         self.update_command(self.plan(node)?)
     }
@@ -57,7 +59,7 @@ impl LiveCluster {
     }
 }
 
-/// The folder itself keeps its rights.
+/// Empties a folder without removing it, so that it keeps its permissions.
 fn remove_contents(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

@@ -21,6 +21,7 @@ impl VersionChanges for LiveCluster {
 
         let now_ms = self.run.recorder.started().elapsed().as_millis() as u64;
         let mut spans = self.version_spans.lock();
+        // Bring the count of the current span up to date before closing it.
         count_answers(&mut spans, &self.run);
         let name = node_name(node);
         if let Some(last) = spans.iter_mut().rfind(|span| span.node == name) {
@@ -37,7 +38,8 @@ impl LiveCluster {
         versions.ok_or_else(|| "the system has no other version".to_owned())
     }
 
-    /// Sorted by node and time. Empty if no node has changed its version.
+    /// Returns the periods in which each node ran each version, sorted by node and time. Empty if
+    /// no node has changed its version.
     pub fn version_spans(&self) -> Vec<VersionSpan> {
         let mut spans = self.version_spans.lock().clone();
         if spans.len() <= self.run.plans.len() {
@@ -51,7 +53,7 @@ impl LiveCluster {
     }
 }
 
-/// The versions with which the nodes start.
+/// Returns a span for the version with which each node starts.
 pub fn first_spans(run: &RunState) -> Vec<VersionSpan> {
     let Some(versions) = run.system.versions() else {
         return Vec::new();
@@ -73,7 +75,8 @@ fn new_span(versions: &dyn Versions, node: Node, from_ms: u64) -> VersionSpan {
     }
 }
 
-/// Gives the present span of each node the answers that its earlier ones do not have.
+/// Credits the current span of each node with the responses that its earlier spans have not
+/// counted.
 fn count_answers(spans: &mut [VersionSpan], run: &RunState) {
     let meter = run.meter();
     let by_node = meter.by_node().iter();

@@ -1,4 +1,5 @@
-//! Gives each node a network namespace on a virtual switch.
+//! Gives each node its own network namespace, linked to the others by a virtual network
+//! (`--net switch`).
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,10 +18,12 @@ use crate::containers::RunContainers;
 const PORTS: (u16, u16) = (7000, 8000);
 
 pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
-    // Nothing that a client of one run has sent may reach a node of the next one.
+    // Give each run its own network, so that no packet from a client of one run reaches a node of
+    // the next.
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let network = if layout.shares_disks {
-        // Each of these clusters has its clients in another namespace.
+        // These clusters can share a network, because each has its clients in a different
+        // namespace.
         0
     } else {
         NEXT.fetch_add(1, Ordering::Relaxed)
@@ -80,7 +83,7 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
     })
 }
 
-/// The nodes that are containers, each with the first address that its file gives it.
+/// Returns the nodes that are containers, each with the first fixed address in its Compose file.
 fn find_containers(layout: &NodeLayout<'_>) -> BTreeMap<Node, Option<Ipv4Addr>> {
     let mut containers = BTreeMap::new();
     for service in layout.system.services().services() {
@@ -96,7 +99,7 @@ fn find_containers(layout: &NodeLayout<'_>) -> BTreeMap<Node, Option<Ipv4Addr>> 
     containers
 }
 
-/// Makes the one switch look like the networks of a Compose file.
+/// Makes the single virtual network behave like the networks of a Compose file.
 fn apply_networks(switch: &Switch, containers: &RunLayout) -> anyhow::Result<()> {
     let node_at = |index: usize| index as Node + 1;
     for (one, other) in &containers.separated {

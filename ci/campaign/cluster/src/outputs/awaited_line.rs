@@ -1,4 +1,4 @@
-//! Waits for a line in the logs of nodes, for a fault that is aimed at it.
+//! Waits for a line in the logs of nodes, which is the trigger point of a fault.
 
 use std::thread;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use tribunal_nemesis::Node;
 
 use super::rotation::LogFollower;
 
-/// The fault follows the line by about this time. Each look takes a few system calls.
+/// The interval between polls, and so roughly the delay from the line to the fault. Each poll takes
+/// a few system calls.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns the first node that adds a matching line to its logs.
@@ -24,9 +25,10 @@ pub async fn await_line(logs: Vec<(Node, LogFollower)>, pattern: Pattern) -> Res
     found.map_err(|_| "the logs could not be read".to_owned())
 }
 
-/// Ends at the line, or when nobody waits for it any more.
+/// Polls the logs until a line matches, or until the receiver is dropped.
 fn follow(mut logs: Vec<(Node, LogFollower)>, pattern: &Pattern, found: oneshot::Sender<Node>) {
     let is_last = false;
+    // Skip the lines that are already in the logs.
     for (_, log) in &mut logs {
         log.read(is_last, &mut |_earlier_line, _, _| {});
     }
@@ -40,7 +42,7 @@ fn follow(mut logs: Vec<(Node, LogFollower)>, pattern: &Pattern, found: oneshot:
                 has_match = has_match || without_marker(line).is_some_and(is_match);
             });
             if has_match {
-                // The fault may have given up just now.
+                // The fault may just have stopped waiting.
                 let _ = found.send(*node);
                 return;
             }

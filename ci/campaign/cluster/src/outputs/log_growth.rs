@@ -10,22 +10,24 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use tribunal_adapter::{NodePlan, System, log_files, log_index};
 use tribunal_terminal::units::unix_ms;
 
-/// The time of a line is late by this much at most.
+/// The interval between polls, and so the largest error in the time of a line.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Matching a pattern reads a folder, which takes much longer than asking for a size.
+/// The interval between searches for new logs. Matching a pattern reads a folder, which takes much
+/// longer than asking for a size.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Writes the sizes of one node's logs, with their times, to the node's log index.
 pub struct LogIndexer {
     folder: PathBuf,
     /// The paths and patterns from `logs`.
     entries: Vec<PathBuf>,
     next_search: Instant,
-    /// By their paths below the folder.
+    /// The known logs, by their paths below `folder`.
     logs: BTreeMap<PathBuf, SeenLog>,
 }
 
-/// A log at the last look.
+/// The state of a log at the last poll.
 #[derive(Default)]
 struct SeenLog {
     inode: u64,
@@ -63,7 +65,8 @@ impl LogIndexer {
             return;
         }
 
-        // Without the index, a report uses the times in the lines. A full disk shows elsewhere.
+        // Ignore a failed write. Without the index, a report uses the times in the lines, and a
+        // full disk shows up elsewhere.
         let path = self.folder.join(log_index::FILE);
         let index = File::options().create(true).append(true).open(path);
         let _ = index.and_then(|mut index| index.write_all(lines.as_bytes()));
@@ -79,9 +82,11 @@ impl LogIndexer {
 }
 
 impl SeenLog {
-    /// Returns the sizes for the index. 0 comes first if the file is a new one.
+    /// Records the file's current state, and returns the sizes to add to the index. A 0 comes first
+    /// if the file was replaced or truncated.
     fn update(&mut self, about: &Metadata) -> Vec<u64> {
         let mut sizes = Vec::new();
+        // A smaller file or a new inode means that the log was rotated.
         if self.bytes > 0 && (about.ino() != self.inode || about.len() < self.bytes) {
             self.bytes = 0;
             sizes.push(0);
@@ -90,7 +95,8 @@ impl SeenLog {
             sizes.push(about.len());
         }
 
-        // The file's own time is right even if this look is late. The index must stay sorted.
+        // Use the modification time, which is right even if this poll is late. Clamp it, because
+        // the index must stay sorted.
         let modified = about.modified().ok();
         let modified = modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let written = modified.map_or(u64::MAX, |at| at.as_millis() as u64);

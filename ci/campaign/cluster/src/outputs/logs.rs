@@ -26,25 +26,27 @@ const LINE_STARTS: [&str; 6] = ["\x1b[G", "\x1b[0G", "\x1b[1G", "\x1b[E", "\x1b[
 /// The single character for `ESC [`.
 const CSI: char = '\u{9b}';
 
+/// Follows the logs of a group of nodes, and turns matching lines into findings and claims.
 pub struct NodeLogs {
-    /// Those that no line has matched yet.
+    /// The patterns that no log line has matched yet.
     patterns: Vec<(AssertionKind, Pattern)>,
     protocol: Arc<ProtocolWatch>,
     logs: Vec<(Node, LogFollower)>,
     /// The files whose next line began before a crash.
     torn_files: BTreeSet<PathBuf>,
-    /// The lines that were torn. A compressed copy has them too.
+    /// The lines that a crash cut off. They are kept because a compressed copy of the log has them
+    /// too.
     torn_lines: BTreeSet<String>,
     shared: SharedLogs,
-    /// The number of entries in `logs`.
+    /// The number of entries in the manifest's `logs`.
     entries: usize,
-    /// Whether the cluster served before the last read. Until then, a node may clear the log that its
-    /// `prepare` has written.
+    /// True if the cluster served before the last read. Until then, a node may clear the log that
+    /// its `prepare` has written.
     was_serving: bool,
 }
 
 impl NodeLogs {
-    /// `None` if the manifest has no patterns.
+    /// Returns `None` if the manifest has no patterns.
     pub fn new(
         program: &Program,
         system: &dyn System,
@@ -93,6 +95,7 @@ impl NodeLogs {
         }
     }
 
+    /// Registers every pattern with the findings, before any line has matched.
     pub fn declare(&self, findings: &mut Findings) {
         for (kind, pattern) in &self.patterns {
             findings.add(
@@ -105,7 +108,8 @@ impl NodeLogs {
     }
 
     pub fn read(&mut self, findings: &Mutex<Findings>, is_serving: bool, is_last: bool) {
-        // The last pass then has only the lines without an end.
+        // Read the complete lines first, so that the last pass sees only lines without a line
+        // break.
         if is_last {
             self.read(findings, is_serving, false);
             self.read_compressed_files(findings);
@@ -116,7 +120,8 @@ impl NodeLogs {
             let gaps = follower.read(is_last, &mut |line, file, at| {
                 self.match_patterns(*node, line, file, at, findings);
 
-                // A line that a kill has cut off may say "term 1" for "term 12".
+                // Take no claims from a line that a kill has cut off. It may say "term 1" for "term
+                // 12".
                 let is_torn = self.torn_files.remove(file);
                 if line.ends_with(START_MARKER) {
                     self.protocol.on_start(*node);
@@ -142,7 +147,8 @@ impl NodeLogs {
         }
     }
 
-    /// A file may have been rotated and compressed between two looks. Most of these lines come again.
+    /// Takes the claims from compressed logs, since a file may have been rotated and compressed
+    /// between two polls. Most of these lines have been read before.
     fn read_compressed_files(&mut self, findings: &Mutex<Findings>) {
         let logs = std::mem::take(&mut self.logs);
         for (node, follower) in &logs {
@@ -183,6 +189,8 @@ impl NodeLogs {
         findings: &Mutex<Findings>,
     ) {
         let line = plain_text(line);
+        // A claim in a file that several nodes write has no known author, so only the file is
+        // noted.
         if !self.shared.contains(node, file) {
             self.protocol.on_line(node, line.trim_end(), at, findings);
         } else if self.protocol.has_claim(line.trim_end()) {
@@ -193,7 +201,8 @@ impl NodeLogs {
         }
     }
 
-    /// Unlike its output, the files of a node get no marker at its next start.
+    /// Marks the files that a crash left in the middle of a line. Unlike a node's output, its files
+    /// get no marker at its next start.
     pub fn note_crash(&mut self, findings: &Mutex<Findings>) {
         self.read(findings, self.was_serving, false);
         let torn = self
@@ -203,7 +212,8 @@ impl NodeLogs {
         self.torn_files.extend(torn.map(Path::to_owned));
     }
 
-    /// An entry of `logs` that no node has written. Not every node need write each of them.
+    /// Returns an entry of `logs` that no node has written. It is enough if one node writes each
+    /// entry.
     fn missing_log(&self) -> Option<&Path> {
         (0..self.entries).find_map(|index| {
             let of_nodes = self.logs.iter().map(|(_, log)| log.missing_entry(index));
@@ -221,6 +231,7 @@ fn take_matches(patterns: &mut Vec<(AssertionKind, Pattern)>, line: &str) -> Vec
 
     // A terminal shows the text after a carriage return as a line of its own.
     let mut texts: Vec<&str> = line.split('\r').filter(|it| !it.is_empty()).collect();
+    // Also match the whole line, unless it is the only part.
     if texts.len() != 1 {
         texts.push(&line);
     }
@@ -249,7 +260,7 @@ fn plain_text(line: &str) -> Cow<'_, str> {
     Cow::Owned(strip_str(&line).to_string())
 }
 
-/// The declaration of a pattern, or its match with a line.
+/// Returns the event for a pattern's match with a line, or for its declaration if there is no line.
 fn event(kind: AssertionKind, pattern: &Pattern, line: Option<&str>) -> AssertionEvent {
     let outcome = match (line, kind) {
         (None, _) => AssertionOutcome::Declared,

@@ -1,4 +1,6 @@
-//! Turns the lines and the probes of one service into claims, and knows the terms of its leaders.
+//! Turns the log lines and probes of one service into claims, and tracks the terms of its leaders.
+//! A *claim* is a term, vote or decision that a node reports, which is checked against the
+//! protocol's invariants.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -24,10 +26,10 @@ pub struct ProtocolWatch {
 
 #[derive(Clone, Copy)]
 struct Election {
-    /// 0 if it is no number.
+    /// The term of the election, or 0 if it is not a number.
     term: u64,
     at: Instant,
-    /// Whether a probe has seen the node lead since.
+    /// True if a probe has seen the node lead since the election.
     is_confirmed: bool,
 }
 
@@ -52,7 +54,8 @@ impl ProtocolWatch {
         watch
     }
 
-    /// No protocol has all kinds of claim, so the patterns are not declared.
+    /// Returns the watch for the main protocol. No protocol has all kinds of claim, so the patterns
+    /// are not declared.
     pub fn of_main_protocol() -> ProtocolWatch {
         ProtocolWatch {
             meanings: tribunal_runtime::claims::log_meanings(),
@@ -65,7 +68,8 @@ impl ProtocolWatch {
         self.probe.as_ref()?.term_pattern()
     }
 
-    /// Whether its nodes are asked for their role. A line of a log only says that a node once led.
+    /// Returns whether the service's nodes are asked for their role. A log line only says that a
+    /// node once led.
     pub fn asks_for_roles(&self) -> bool {
         !matches!(
             self.probe,
@@ -85,7 +89,7 @@ impl ProtocolWatch {
     }
 
     pub fn on_line(&self, node: Node, line: &str, at: Instant, findings: &Mutex<Findings>) {
-        // The time and the level would only make the patterns slower.
+        // Strip the time and the level, which would only make the patterns slower.
         let mut line = line;
         if self.has_term_lines {
             line = line.split_once(": ").map_or(line, |(_, message)| message);
@@ -96,6 +100,7 @@ impl ProtocolWatch {
             let Some(groups) = pattern.groups(line) else {
                 continue;
             };
+            // The leader of one shard is not the leader of the service.
             if *kind == ClaimKind::Leads && !groups.contains_key(LogMeanings::SHARD) {
                 let term = groups.get(kind.subject()).and_then(|it| parse_term(it));
                 self.add_election(node, term.unwrap_or(0), at);
@@ -116,7 +121,8 @@ impl ProtocolWatch {
     fn add_election(&self, node: Node, term: u64, at: Instant) {
         let mut elections = self.elections.lock();
         if self.probe == Some(NodeProbe::Running) {
-            // Only the election of a successor shows that a node no longer leads.
+            // Without a real probe, only the election of a successor shows that a node no longer
+            // leads. Keep only the highest term.
             if elections.values().any(|other| other.term > term) {
                 return;
             }
@@ -132,7 +138,8 @@ impl ProtocolWatch {
         );
     }
 
-    /// Counts the term that a probe has found, or else adds the one from the node's log.
+    /// Records the term that a probe has found as a claim. If the probe found none, adds the term
+    /// from the node's log to `status`.
     pub fn on_status(&self, node: Node, status: &mut NodeStatus, findings: &Mutex<Findings>) {
         if let Some(pattern) = self.term_pattern()
             && status.epoch > 0
@@ -157,9 +164,11 @@ impl ProtocolWatch {
                 status.epoch = election.term;
                 status.led_for = Some(election.at.elapsed());
             }
-            // When it leads again, the probe may come before the line with the new term.
+            // The node has stepped down, so forget its term. When it leads again, the probe may
+            // come before the line with the new term.
             Some(election) if election.is_confirmed => drop(elections.remove(&node)),
             Some(_) => {}
+            // Without a real probe, a node leads only if it has logged an election.
             None => status.leads &= self.probe != Some(NodeProbe::Running),
         }
     }
@@ -181,7 +190,7 @@ mod tests {
         }
     }
 
-    /// The role and the term of a node whose probe has passed with this term.
+    /// Returns the role and the term of a node whose probe has passed with this term.
     fn status(
         watch: &ProtocolWatch,
         node: Node,

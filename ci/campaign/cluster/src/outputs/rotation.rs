@@ -1,8 +1,8 @@
 //! Follows the logs of one node through rotations.
 //!
-//! A file is known by its inode and stays open, so it can get any name, or lose its name, while the
-//! node still writes to it. Files that came and went between two looks are found by the names that
-//! rotated logs have.
+//! A file is identified by its inode and stays open, so it can be renamed or deleted while the node
+//! still writes to it. Files that were rotated between two polls are found by the usual names of
+//! rotated logs. A *gap* is a place where lines may have been missed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
@@ -16,37 +16,40 @@ use tribunal_record::findings::LogGap;
 
 use super::tail::{FilePosition, FileTail, LineBuffer};
 
-/// A longer line is read in parts, so that a file without line ends cannot fill the memory.
+/// The longest line that is read whole. A longer line is read in parts, so that a file without line
+/// breaks cannot fill the memory.
 const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// An open file keeps its space on the disk, so only the deleted ones with the latest writes stay open.
+/// The number of deleted files that stay open, because an open file keeps its space on the disk.
+/// The most recently written ones are kept.
 const DELETED_FILES_MAX: usize = 16;
 
-/// The coarsest times of files that are in use, those of FAT.
+/// The precision of file times on the coarsest file system in use, FAT.
 const FILE_TIME_PRECISION: Duration = Duration::from_secs(2);
 
-/// The device and the inode.
+/// The device and the inode of a file.
 type FileId = (u64, u64);
 
-/// Receives a line with its file, and the time of the last write to that file.
+/// A callback that receives a line, its file, and the time of the last write to that file.
 pub type OnLogLine<'a> = dyn FnMut(&str, &Path, Instant) + 'a;
 
+/// Reads the new lines of all logs of one node.
 pub struct LogFollower {
     /// The node's standard output and standard error.
     output: PathBuf,
     /// The paths and patterns from `logs`.
     entries: Vec<PathBuf>,
-    /// Files that were last written before this are from another run.
+    /// The time when following began. Files that were last written before it are from another run.
     since: SystemTime,
     files: BTreeMap<FileId, OpenLog>,
-    /// These are read in the end, when they are complete.
+    /// The compressed logs. They are read at the end, when they are complete.
     compressed: BTreeSet<PathBuf>,
-    /// The gaps since the last look.
+    /// The gaps found since the last poll.
     gaps: Vec<(PathBuf, LogGap)>,
 }
 
 struct OpenLog {
-    /// Its last known name.
+    /// The last known name of the file.
     path: PathBuf,
     is_rotated: bool,
     file: File,
@@ -69,7 +72,7 @@ impl LogFollower {
         }
     }
 
-    /// The entry of `logs` at this index, if it names no file, not even a rotated one.
+    /// Returns the entry of `logs` at this index if it matches no file, not even a rotated one.
     pub fn missing_entry(&self, index: usize) -> Option<&Path> {
         let entry = self.entries.get(index)?;
         let is_missing =
@@ -77,7 +80,7 @@ impl LogFollower {
         is_missing.then_some(entry)
     }
 
-    /// The files that ended in the middle of a line at the last look.
+    /// Returns the files that ended in the middle of a line at the last poll.
     pub fn files_with_partial_line(&self) -> impl Iterator<Item = &Path> {
         let files = self
             .files
@@ -86,13 +89,14 @@ impl LogFollower {
         files.map(|log| log.path.as_path())
     }
 
-    /// Passes on the lines since the last call; with `is_last`, also those without an end. Returns the
-    /// files of which lines may have been missed.
+    /// Calls `on_line` for each new line, and with `is_last` also for lines without a line break.
+    /// Returns the files in which lines may have been missed.
     pub fn read(&mut self, is_last: bool, on_line: &mut OnLogLine<'_>) -> Vec<(PathBuf, LogGap)> {
         self.open_new_files(is_last);
         let truncated = self.read_open_files(is_last, on_line);
         if !truncated.is_empty() {
-            // The copy may be newer than the look above.
+            // Look for new files again, because a copy of the truncated log may have appeared
+            // since.
             self.open_new_files(is_last);
             self.note_truncations(truncated);
         }
@@ -114,12 +118,13 @@ impl LogFollower {
                     self.gaps
                         .push((path, LogGap::Unreadable(error.to_string())));
                 }
-                // It was renamed just now, or the next look tries again.
+                // The file has just been renamed, or the next poll tries again.
                 Err(_) => {}
             }
         }
 
-        // If the newest file of the last look is deleted already, so may be some after it.
+        // If the current file of the last poll is already deleted, some later files may have been
+        // deleted unread.
         for log in self.files.values_mut() {
             if !log.is_rotated && log.is_deleted() {
                 log.is_rotated = true;
@@ -130,7 +135,7 @@ impl LogFollower {
         }
     }
 
-    /// The names of all files, and whether each is that of a rotated log.
+    /// Returns the paths of all log files, each with true if it is a rotated log.
     fn list_files(&self) -> BTreeMap<PathBuf, bool> {
         let matching = self.entries.iter().flat_map(|it| log_files::matching(it));
         let current = matching.chain([self.output.clone()]);
@@ -141,7 +146,7 @@ impl LogFollower {
         files
     }
 
-    /// Follows a file, or notes its new name. Returns whether it is followed only now.
+    /// Starts to follow a file, or notes its new name. Returns whether the file is newly followed.
     fn open(&mut self, path: &Path, is_rotated: bool) -> std::io::Result<bool> {
         let file = File::open(path)?;
         let about = file.metadata()?;
@@ -151,6 +156,7 @@ impl LogFollower {
             return Ok(false);
         }
 
+        // Skip files that are left over from an earlier run.
         if about.modified()? < self.since && path != self.output {
             return Ok(false);
         }
@@ -169,7 +175,8 @@ impl LogFollower {
         Ok(true)
     }
 
-    /// Returns the current logs that were truncated, with their positions before that.
+    /// Reads the new lines of all open files. Returns the current logs that were truncated, with
+    /// their earlier positions.
     fn read_open_files(
         &mut self,
         is_last: bool,
@@ -194,22 +201,25 @@ impl LogFollower {
         truncated
     }
 
-    /// A truncation loses nothing if the file was copied first, as by logrotate's `copytruncate`.
+    /// Records a gap for each truncated log, unless the file was copied first, as by logrotate's
+    /// `copytruncate`.
     fn note_truncations(&mut self, truncated: Vec<(PathBuf, FilePosition)>) {
         for (path, position) in truncated {
             let has_copy = self.files.values().any(|log| position.is_in(&log.file));
+            // A compressed file cannot be compared, so assume that it is the copy.
             if !has_copy && self.compressed.is_empty() {
                 self.gaps.push((path, LogGap::Truncated));
             }
         }
     }
 
-    /// Passes on all their lines; with `is_last`, also those without an end.
+    /// Calls `on_line` for all lines of the compressed logs, and with `is_last` also for lines
+    /// without a line break.
     pub fn read_compressed_files(&self, is_last: bool, on_line: &mut OnLogLine<'_>) {
         for path in &self.compressed {
             let mut on_line = |line: &str, at| on_line(line, path, at);
             let mut lines = LineBuffer::new(LINE_BYTES_MAX);
-            // A kill may have cut it off. The file that it was made from still exists then.
+            // Ignore errors. If a kill cut the compression short, the original file still exists.
             let _ = File::open(path)
                 .and_then(|file| lines.read(MultiGzDecoder::new(file), &mut on_line));
             if is_last {
@@ -234,7 +244,7 @@ impl OpenLog {
     }
 }
 
-/// The paths and patterns in a node's `logs`.
+/// Returns the paths and patterns in a node's `logs`.
 pub fn entries_of(system: &dyn System, plan: &NodePlan) -> Vec<PathBuf> {
     let entries = system.manners(plan).logs.into_iter();
     entries
@@ -284,7 +294,7 @@ mod tests {
             file.unwrap()
         }
 
-        /// The new lines in alphabetical order, and the gaps.
+        /// Returns the new lines in alphabetical order, and the gaps.
         fn read(&mut self, is_last: bool) -> (String, Vec<LogGap>) {
             let mut lines = Vec::new();
             let mut on_line = |line: &str, _: &Path, _| lines.push(line.to_owned());

@@ -1,8 +1,9 @@
-//! An output folder of Antithesis's SDKs.
+//! Collects and reads the files in an output folder of Antithesis's SDKs.
 //!
-//! Several SDKs truncate their file when they open it, and then write at their own position. So each
-//! process gets a file of its own: a lease holds up its `open` until the file has another name, and
-//! a new one waits for the next process. Without leases, a file is moved away as soon as it is seen.
+//! Several SDKs truncate their file when they open it, and then write at their own position. So
+//! each process gets a file of its own: a lease blocks its `open` until the file has another name,
+//! and a new file waits for the next process. Without leases, a file is moved away as soon as it is
+//! seen.
 //!
 //! A named pipe would be simpler, but the SDK for Go gives up if it cannot truncate.
 
@@ -20,29 +21,30 @@ use super::tail::FileTail;
 /// The name of the next file, until it has its lease.
 const NEXT: &str = "next";
 
-/// A line must be read whole, because its outcome may follow its details. A longer one is unreadable.
+/// The longest readable line. A line must be read whole, because its outcome may follow its
+/// details.
 const LINE_BYTES_MAX: usize = 256 << 20;
 
-/// The way in which the programs of a folder have ended.
+/// The way in which the programs that write to a folder have ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriterEnd {
-    /// They had the time to end their lines.
+    /// The programs had time to finish their lines.
     ByItself,
-    /// They were killed, or still run.
+    /// The programs were killed, or are still running.
     Interrupted,
 }
 
 /// Turns the lines of one program into findings.
 struct LineJudge {
     source: String,
-    /// Whether a report may point to a file of this program.
+    /// True if a report may point to a file of this program.
     has_evidence: bool,
 }
 
 pub struct SdkFolder {
     judge: LineJudge,
     path: PathBuf,
-    /// On the file that the next process will open, if this file system has leases.
+    /// The lease on the file that the next process will open, if this file system has leases.
     lease: Option<Lease>,
     files: Vec<(PathBuf, FileTail)>,
 }
@@ -70,12 +72,12 @@ impl SdkFolder {
         self.lease.is_some()
     }
 
-    /// Takes the file that a process has opened or is opening, if there is one.
+    /// Collects the file that a process has opened or is opening, if there is one.
     pub fn take_new_file(&mut self, keeper: &LeaseKeeper) {
         match &self.lease {
             Some(lease) if lease.is_untouched() => {}
             Some(_) => {
-                // At no moment may the name be free.
+                // Link instead of renaming, because the shared name must exist at all times.
                 self.keep_file(|from, to| fs::hard_link(from, to));
                 self.replace_file(keeper);
             }
@@ -83,6 +85,7 @@ impl SdkFolder {
         }
     }
 
+    /// Gives the SDK's file a numbered name with `give_name`, and starts to follow it.
     fn keep_file(&mut self, give_name: fn(&Path, &Path) -> std::io::Result<()>) {
         let own = self
             .path
@@ -92,11 +95,12 @@ impl SdkFolder {
         }
     }
 
-    /// Puts a new file in place, and lets the process that waits for the old one go on.
+    /// Puts a new leased file in place, and unblocks the process that waits for the old one.
     fn replace_file(&mut self, keeper: &LeaseKeeper) {
         let (next, file) = (self.path.join(NEXT), self.path.join(FILE));
         let lease = keeper.create(&next);
         let lease = lease.and_then(|lease| fs::rename(&next, &file).map(|()| lease));
+        // Without a lease, free the name, so that the next process creates the file itself.
         if lease.is_err() {
             let _ = fs::remove_file(next);
             let _ = fs::remove_file(file);
@@ -122,6 +126,7 @@ impl SdkFolder {
 
     /// Reads the rest. Returns whether a report may point to a file in the folder.
     pub fn finish(mut self, findings: &Mutex<Findings>, end: WriterEnd) -> bool {
+        // No process opened the last prepared file, so it is empty.
         if self.lease.take().is_some_and(|lease| lease.is_untouched()) {
             let _ = fs::remove_file(self.path.join(FILE));
         }
@@ -132,7 +137,7 @@ impl SdkFolder {
         }
         self.read_lines_without_end(findings, end);
 
-        // Most programs use no SDK. Only empty folders can be removed in this way.
+        // Remove the folder and its parent if they are empty, since most programs use no SDK.
         for folder in self.path.ancestors().take(2) {
             let _ = fs::remove_dir(folder);
         }
@@ -145,6 +150,7 @@ impl SdkFolder {
                 if self.judge.add_events(findings, line, path, at) {
                     return;
                 }
+                // An unfinished JSON object from a killed program is torn, not unreadable.
                 if end == WriterEnd::Interrupted && line.starts_with('{') {
                     findings.lock().torn_lines += 1;
                 } else {
@@ -156,7 +162,7 @@ impl SdkFolder {
 }
 
 impl LineJudge {
-    /// Returns whether all of the line could be read.
+    /// Adds the events of a line to the findings. Returns whether the whole line could be parsed.
     fn add_events(
         &mut self,
         findings: &Mutex<Findings>,

@@ -1,4 +1,5 @@
-//! Finds the files that are in the `logs` of several nodes. Nothing tells which of them wrote a line.
+//! Finds the files that are in the `logs` of several nodes. There is no way to tell which node
+//! wrote a line of such a file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use super::rotation::entries_of;
 pub struct SharedLogs {
     /// The paths and patterns from `logs`, for the nodes of all services.
     entries: BTreeMap<Node, Vec<PathBuf>>,
-    /// Whether each file so far is shared.
+    /// A cache of the files seen so far, each with true if it is shared.
     known: BTreeMap<PathBuf, bool>,
 }
 
@@ -27,13 +28,14 @@ impl SharedLogs {
         }
     }
 
-    /// Whether a file of this node also belongs to another one.
+    /// Returns whether a file of this node also belongs to another node.
     pub fn contains(&mut self, node: Node, file: &Path) -> bool {
         if let Some(is_shared) = self.known.get(file) {
             return *is_shared;
         }
 
-        // Each node may reach it through a link, or through `..`.
+        // Compare canonical paths, because a node may reach the file through a link or through
+        // `..`.
         let Ok(real) = file.canonicalize() else {
             return false;
         };

@@ -27,18 +27,19 @@ true >"$request" || exit
 while [ -e "$request" ]; do command -p sleep 0.02; done
 "#;
 
-/// A request waits this long for the heals to be verified. Only a node that is slow to start takes
-/// longer, or one that asks for a quiet period before it is ready.
+/// The longest time that a request waits for the heals to be verified. Only a node that is slow to
+/// start takes longer, or one that asks for a quiet period before it is ready.
 const HEAL_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Longer than any run, and short enough to add to the current time.
+/// The longest quiet period. It is longer than any run, and short enough to add to the current
+/// time.
 const PERIOD_MAX: Duration = Duration::from_secs(1 << 30);
 
-/// Removes its files when it is dropped.
+/// Serves requests for quiet periods. Removes its files when it is dropped.
 pub struct QuietPeriods {
     folder: PathBuf,
     requests: PathBuf,
-    /// `None` until the load begins.
+    /// The gate that suspends the nemesis's faults. `None` until the load begins.
     gate: Option<FaultGate>,
     /// The time since which requests have waited for the heals.
     waiting_since: Option<Instant>,
@@ -67,13 +68,15 @@ impl QuietPeriods {
 
     /// Controls the faults of a nemesis that has not begun yet.
     pub fn control(&mut self, gate: FaultGate) {
+        // Honour a period that was granted before the nemesis existed.
         if Instant::now() < self.quiet_until {
             gate.close();
         }
         self.gate = Some(gate);
     }
 
-    /// Takes the next step: heals for new requests, answers them, or lets faults begin again.
+    /// Takes the next step: heals the faults for new requests, grants the requests, or lets faults
+    /// begin again.
     pub fn serve(&mut self) {
         let entries = fs::read_dir(&self.requests).into_iter();
         let requests: Vec<PathBuf> = entries.flatten().flatten().map(|it| it.path()).collect();
@@ -92,7 +95,7 @@ impl QuietPeriods {
 
     /// Takes no more requests, and returns the number of those that were granted.
     pub fn finish(&mut self) -> u64 {
-        // A folder that stays only lets a command wait until it is killed.
+        // If the removal fails, a command merely waits until it is killed.
         let _ = fs::remove_dir_all(&self.requests);
         self.granted
     }
@@ -108,6 +111,7 @@ impl QuietPeriods {
     }
 
     fn grant(&mut self, request: &Path) {
+        // Removing the file lets the waiting script return.
         if fs::remove_file(request).is_ok() {
             let end = Instant::now() + period_of(request).unwrap_or_default();
             self.quiet_until = self.quiet_until.max(end);
@@ -118,12 +122,12 @@ impl QuietPeriods {
 
 impl Drop for QuietPeriods {
     fn drop(&mut self) {
-        // A folder that stays is harmless.
+        // A leftover folder is harmless.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }
 
-/// The name of a request is the id of its process, a dash, and its seconds.
+/// Parses the period from the name of a request, which is a process id, a dash, and the seconds.
 fn period_of(request: &Path) -> Option<Duration> {
     let (_, seconds) = request.file_name()?.to_str()?.split_once('-')?;
     let seconds: f64 = seconds.parse().ok()?;

@@ -5,24 +5,24 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::time::Instant;
 
-/// The number of bytes by which a file is told from one that was truncated and has grown again.
+/// The number of bytes that are compared to detect a file that was truncated and has grown again.
 const LAST_BYTES: u64 = 256;
 
-/// The parts of a line that is too long overlap by this many bytes, so that a word on the border is
-/// whole in one of them. A mark at each cut keeps `^` and `$` from matching there.
+/// The number of bytes by which the parts of an overlong line overlap, so that a word on the border
+/// is whole in one of them. A mark at each cut keeps `^` and `$` from matching there.
 const OVERLAP_BYTES: usize = 1 << 12;
 const CUT_MARK: &[u8] = "…".as_bytes();
 
-/// Receives a line, and the time of the last write to its file before it was read.
+/// A callback that receives a line, and the time of the last write to its file before it was read.
 pub type OnLine<'a> = dyn FnMut(&str, Instant) + 'a;
 
-/// The progress in one file.
+/// The state of reading one growing file.
 pub struct FileTail {
     position: FilePosition,
     lines: LineBuffer,
 }
 
-/// The number of bytes that were read from a file, and the last of them.
+/// The number of bytes that were read from a file, and the last few of those bytes.
 #[derive(Default)]
 pub struct FilePosition {
     offset: u64,
@@ -31,7 +31,7 @@ pub struct FilePosition {
 
 /// Divides bytes into lines.
 pub struct LineBuffer {
-    /// A longer line is passed on in parts.
+    /// The longest line that is passed on whole. A longer line is passed on in parts.
     line_bytes_max: usize,
     /// The beginning of a line whose end has not been written yet.
     partial: Vec<u8>,
@@ -46,8 +46,8 @@ impl FileTail {
         }
     }
 
-    /// Passes on the whole lines since the last call. A file that was truncated is read from its start,
-    /// and the result is the position that it had before.
+    /// Calls `on_line` for each complete line since the last call. If the file was truncated, reads
+    /// it from its start and returns the earlier position.
     pub fn read(
         &mut self,
         file: &File,
@@ -81,7 +81,8 @@ impl FileTail {
             return Ok(());
         }
 
-        // The time of this read could be after a kill that followed the write.
+        // Date the lines by the file's modification time. The time of this read could be after a
+        // kill that followed the write.
         let age = about.modified()?.elapsed().unwrap_or_default();
         if let Some(written_at) = Instant::now().checked_sub(age) {
             self.lines.written_at = written_at;
@@ -97,8 +98,10 @@ impl FileTail {
 }
 
 impl FilePosition {
-    /// Whether a file has the same bytes before this position.
+    /// Returns whether a file has the same bytes before this position as were read.
     pub fn is_in(&self, file: &File) -> bool {
+        // Empty `last_bytes` after the start mean that they could not be read, which matches no
+        // file.
         let is_known = self.offset == 0 || !self.last_bytes.is_empty();
         is_known && bytes_before(file, self.offset) == self.last_bytes
     }
@@ -140,6 +143,7 @@ impl LineBuffer {
         }
     }
 
+    /// Passes on the buffered part of an overlong line, and begins the next part with the overlap.
     fn pass_part(&mut self, on_line: &mut OnLine<'_>) {
         let overlap = &self.partial[self.partial.len() - OVERLAP_BYTES..];
         let next_part = [CUT_MARK, overlap].concat();
@@ -150,7 +154,7 @@ impl LineBuffer {
     }
 }
 
-/// Empty if the file is shorter than `offset`.
+/// Returns the last bytes before `offset`. Empty if the file is shorter than `offset`.
 fn bytes_before(file: &File, offset: u64) -> Vec<u8> {
     let from = offset.saturating_sub(LAST_BYTES);
     let mut bytes = vec![0; (offset - from) as usize];

@@ -1,4 +1,4 @@
-//! Holds up a process that opens a file for writing, until the harness has moved the file away.
+//! Blocks a process that opens a file for writing, until the harness has moved the file away.
 //!
 //! Source: fcntl(2), "Leases" and "Managing signals".
 
@@ -18,12 +18,13 @@ use nix::sys::stat::{Mode, fchmod};
 use nix::sys::time::TimeSpec;
 use nix::unistd::gettid;
 
-/// From asm-generic/fcntl.h; the crate `libc` lacks them.
+/// Constants from `asm-generic/fcntl.h`, which the crate `libc` lacks.
 const F_SETSIG: c_int = 10;
 const F_SETOWN_EX: c_int = 15;
 const F_OWNER_TID: c_int = 0;
 
-/// Unlike the default, SIGIO, it is harmless after its thread has ended.
+/// The signal that announces a broken lease. Unlike the default, `SIGIO`, it is harmless after its
+/// thread has ended.
 const SIGNAL: Signal = Signal::SIGURG;
 
 /// Wakes one thread when a process waits for one of its leases.
@@ -32,15 +33,17 @@ pub struct LeaseKeeper {
     thread: OnceLock<c_int>,
 }
 
-/// Lets the process go on when it is dropped.
+/// A lease on a file. Dropping it lets the blocked process continue.
 pub struct Lease(File);
 
 impl LeaseKeeper {
-    /// Waits until a process waits for a lease, for at most `limit`. Always call it on one thread.
+    /// Sleeps until a process is blocked by a lease, for at most `limit`. Always call it on the
+    /// same thread.
     pub fn wait(&self, limit: Duration) {
         let signals = SigSet::from(SIGNAL);
         self.thread.get_or_init(|| {
-            // If this fails, only the limit ends a wait.
+            // Block the signal, so that `sigtimedwait` receives it. If that fails, only the limit
+            // ends a wait.
             let _ = signals.thread_block();
             gettid().as_raw()
         });
@@ -52,11 +55,12 @@ impl LeaseKeeper {
 
     /// Creates an empty file with a lease. Blocks until [`LeaseKeeper::wait`] has been called.
     pub fn create(&self, path: &Path) -> io::Result<Lease> {
-        // No lease is granted on a file that anybody has open for writing.
+        // Open read-only, because the kernel grants no lease on a file that is open for writing.
         let flags = OFlag::O_RDONLY | OFlag::O_CREAT | OFlag::O_CLOEXEC;
         let file = File::from(open(path, flags, Mode::from_bits_truncate(0o666))?);
 
-        // The folder of a container is open to all its users, and so must the file be.
+        // If the folder is writable by all users, as a container's is, make the file writable by
+        // all too.
         let folder = path.parent().and_then(|folder| folder.metadata().ok());
         if folder.is_some_and(|folder| folder.mode() & 0o002 != 0) {
             fchmod(&file, Mode::from_bits_truncate(0o666))?;
@@ -74,7 +78,7 @@ impl LeaseKeeper {
 }
 
 impl Lease {
-    /// Whether its file still has a name, and no process has asked to write it.
+    /// Returns whether the leased file still has a name, and no process has tried to write it.
     pub fn is_untouched(&self) -> bool {
         // SAFETY: this takes no argument.
         let lease = unsafe { libc::fcntl(self.0.as_raw_fd(), libc::F_GETLEASE) };

@@ -1,4 +1,4 @@
-//! Only Linux has leases on files.
+//! A stand-in for platforms without leases on files. Only Linux has them.
 
 use std::io;
 use std::path::Path;
