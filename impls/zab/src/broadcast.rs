@@ -86,7 +86,8 @@ impl Zab {
         step.outputs.send_gated(from, Message::Ack { zxid }, gate);
     }
 
-    /// Whether this follower is up to date; `None` if it has not taken over the leader's history.
+    /// Returns whether this follower has received UPTODATE; `None` if it has not taken over the
+    /// leader's history.
     fn has_taken_over(&self) -> Option<bool> {
         match &self.role {
             Role::Following(following) => match following.phase {
@@ -130,7 +131,8 @@ impl Zab {
         self.send_commits(zxid, &new, step);
 
         if self.next_zxid(step.config).is_none() && zxid == self.history.last() {
-            // All transactions are committed, and the counter must not restart within an epoch.
+            // The epoch has no zxids left, and all its transactions are committed. The counter must
+            // not restart within an epoch, so elect a leader for a new one.
             self.start_looking(step);
         }
     }
@@ -152,10 +154,12 @@ impl Zab {
         Zxid::numbered(majority_position(reached))
     }
 
+    /// Announces a commit: voters receive COMMIT, and observers the `new` transactions.
     fn send_commits(&self, zxid: Zxid, new: &[Txn], step: &mut Step<'_>) {
         let leading = self.role.leading();
         for (node, learner) in leading.learners.iter() {
-            // It is durable on a quorum, and need not wait for this node's disk.
+            // The transactions are durable on a quorum, so these messages need not wait for this
+            // node's disk.
             match learner {
                 Learner::Informed(_) | Learner::Promised(_) | Learner::Receiving(_) => {}
                 Learner::Synchronizing(_) | Learner::Active(_) if !step.config.is_voter(*node) => {
@@ -164,7 +168,7 @@ impl Zab {
                         step.outputs.send_gated(*node, inform, Gate::Now);
                     }
                 }
-                // This follower learns it from UPTODATE.
+                // This follower learns of the commit from UPTODATE.
                 Learner::Synchronizing(_) => {}
                 Learner::Active(_) => {
                     let commit = Message::Commit { zxid };
@@ -180,6 +184,7 @@ impl Zab {
         }
     }
 
+    /// Appends and applies a committed transaction at an observer.
     pub(super) fn on_inform(&mut self, txn: Txn, step: &mut Step<'_>) {
         if self.has_taken_over().is_none() {
             return;
@@ -213,7 +218,8 @@ impl Zab {
             return;
         };
         for (node, learner) in leading.learners.iter() {
-            // A window ends with its own PING. Each further one would put another window in flight.
+            // Skip learners that are receiving a long history. Each window of that transfer ends
+            // with its own PING, and a further PING would put another window in flight.
             if !matches!(learner, Learner::Receiving(_)) {
                 step.outputs.send_gated(*node, Message::Ping, Gate::Now);
             }
@@ -221,16 +227,17 @@ impl Zab {
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
     }
 
-    /// Steps down if no quorum was heard since the last call. A leader that is cut off must not
-    /// keep its clients waiting, and one without followers must look for another leader.
+    /// Steps down if the leader has not heard from a quorum since the last call. A leader that is
+    /// cut off must not keep its clients waiting, and a leader without followers must look for
+    /// another leader.
     pub(super) fn on_quorum_timeout(&mut self, step: &mut Step<'_>) {
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
         let heard = leading.roll.call();
 
-        // Without checks of the quorum, this limit applies only until the leader is established,
-        // and only the followers that have asked for more of its history were noted.
+        // Without `check_quorum`, this timer runs only until the leader is established. `heard`
+        // then has only the followers that have asked for more of the history.
         let can_stay = if step.config.check_quorum {
             step.config.is_quorum_with(&heard)
         } else {
@@ -242,7 +249,8 @@ impl Zab {
         step.outputs.set_timer(Timer::Quorum, Span::Election);
     }
 
-    /// Steps down if too few sessions are left, but not while it waits for the first ones.
+    /// Steps down if too few sessions are left for a quorum, unless the leader is still waiting for
+    /// its first followers.
     pub(super) fn check_quorum(&mut self, step: &mut Step<'_>) {
         let leading = self.role.leading();
         let is_deserted = !step.config.is_quorum_with(leading.learners.keys());

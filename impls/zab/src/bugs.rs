@@ -1,5 +1,5 @@
-//! The wrong versions of Zab: the rule that each breaks, its source, and how to find it. Each is a
-//! single guarded expression, which uses its variant of [`Wrong`].
+//! The seeded bugs of Zab: the rule that each breaks, its source, and how to find it. Each bug is a
+//! single guarded expression in the protocol's code, which tests its variant of [`Wrong`].
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, SEEDS, STAGED,
@@ -213,7 +213,8 @@ wrong_versions! {
         }
     ];
 
-    /// Wrong versions that a check of elections can find, and those that only Termination can find.
+    /// The seeded bugs that a check of elections can find, including those that only Termination
+    /// can find.
     pub const ELECTION_BUGS = [
         "epoch-from-log-files-only" of BUGS {
             check_args: "--profile whole",

@@ -9,15 +9,15 @@ use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Call, Operation};
 use tribunal_machine::weight::OPEN_REQUESTS_MAX;
 
-/// Only for old traces. It is no seeded bug, because it only costs memory.
+/// Serves only to check old traces. It is not a seeded bug, because it only costs memory.
 pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(2, "requests-wait-without-limit");
 
-/// The answer to a client.
+/// The response to a client.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Reply {
     /// The zxid of the request, or of the last transaction that the node has applied.
     pub zxid: Zxid,
-    /// The answer of the object.
+    /// The response of the replicated object.
     pub answer: Answer,
 }
 
@@ -50,6 +50,7 @@ impl Zab {
         is_full && !NEVER_REFUSES.is_in(config.compact_keep)
     }
 
+    /// Returns the response of a node that is not an established leader.
     fn refusal(&self) -> Outcome<Reply> {
         match &self.role {
             Role::Following(following) => Outcome::Redirect(following.leader),
@@ -58,10 +59,11 @@ impl Zab {
         }
     }
 
+    /// Applies a committed transaction to the store, and returns the response.
     pub(super) fn execute(&mut self, Txn { zxid, mut call }: Txn, config: &Config) -> Reply {
         self.compactor.before_call(&self.store, &call);
 
-        // The ticket lets the session recognize a retry, and repeat its answer.
+        // The ticket lets the session recognise a retry, and repeat its response.
         if config.breaks(Wrong::RetryAppliedTwice) {
             call = call.without_ticket();
         }

@@ -23,8 +23,10 @@ use tribunal_machine::machine::{NodeId, Span};
 use tribunal_machine::quorum::majority;
 
 impl Zab {
+    /// Becomes a prospective leader, after winning the election.
     pub(super) fn lead(&mut self, step: &mut Step<'_>) {
         let mut leading = LeaderState::default();
+        // Keep the followers that learned the election's result before this node did.
         if let Role::Looking(followers) = &self.role {
             for (node, info) in followers.iter() {
                 leading.learners.insert(*node, Learner::Informed(*info));
@@ -35,7 +37,8 @@ impl Zab {
         step.outputs.cancel_timer(Timer::Election);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
 
-        // Without a quorum in time, it must look for another leader (initLimit in ZooKeeper).
+        // A leader that gets no quorum in time must look for another leader (initLimit in
+        // ZooKeeper).
         if !step.config.breaks(Wrong::LeaderNeverGivesUp) {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         }
@@ -46,6 +49,7 @@ impl Zab {
     pub(super) fn follow(&mut self, leader: NodeId, step: &mut Step<'_>) {
         let phase = FollowerPhase::Discovery;
         let following = Role::Following(FollowerState { leader, phase });
+        // Nodes that wanted to follow this one must learn which node to follow instead.
         if let Role::Looking(followers) = std::mem::replace(&mut self.role, following) {
             for follower in followers.keys().copied() {
                 self.send_standing(follower, step);
@@ -91,6 +95,7 @@ impl Zab {
             return self.start_looking(step);
         }
 
+        // The epoch is already chosen, so a late follower receives it at once.
         let attempt = info.attempt;
         step.outputs
             .send(from, Message::NewEpoch { epoch, attempt });
@@ -176,6 +181,7 @@ impl Zab {
     ) {
         let own = (self.current, self.claimed_last(step.config));
         let leading = self.role.leading_mut();
+        // Accept only the promise of a node that has sent FOLLOWERINFO and has not promised since.
         let Some(learner @ Learner::Informed(_)) = leading.learners.get_mut(&from) else {
             return;
         };
@@ -195,7 +201,8 @@ impl Zab {
             return;
         }
 
-        // This node should not lead, or another may have a quorum of promises for this epoch.
+        // Give up if the follower has a longer history. Also give up if it promised this epoch to
+        // another node, which may have a quorum of promises.
         if (current, last) > own || !counts {
             return self.start_looking(step);
         }
@@ -214,7 +221,7 @@ impl Zab {
     }
 }
 
-/// Whether these nodes and the leader are a majority of the voters. Observers do not count.
+/// Returns whether these nodes and the leader are a majority of the voters. Observers do not count.
 fn is_quorum_for_epoch<'a>(others: impl Iterator<Item = &'a NodeId>, config: &Config) -> bool {
     if config.breaks(Wrong::ObserversInEpochQuorum) {
         return is_quorum_counting_observers(others.count(), config);
@@ -222,7 +229,7 @@ fn is_quorum_for_epoch<'a>(others: impl Iterator<Item = &'a NodeId>, config: &Co
     config.is_quorum_with(others)
 }
 
-/// A mistake: two such quorums need not have a node in common.
+/// A seeded bug: counts observers too. Two such quorums need not have a node in common.
 fn is_quorum_counting_observers(others: usize, config: &Config) -> bool {
     others + 1 >= majority(config.voters.len())
 }

@@ -1,5 +1,5 @@
 //! Fast leader election (Medeiros, "ZooKeeper's atomic broadcast protocol: theory and practice",
-//! 2012, §4.2), as a separate machine, which [`Zab`](super::Zab) embeds.
+//! 2012, §4.2), as a separate state machine, which [`Zab`](super::Zab) embeds.
 //!
 //! Each node proposes itself to all others, and changes to the best vote that it receives. The
 //! better vote has the later epoch, then the longer history, then the higher node name. Once a node
@@ -17,7 +17,7 @@
 //! it begins to look, and each peer that becomes reachable. The peers answer with their state, and
 //! each node tells all others when it changes its vote.
 //!
-//! An election alone is not safe: two nodes can both consider themselves the leader in the same
+//! An election by itself is not safe: two nodes can both consider themselves the leader in the same
 //! round, because a voter can change to a better vote after it was counted. An epoch has only one
 //! leader because a voter promises it only once (`discovery.rs`). Discovery also checks again that
 //! the leader's history is the longest of a quorum.
@@ -41,20 +41,20 @@ use tribunal_machine::sorted::Map;
 pub struct Vote {
     /// The epoch of the last history that the candidate has taken over.
     pub epoch: Epoch,
-    /// The end of its history.
+    /// The end of the candidate's history.
     pub zxid: Zxid,
     /// The candidate.
     pub leader: NodeId,
 }
 
-/// The state of a node.
+/// The state of a node in an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Standing {
-    /// It looks for a leader.
+    /// The node looks for a leader.
     Looking,
-    /// It follows the node that it votes for.
+    /// The node follows the candidate that it votes for.
     Following,
-    /// It leads.
+    /// The node leads.
     Leading,
 }
 
@@ -67,7 +67,7 @@ pub struct Notification {
     pub vote: Option<Vote>,
     /// The sender's state.
     pub standing: Standing,
-    /// Whether the receiver should answer.
+    /// True if the receiver should reply with its own state.
     pub asks: bool,
 }
 
@@ -80,9 +80,9 @@ pub struct Electorate<'a> {
     pub voters: &'a BTreeSet<NodeId>,
     /// The reachable nodes.
     pub linked: &'a BTreeSet<NodeId>,
-    /// Whether the node waits for a better vote although a quorum agrees.
+    /// True if the node waits for a better vote although a quorum agrees.
     pub settles_late: bool,
-    /// Whether votes are compared correctly.
+    /// True if votes are compared correctly. Only a seeded bug makes it false.
     pub is_order_total: bool,
 }
 
@@ -95,7 +95,7 @@ pub enum Effect {
     Wait,
     /// Stop waiting.
     StopWaiting,
-    /// This node leads, as far as it knows.
+    /// The election is over, and the given node leads, as far as this node knows.
     Settled(NodeId),
 }
 
@@ -122,11 +122,13 @@ enum ElectionState {
 struct LookingState {
     /// The vote for this node; `None` for observers.
     own: Option<Vote>,
+    /// The best vote so far, which this node supports.
     proposal: Option<Vote>,
     /// The latest vote of each voter in this round.
     votes: Map<NodeId, Vote>,
-    /// Voters that have a leader, with their messages.
+    /// The voters that already have a leader, with their last messages.
     settled: Map<NodeId, SettledPeer>,
+    /// True while the node waits for a better vote.
     is_waiting: bool,
 }
 
@@ -155,7 +157,8 @@ impl Electorate<'_> {
     }
 }
 
-/// A mistake: the parentheses that would restrict the last comparison to equal epochs are missing.
+/// A seeded bug: the parentheses that would restrict the last comparison to equal epochs are
+/// missing.
 fn is_better_by_name_across_epochs(one: &Vote, other: &Vote) -> bool {
     let later = one.epoch > other.epoch;
     let longer = one.epoch == other.epoch && one.zxid > other.zxid;
@@ -185,7 +188,7 @@ impl Election {
         }
     }
 
-    /// The sender's state.
+    /// The node's state in the election.
     pub fn standing(&self) -> Standing {
         match &self.state {
             ElectionState::Looking(_) => Standing::Looking,
@@ -199,7 +202,7 @@ impl Election {
         self.looking()?.own
     }
 
-    /// The votes of other nodes that it counts, each with the voter and the round.
+    /// The votes of other nodes that this node counts, each with the voter and the round.
     pub(crate) fn counted_votes(&self) -> impl Iterator<Item = (NodeId, u64, Vote)> {
         self.looking().into_iter().flat_map(|looking| {
             let votes = looking
@@ -230,12 +233,12 @@ impl Election {
         self.ask_all(of, effects);
     }
 
-    /// Asks all peers, in the same round if it has asked before.
+    /// Asks all reachable peers for their state, without starting a new round.
     pub fn ask_all(&mut self, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
         self.notify_all(true, of, effects);
     }
 
-    /// A message of a peer arrives.
+    /// Handles a message of a peer.
     pub fn on_notification(
         &mut self,
         from: NodeId,
@@ -255,25 +258,27 @@ impl Election {
             }
         };
 
+        // If this node has just told every peer its new vote, the sender already has a reply.
         if heard.asks && !sent_all {
             effects.push(Effect::Tell(from, self.notification(false)));
         }
         self.settle_if_agreed(false, of, effects);
     }
 
-    /// No better vote has arrived in time.
+    /// Handles the end of the wait: no better vote has arrived in time.
     pub fn on_patience(&mut self, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
         self.settle_if_agreed(true, of, effects);
     }
 
-    /// A peer becomes reachable.
+    /// Asks a peer that has become reachable for its state, if this node looks for a leader.
     pub fn on_link_up(&mut self, peer: NodeId, effects: &mut Vec<Effect>) {
         if matches!(self.state, ElectionState::Looking(_)) {
             effects.push(Effect::Tell(peer, self.notification(true)));
         }
     }
 
-    /// A peer becomes unreachable, so this node cannot follow it any more.
+    /// Forgets a peer that has become unreachable. If this node votes for that peer, it begins a
+    /// new round, because it cannot follow the peer any more.
     pub fn on_link_down(&mut self, peer: NodeId, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
         let ElectionState::Looking(looking) = &mut self.state else {
             return;
@@ -288,7 +293,8 @@ impl Election {
         }
     }
 
-    /// Returns whether this node changed its vote, and told all others.
+    /// Handles the vote of a peer that looks for a leader. Returns whether this node changed its
+    /// vote, and told all peers.
     fn on_vote(
         &mut self,
         from: NodeId,
@@ -339,7 +345,8 @@ impl Election {
         }
     }
 
-    /// Chooses the node that a quorum votes for, or that already leads a quorum.
+    /// Chooses the node that a quorum votes for, or that already leads a quorum. `was_patient` is
+    /// true once the wait for a better vote is over.
     pub fn settle_if_agreed(
         &mut self,
         was_patient: bool,
@@ -369,6 +376,7 @@ impl Election {
         // A voter that was not heard yet may have a better vote (Medeiros §4.2).
         let all_heard = looking.votes.len() + own == of.voters.len();
         if of.settles_late && !all_heard && !was_patient {
+            // Start the wait only once.
             if !std::mem::replace(&mut looking.is_waiting, true) {
                 effects.push(Effect::Wait);
             }
@@ -405,7 +413,8 @@ impl Election {
 }
 
 impl LookingState {
-    /// The message of a leader that a quorum of voters follows, including itself.
+    /// Returns the message of a leader that a quorum of voters follows, including the leader
+    /// itself.
     fn leader_of_quorum(&self, of: &Electorate<'_>) -> Option<&SettledPeer> {
         let follow = |leader: &NodeId| {
             let named = |settled: &&SettledPeer| settled.vote.leader == *leader;
@@ -456,8 +465,8 @@ mod tests {
         }
     }
 
-    /// What A, or `id`, settles for that hears this, and the effects beside
-    /// what it tells others.
+    /// Feeds the `heard` messages to the election of node `id`. Returns the election and its
+    /// effects, except the messages to other nodes.
     fn hears(
         id: NodeId,
         own: Option<Vote>,
@@ -536,7 +545,7 @@ mod tests {
         let own = Some(vote(1, 1, A));
         let (election, effects) = hears(A, own, false, &[follower.clone(), leads.clone()]);
         assert_eq!((election.round(), effects), (7, vec![Effect::Settled(B)]));
-        // Not on the word of its followers, nor on its own alone.
+        // Neither the leader's own message nor a follower's is enough by itself.
         for one in [leads, follower] {
             let (election, _) = hears(A, own, false, &[one]);
             assert_eq!(election.standing(), Standing::Looking);

@@ -4,11 +4,12 @@
 //! (DSN 2011), cited here as DSN §n, and Medeiros, "ZooKeeper's atomic broadcast protocol: theory
 //! and practice" (2012).
 //!
-//! It has elections, synchronization, snapshots, and observers, which receive transactions but
-//! never vote. It is not ZooKeeper: its object is a store of numbers, without a tree, watches or
-//! ephemeral nodes, and its members cannot change.
+//! This implementation has elections, synchronization, snapshots, and observers, which receive
+//! transactions but never vote. It is not ZooKeeper: its object is a store of numbers, without a
+//! tree, watches or ephemeral nodes, and its members cannot change.
 //!
-//! Every step requests at most one persist, before all other outputs.
+//! A *step* handles one input. Every step requests at most one *persist* (a write to disk), before
+//! all other outputs.
 //!
 //! ```text
 //!            settled      promises       NEWLEADER        quorum of acks
@@ -50,12 +51,12 @@
 //!
 //! # Sessions
 //!
-//! Messages to a follower arrive in order until the session breaks. Then all messages in flight are
-//! lost, and both ends learn of it: the follower looks for a leader, the leader forgets the
-//! follower, and they begin again with FOLLOWERINFO. A node can also stop following or leading
-//! without a break, which the others notice because it looks for a leader. So a session can span
-//! several attempts to follow. NEWEPOCH contains the number of the attempt, to tell late messages
-//! of an earlier one.
+//! A *session* is a connection between two nodes. Messages to a follower arrive in order until the
+//! session breaks. Then all messages in flight are lost, and both ends learn of the break: the
+//! follower looks for a leader, the leader forgets the follower, and they begin again with
+//! FOLLOWERINFO. A node can also stop following or leading without a break. The other nodes notice
+//! that because it looks for a leader. So a session can span several attempts to follow. NEWEPOCH
+//! contains the number of the attempt, to identify late messages of an earlier attempt.
 //!
 //! # The three holes of the paper
 //!
@@ -103,7 +104,7 @@
 //!   `settle-late` ends in the search `failover` and in simulations, but not together with every
 //!   other feature.
 //! - With `--bug`, the properties that begin with *Counted* are checked only with `--property`, so
-//!   that the counterexample shows the harm. With a bug of safety, so is liveness.
+//!   that the counterexample shows the harm. With a safety bug, the same holds for liveness.
 //!
 //! # After the faults
 //!
@@ -163,36 +164,37 @@ pub struct Config {
     pub voters: BTreeSet<NodeId>,
     /// The observers: they receive committed transactions, but do not count.
     pub observers: BTreeSet<NodeId>,
-    /// Whether an election waits for a better vote once a quorum agrees.
+    /// True if an election waits for a better vote once a quorum agrees.
     pub settles_late: bool,
-    /// Whether a leader steps down if no quorum was heard for an election timeout, established or
-    /// not. So a long synchronization is no reason while its followers answer, unlike with
-    /// ZooKeeper's initLimit. Without this, a leader that is not established steps down after an
-    /// election timeout in which no transfer of its history advanced. In both cases it does if the
-    /// sessions of its quorum break.
+    /// True if a leader, established or not, steps down when it has not heard from a quorum for an
+    /// election timeout. So a long synchronization does not depose it while its followers answer,
+    /// unlike with ZooKeeper's initLimit. If false, a leader that is not established steps down
+    /// after an election timeout in which no transfer of its history advanced. In both cases, a
+    /// leader steps down if the sessions of its quorum break.
     pub check_quorum: bool,
     /// The last counter of an epoch. After it, a new epoch must begin.
     pub counter_max: u32,
-    /// The maximum number of transactions in a message. Large ones fill it sooner.
+    /// The maximum number of transactions in a message. Large transactions fill a message sooner.
     pub batch_max: usize,
-    /// The maximum number of parts of a snapshot in a message. As many messages, but at most 32,
-    /// are sent before the follower must answer.
+    /// The maximum number of parts of a snapshot in a message. It is also the number of messages,
+    /// up to 32, that are sent before the follower must answer.
     pub chunk_max: usize,
     /// The number of committed transactions after which a node compacts its history, if ever. With
-    /// a large store, it also waits until they outweigh the previous snapshot.
+    /// a large store, the node also waits until the transactions outweigh the previous snapshot.
     pub compact_after: Option<u64>,
-    /// The number of committed transactions that it keeps then, for followers slightly behind.
+    /// The number of committed transactions that a compaction keeps, for followers that are
+    /// slightly behind.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
     /// The number of sessions that are open from the start.
     pub sessions_founding: u64,
-    /// The rule that is broken, if any.
+    /// The seeded bug that is turned on, if any.
     pub bug: Option<Wrong>,
 }
 
 impl Config {
-    /// The configuration of a server that breaks no rule.
+    /// Returns the configuration of a server without a seeded bug.
     pub fn new(id: NodeId, voters: impl IntoIterator<Item = NodeId>) -> Self {
         Config {
             id,
@@ -211,10 +213,12 @@ impl Config {
         }
     }
 
+    /// Returns the thresholds of size and number, which are encoded in `compact_keep`.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
 
+    /// Returns whether the seeded bug `rule` is turned on.
     fn breaks(&self, rule: Wrong) -> bool {
         self.bug == Some(rule)
     }
@@ -223,6 +227,7 @@ impl Config {
         self.voters.contains(&node)
     }
 
+    /// Returns whether `others` and this node together include a majority of the voters.
     fn is_quorum_with<'a>(&self, others: impl IntoIterator<Item = &'a NodeId>) -> bool {
         let others = others.into_iter().filter(|node| **node != self.id);
         let count = others.filter(|node| self.is_voter(**node)).count();
@@ -252,7 +257,7 @@ pub enum Request {
     Read {
         /// The key.
         key: Key,
-        /// The latest zxid that the client has seen on any node. The answer is not older.
+        /// The latest zxid that the client has seen on any node. The response is never older.
         seen: Zxid,
     },
     /// Replace transactions with a snapshot. Every node accepts this.
@@ -286,7 +291,8 @@ pub enum Record {
     /// A snapshot replaces the previous one. The history begins after `base`, which is the last
     /// transaction of the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot. That of a large store only refers to the history; [`Machine::apply`] fills it.
+        /// The snapshot. The snapshot of a large store only refers to the history, and
+        /// [`Machine::apply`] fills in the data.
         snapshot: Snapshot,
         /// The last transaction that is deleted.
         base: Zxid,
@@ -298,7 +304,7 @@ pub enum Record {
 pub struct Durable {
     /// The latest promise (acceptedEpoch).
     pub accepted: Promise,
-    /// The epoch of the last history that it has taken over (currentEpoch).
+    /// The epoch of the last history that the node has taken over (currentEpoch).
     pub current: Epoch,
     /// A snapshot of the object. It ends where the history begins, or later.
     pub snapshot: Snapshot,
@@ -306,7 +312,7 @@ pub struct Durable {
     pub history: History,
 }
 
-/// One node.
+/// The state machine of one Zab node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Zab {
     accepted: Promise,
@@ -325,23 +331,27 @@ pub struct Zab {
     role: Role,
 }
 
+/// A write to disk that the host has not yet reported as durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct PendingPersist {
+    /// True if the persist changes an epoch.
     epoch: bool,
-    /// The last transaction before those that it changes.
+    /// The last transaction before those that the persist changes.
     behind: Option<Zxid>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Role {
-    /// The nodes that already follow this one, because they learned the election's result earlier.
+    /// Looks for a leader. The map has the nodes that already follow this one, because they learned
+    /// the election's result earlier.
     Looking(Map<NodeId, FollowerInfo>),
     Following(FollowerState),
     Leading(LeaderState),
 }
 
-/// For code that runs only in one role, because [`Zab::on_message`] or another caller has looked at it. A silent
-/// return would hide a mistake there, and a panic is a violation in every check.
+/// Accessors for code that runs only in one role, which [`Zab::on_message`] or another caller has
+/// checked. They panic in any other role: a silent return would hide a mistake of the caller, and a
+/// panic is a violation in every check.
 impl Role {
     fn leading(&self) -> &LeaderState {
         match self {
@@ -382,16 +392,17 @@ enum FollowerPhase {
     Broadcast,
 }
 
-/// The state of a leader. Its epoch is the one that it has promised to itself.
+/// The state of a leader. The leader's epoch is the one that it has promised to itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct LeaderState {
     stage: LeaderPhase,
+    /// The followers and observers.
     learners: Map<NodeId, Learner>,
-    /// The voters that have promised its epoch. A promise outlives the session.
+    /// The voters that have promised the leader's epoch. A promise outlives the session.
     promised: BTreeSet<NodeId>,
-    /// The requests behind uncommitted transactions.
+    /// The client requests that wait for their transactions to be committed.
     pending: Map<Zxid, RequestId>,
-    /// The followers heard since the last expiry of [`Timer::Quorum`].
+    /// The followers that have sent a message since the last expiry of [`Timer::Quorum`].
     roll: ActivityTracker,
 }
 
@@ -408,9 +419,10 @@ enum LeaderPhase {
     Broadcast,
 }
 
+/// The content of a FOLLOWERINFO.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct FollowerInfo {
-    /// The latest epoch that it has promised to any node.
+    /// The latest epoch that the follower has promised to any node.
     accepted: Epoch,
     attempt: u32,
 }
@@ -418,15 +430,18 @@ struct FollowerInfo {
 /// The progress of a follower or an observer, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Learner {
+    /// The learner has sent FOLLOWERINFO.
     Informed(FollowerInfo),
-    /// It has promised the epoch. Its history ends here.
+    /// The learner has promised the epoch. Its history ends at this zxid.
     Promised(Zxid),
-    /// It was sent the history up to here, and receives all proposals.
+    /// The learner was sent the history up to this zxid, and receives all proposals.
     Synchronizing(Zxid),
-    /// It has taken over the history, receives all commits, and has acknowledged all up to here.
+    /// The learner has taken over the history, receives all commits, and has acknowledged
+    /// everything up to this zxid.
     Active(Zxid),
-    /// It was sent the beginning of a long history, and its PONG asks for more. This follows
-    /// `Promised`, but is listed last so that the others keep their hashes in old traces.
+    /// The learner was sent the beginning of a long history, and its PONG asks for more. This state
+    /// follows `Promised`, but is listed last so that the other variants keep their hashes in old
+    /// traces.
     Receiving(Cursor),
 }
 
@@ -436,27 +451,27 @@ impl Zab {
                                      sessions that can break (Junqueira, Reed & Serafini 2011; \
                                      Medeiros 2012)";
 
-    /// Its latest promise.
+    /// The node's latest promise.
     pub fn accepted(&self) -> Promise {
         self.accepted
     }
 
-    /// The epoch of the last history that it has taken over.
+    /// The epoch of the last history that the node has taken over.
     pub fn current(&self) -> Epoch {
         self.current
     }
 
-    /// Its history in memory. The end may not be durable yet.
+    /// The node's history in memory. The end may not be durable yet.
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// The last transaction that it knows to be committed.
+    /// The last transaction that the node knows to be committed.
     pub fn committed(&self) -> Zxid {
         self.committed
     }
 
-    /// Its latest snapshot; an empty one if it never took or received one.
+    /// The node's latest snapshot. It is empty if the node never took or received a snapshot.
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
@@ -466,12 +481,12 @@ impl Zab {
         &self.store
     }
 
-    /// Its election.
+    /// The state of the node's election.
     pub fn election(&self) -> &Election {
         &self.election
     }
 
-    /// The node that it follows, if any.
+    /// The node that this node follows, if any.
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             Role::Following(following) => Some(following.leader),
@@ -479,7 +494,7 @@ impl Zab {
         }
     }
 
-    /// Whether it is an established leader.
+    /// Returns whether the node is an established leader: a quorum has taken over its history.
     pub fn is_established(&self) -> bool {
         matches!(&self.role, Role::Leading(leading) if leading.stage == LeaderPhase::Broadcast)
     }
@@ -513,7 +528,8 @@ impl Zab {
         last
     }
 
-    /// A mistake: a node can have promised or entered an epoch of which it has no transaction.
+    /// A seeded bug: derives both epochs from the last transaction. But a node can have promised or
+    /// entered an epoch of which it has no transaction.
     fn guess_epochs_from_history(&mut self) {
         let epoch = self.history.txns().last().map_or(0, |txn| txn.zxid.epoch);
         self.accepted.epoch = epoch;
@@ -524,6 +540,7 @@ impl Zab {
         !step.outstanding.epoch && !self.outstanding.iter().any(|persist| persist.epoch)
     }
 
+    /// Stops leading or following, and begins a new round of the election.
     fn start_looking(&mut self, step: &mut Step<'_>) {
         let looking = Role::Looking(Map::default());
         if let Role::Leading(leading) = std::mem::replace(&mut self.role, looking) {
@@ -550,6 +567,7 @@ impl Zab {
         config.is_voter(config.id).then_some(vote)
     }
 
+    /// Runs `act` on the embedded election, and carries out its effects.
     fn step_election(
         &mut self,
         step: &mut Step<'_>,
@@ -593,7 +611,8 @@ impl Zab {
         let round = self.election.round();
         let looks_again = notice.standing == Standing::Looking && notice.round > round;
         match &mut self.role {
-            // Its messages of this round may date from before it led.
+            // Look again if the leader has entered a later round, or follows another node. A
+            // `Looking` message of the same round may date from before it led.
             Role::Following(following)
                 if following.leader == from
                     && (looks_again || notice.standing == Standing::Following) =>
@@ -601,6 +620,7 @@ impl Zab {
                 self.start_looking(step);
             }
             _ if notice.standing != Standing::Looking => {}
+            // The sender looks for a leader, so it has stopped following this node.
             Role::Leading(leading) => {
                 if leading.learners.remove(&from).is_some() {
                     self.check_quorum(step);
@@ -610,11 +630,13 @@ impl Zab {
         }
     }
 
+    /// Tells `to` the state of this node's election.
     fn send_standing(&self, to: NodeId, step: &mut Step<'_>) {
         let notice = self.election.notification(false);
         step.outputs.send(to, Message::Election(notice));
     }
 
+    /// Handles the start or the end of the session with `peer`.
     fn on_link(&mut self, peer: NodeId, up: bool, step: &mut Step<'_>) {
         if up {
             self.links.insert(peer, 0);
@@ -684,8 +706,9 @@ impl LeaderState {
 struct Step<'a> {
     config: &'a Config,
     records: Vec<Record>,
+    /// The effect of `records` on the epochs and the history.
     outstanding: PendingPersist,
-    /// Only a wrong version has several.
+    /// The finished persists. Only a seeded bug makes more than one.
     persists: Vec<(PendingPersist, Vec<Record>)>,
     outputs: Outputs<Zab>,
 }
@@ -706,12 +729,14 @@ impl<'a> Step<'a> {
         self.records.push(record);
     }
 
+    /// Adds a record that changes the history after the zxid `behind`.
     fn persist_history(&mut self, behind: Zxid, record: Record) {
         let touched = self.outstanding.behind.get_or_insert(behind);
         *touched = behind.min(*touched);
         self.records.push(record);
     }
 
+    /// Turns the records so far into a persist. Later records go into another persist.
     fn split_persist(&mut self) {
         let records = std::mem::take(&mut self.records);
         let outstanding = std::mem::take(&mut self.outstanding);
@@ -720,8 +745,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Answers do not wait for this node's disk: a committed transaction is durable on a quorum,
-    /// and a refusal promises nothing.
+    /// Responds to a client without waiting for this node's disk: a committed transaction is
+    /// durable on a quorum, and a refusal promises nothing.
     fn answer(&mut self, id: RequestId, outcome: Outcome<Reply>) {
         self.outputs.answer(id, outcome, Gate::Now);
     }
@@ -753,6 +778,8 @@ impl Machine for Zab {
             }
             Record::Append(txns) => durable.history.extend(txns),
             Record::Snapshot { snapshot, base } => {
+                // The snapshot may only refer to the history. Build its data from the previous
+                // snapshot and the transactions since, before those are deleted.
                 let previous = &durable.snapshot;
                 let txns = durable.history.between(previous.head, snapshot.head);
                 let calls = txns.iter().map(|txn| (txn.zxid.number(), &txn.call));
@@ -842,6 +869,7 @@ impl Zab {
         }
         match &mut self.role {
             Role::Looking(followers) => {
+                // The sender may have learned before this node that this node has won.
                 if let Message::FollowerInfo { accepted, attempt } = message {
                     followers.insert(from, FollowerInfo { accepted, attempt });
                 }
@@ -875,9 +903,9 @@ impl Zab {
             Message::Propose(txn) => self.on_propose(from, txn, step),
             Message::Commit { zxid } => self.on_commit(zxid, step),
             Message::Inform(txn) => self.on_inform(txn, step),
-            // It promises nothing that a crash could undo.
+            // A PONG promises nothing that a crash could undo, so it does not wait for the disk.
             Message::Ping => step.outputs.send_gated(from, Message::Pong, Gate::Now),
-            // From the time when the sender followed this node.
+            // Ignore late messages from the time when the sender followed this node.
             Message::Election(_)
             | Message::FollowerInfo { .. }
             | Message::AckEpoch { .. }
@@ -900,7 +928,7 @@ impl Zab {
             Message::AckNewLeader { epoch } => self.on_ack_new_leader(from, epoch, step),
             Message::Ack { zxid } => self.on_ack(from, zxid, step),
             Message::Pong => self.on_pong(from, step),
-            // From the time when the sender led.
+            // Ignore late messages from the time when the sender led.
             Message::Election(_)
             | Message::NewEpoch { .. }
             | Message::Trunc { .. }
@@ -915,7 +943,8 @@ impl Zab {
         }
     }
 
-    /// The durable records may complete a quorum with this node.
+    /// Handles the report that `count` persists are durable. With them, this node may complete a
+    /// quorum.
     fn on_persisted(&mut self, count: usize, step: &mut Step<'_>) {
         self.forget_outstanding(count);
         let Role::Leading(leading) = &self.role else {

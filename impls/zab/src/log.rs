@@ -9,7 +9,7 @@ use tribunal_machine::weight::Weigh;
 /// One transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Txn {
-    /// Its zxid.
+    /// The transaction's ID: its epoch, and its number in that epoch.
     pub zxid: Zxid,
     /// The command that the object executes once it is committed.
     pub call: Call,
@@ -21,14 +21,15 @@ impl Weigh for Txn {
     }
 }
 
-/// The transactions of a node. Those up to its base are deleted.
+/// The transactions of a node. The transactions up to the history's base are deleted.
 ///
-/// Histories with the same zxid are equal up to it, because one leader created it after its whole
-/// history. They may begin at different points.
+/// Two histories that contain the same zxid are equal up to it, because one leader created that
+/// transaction at the end of its own history. They may begin at different points.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct History {
     base: Zxid,
-    /// Copies of a node share them: models copy and compare a node at most of its steps.
+    /// The transactions after `base`. Copies of a node share them, because models copy and compare
+    /// a node at most of its steps.
     txns: Arc<Vec<Txn>>,
 }
 

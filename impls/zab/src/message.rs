@@ -28,9 +28,9 @@ pub enum Message {
     AckEpoch {
         /// The epoch of the last history that the sender has taken over.
         current: Epoch,
-        /// The end of its history.
+        /// The end of the sender's history.
         last: Zxid,
-        /// Whether the promise is to this leader, and not to another node.
+        /// True if the promise is to this leader, and not to another node.
         counts: bool,
     },
     /// TRUNC: delete the end of your history.

@@ -1,7 +1,7 @@
 //! Reads from a node's own copy.
 //!
-//! Every node answers them at once from its object, with the zxid that the answer reflects. The
-//! data may be old: for the latest value, send the read as a transaction
+//! Every node answers such a read at once from its object, with the zxid that the response
+//! reflects. The data may be old: for the latest value, send the read as a transaction
 //! ([`Request::Call`](super::Request::Call)). But a client never sees older data than before,
 //! whichever nodes it asks: it sends the latest zxid that it has seen, and a node that is behind
 //! refuses (as in ZooKeeper).

@@ -52,7 +52,8 @@ impl Service for Zab {
         })
     }
 
-    /// The votes of an election bind nobody. Only one node gets as far as NEWLEADER in an epoch.
+    /// Reports NEWLEADER and its acknowledgement as votes. The votes of an election bind no node,
+    /// but only one node gets as far as NEWLEADER in an epoch.
     fn claim_in_message(from: NodeId, to: NodeId, message: &Message) -> Option<Claim> {
         match *message {
             Message::NewLeader { epoch } => Some(Claim::Voted(from, epoch.into())),
@@ -78,7 +79,7 @@ impl Service for Zab {
         Ok(body)
     }
 
-    /// A failed cas and a read of a missing key are errors, but they show the data too.
+    /// Adds the zxid to errors too: a failed cas and a read of a missing key also reveal the data.
     fn common_fields(response: &Reply) -> Body {
         one_field("zxid", response.zxid.number())
     }
@@ -150,6 +151,7 @@ impl ServerMachine for Zab {
         let nodes: BTreeSet<NodeId> = all_nodes(role).collect();
         let observers = settings.count(OBSERVERS)?;
         let observers = observers.map_or(0, |count| usize::try_from(count).unwrap_or(usize::MAX));
+        // The last nodes are the observers, and at least one node must vote.
         let Some(voters @ 1..) = nodes.len().checked_sub(observers) else {
             return Err(ConfigError::Setting(format!(
                 "expected {OBSERVERS} to be less than the {} nodes, not {observers}",

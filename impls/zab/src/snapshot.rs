@@ -4,7 +4,8 @@
 //! a follower needs transactions that the leader has deleted, the leader sends its snapshot. A
 //! snapshot contains only committed transactions, so it undoes only uncommitted ones.
 //!
-//! The snapshot of a large store takes many steps ([`compaction`]).
+//! The snapshot of a large store takes many steps ([`compaction`]). On disk, it is recorded as a
+//! *recipe*, which refers to the history instead of containing the data.
 
 use super::{Config, Record, Reply, Step, Wrong, Zab, Zxid};
 use tribunal_machine::compaction::{self, KEPT_PER_SNAPSHOT};
@@ -13,10 +14,10 @@ use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
 
-/// Only for old traces. It is no seeded bug, because it only costs time.
+/// Serves only to check old traces. It is not a seeded bug, because it only costs time.
 pub(super) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(1, "large-store-compacted-at-once");
 
-/// The object after all transactions up to the head.
+/// The state of the replicated object after all transactions up to the snapshot's head.
 pub type Snapshot = snapshot::Snapshot<Zxid>;
 /// A chunk of a snapshot.
 pub type Chunk = snapshot::Chunk<Zxid>;
@@ -44,20 +45,22 @@ impl Zab {
         step.answer(id, outcome);
     }
 
+    /// Compacts the history if it has at least `compact_after` committed transactions.
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
         let Some(mut most) = step.config.compact_after else {
             return;
         };
 
-        // A recipe would not repeat the mistakes of a wrong version.
+        // Gradual compaction records a recipe, which would not repeat the mistakes of a seeded bug.
         let config = step.config;
         let is_correct = config.bug.is_none() && !COMPACTS_AT_ONCE.is_in(config.compact_keep);
         if is_correct && compaction::is_large(&self.store, config.limits()) {
             return self.compact_gradually(most, step);
         }
 
-        // A new snapshot starts a transfer again, so steady writes could keep it from ever ending.
-        // But a silent follower must not let the history grow by more than a snapshot's length.
+        // Postpone the compaction during a transfer: a new snapshot restarts the transfer, so
+        // steady writes could keep it from ever ending. But a silent follower must not let the
+        // history grow by more than a snapshot's length.
         if self.is_transferring() {
             most = most.saturating_add(self.snapshot.parts.len() as u64);
         }
@@ -68,7 +71,8 @@ impl Zab {
         }
     }
 
-    /// Takes a snapshot of all committed transactions, and deletes all of them except the last few.
+    /// Takes a snapshot of all committed transactions, and deletes all of them except the last
+    /// `keep`.
     fn compact(&mut self, keep: u64, step: &mut Step<'_>) {
         // The sessions belong to the object: without their answers, a retry is applied twice.
         let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
@@ -81,8 +85,9 @@ impl Zab {
         step.records.push(Record::Snapshot { snapshot, base });
     }
 
-    /// Begins a snapshot once the history outweighs the previous one, and copies a little in each
-    /// call. A transfer needs the previous one and all that follows it, so both stay for a while.
+    /// Begins a snapshot once the history outweighs the previous snapshot, and copies a little of
+    /// the store in each call. A transfer needs the previous snapshot and all that follows it, so
+    /// it postpones the compaction.
     fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
         let weight = compaction::weight_in_entries(&self.snapshot);
         let mut due = least.max(weight);
@@ -106,11 +111,12 @@ impl Zab {
         self.history.begin_behind(base);
         self.snapshot = snapshot.into();
 
+        // Persist only a recipe. `Machine::apply` builds the data from the history.
         let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
         step.records.push(Record::Snapshot { snapshot, base });
     }
 
-    /// The base of a history that keeps so many transactions up to `last`.
+    /// Returns the base of a history that keeps `keep` transactions up to `last`.
     fn base_keeping(&self, keep: u64, last: Zxid) -> Zxid {
         let count = self.history.count_to(last);
         let dropped = &self.history.txns()[..count.saturating_sub(keep as usize)];

@@ -32,12 +32,13 @@ pub struct Synchronized {
     pub epoch: Epoch,
     /// The snapshot that replaces the history, if there is one.
     pub snapshot: Option<Snapshot>,
-    /// Otherwise, the last transaction to keep; `None` for all.
+    /// Without a snapshot, the last transaction to keep; `None` keeps all.
     pub keep: Option<Zxid>,
     /// The next transactions.
     pub txns: Vec<Txn>,
 }
 
+/// The parts of the leader's history that a follower has received before NEWLEADER.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct IncomingSync {
     arriving: Option<snapshot::Arriving>,
@@ -85,11 +86,14 @@ impl Zab {
         let Some(Learner::Promised(last)) = leading.learners.get(&to).copied() else {
             return;
         };
+        // An observer receives only committed transactions, so it waits until the leader is
+        // established.
         if !step.config.is_voter(to) && !self.is_established() {
             return;
         }
 
-        // First the point up to which both histories agree: SNAP, TRUNC, or the follower's end.
+        // First find the point up to which both histories agree: the end of a snapshot (SNAP), the
+        // last common transaction (TRUNC), or the follower's end.
         if last < self.history.base() {
             let head = self.snapshot.head;
             return self.begin_transfer(to, Cursor::Snapshot { head, offset: 0 }, step);
@@ -102,7 +106,8 @@ impl Zab {
         self.begin_transfer(to, Cursor::After(shared), step);
     }
 
-    /// A part of the leader's history is dropped if the session breaks before NEWLEADER.
+    /// Buffers a part of the leader's history until NEWLEADER. The buffer is dropped if the session
+    /// breaks before that.
     pub(super) fn buffer_sync(&mut self, part: Message) {
         if let Role::Following(following) = &mut self.role
             && let FollowerPhase::Synchronization(incoming) = &mut following.phase
@@ -111,7 +116,8 @@ impl Zab {
             match part {
                 Message::Trunc { to } => taken.keep = Some(to),
                 Message::Snap(chunk) => {
-                    // The leader may have compacted its history since it sent the earlier parts.
+                    // A snapshot replaces the parts so far: the leader may have compacted its
+                    // history since it sent them.
                     *taken = Synchronized::default();
                     taken.snapshot = snapshot::Arriving::gather(arriving, chunk, false);
                 }
@@ -155,6 +161,7 @@ impl Zab {
         }
 
         self.current = taken.epoch;
+        // The history after `kept` is not durable until this step's persist is.
         let kept = match &taken.snapshot {
             Some(_) => Zxid::default(),
             None => taken.keep.unwrap_or(self.history.last()),
@@ -181,6 +188,7 @@ impl Zab {
         }
 
         leading.learners.insert(from, Learner::Active(last));
+        // A follower that joins an established leader learns of the commits at once.
         if leading.stage == LeaderPhase::Broadcast {
             self.send_up_to_date(from, last, step);
             return self.advance_commit(step);
@@ -188,8 +196,8 @@ impl Zab {
         self.establish_if_acknowledged(step);
     }
 
-    /// Once a quorum has taken over the leader's history, including the leader durably, all of it
-    /// is committed, and the leader is established (DSN §IV, phase 2).
+    /// Establishes the leader once a quorum has taken over its history, which commits all of that
+    /// history (DSN §IV, phase 2). The leader's own copy must be durable.
     pub(super) fn establish_if_acknowledged(&mut self, step: &mut Step<'_>) {
         let last = self.history.last();
         let is_durable = self.last_durable(step) >= last && self.is_epoch_durable(step);
@@ -221,7 +229,8 @@ impl Zab {
         }
     }
 
-    /// Also reports transactions that were committed during the synchronization.
+    /// Sends UPTODATE, which also covers the transactions that were committed during the
+    /// synchronization.
     fn send_up_to_date(&self, to: NodeId, acknowledged: Zxid, step: &mut Step<'_>) {
         let mut committed = self.committed;
         if step.config.breaks(Wrong::CommitLdCarriesAckedZxid) {
@@ -244,7 +253,7 @@ impl Zab {
 
         // Applied transactions stay in the history until a snapshot replaces them.
         if step.config.breaks(Wrong::HoleInCommittedLog) {
-            // This affects only the history in memory, which is sent to others.
+            // The bug affects only the history in memory, which is sent to other nodes.
             self.history.begin_behind(self.committed);
         }
     }

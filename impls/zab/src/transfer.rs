@@ -1,4 +1,5 @@
-//! The leader sends a snapshot and a history of any length, with a few windows in flight.
+//! The transfer of a leader's snapshot and history, of any length, to a follower. The leader sends
+//! them in *windows* of a few messages, each ended by a PING, and keeps a few windows in flight.
 //!
 //! ```text
 //!   leader                                   follower
@@ -14,11 +15,12 @@
 //! adds one window to those in flight, and proves nothing: the leader counts a follower from its
 //! ACK-NEWLEADER on.
 //!
-//! Proposals of the meantime are part of a later window, because NEWLEADER comes only at the
-//! present end of the history.
+//! Proposals that are made during the transfer are part of a later window, because NEWLEADER comes
+//! only at the current end of the history.
 //!
-//! On a server, about 1 MB is in flight, and the follower acknowledges about every 64 kB. So the link
-//! must carry that much within an election timeout. The leader goes on with its clients' writes.
+//! On a server, about 1 MB is in flight, and the follower acknowledges about every 64 kB. So the
+//! link must carry that much within an election timeout. The leader continues to serve its clients'
+//! writes.
 //!
 //! A compaction, a timeout or a broken session starts the transfer again. So the leader postpones its
 //! next automatic compaction, until the history has grown by the length of the snapshot. With a large
@@ -29,20 +31,22 @@ use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Gate, NodeId};
 use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, count_within};
 
-/// So many of a server's messages have about 64 kB. Even a slow link carries that between two checks
-/// of the quorum.
+/// The maximum number of messages in a window: about 64 kB on a server. Even a slow link carries
+/// that between two checks of the quorum.
 const WINDOW_MAX: usize = 2;
 
-/// So many windows have about 1 MB. A server's host lets 16 MiB wait for a peer.
+/// The maximum number of windows in flight: about 1 MB. A server's runtime queues up to 16 MiB for
+/// a peer.
 const IN_FLIGHT_MAX: usize = 16;
 
-/// Only for old traces. It is no seeded bug, because a model's links have no limit in bytes.
+/// Serves only to check old traces. It is not a seeded bug, because a model's links have no limit
+/// in bytes.
 pub(super) const SENT_AT_ONCE: LaterBug = LaterBug::new(0, "history-sent-at-once");
 
-/// The beginning of what a follower has not been sent yet.
+/// The position of the next data to send to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Cursor {
-    /// This part of the snapshot that ends with `head`.
+    /// The part at `offset` of the snapshot that ends with `head`.
     Snapshot { head: Zxid, offset: u64 },
     /// The transaction after this one.
     After(Zxid),
@@ -69,7 +73,8 @@ impl Zab {
         }
     }
 
-    /// Sends the next window, and returns the rest. If the history ends within it, NEWLEADER follows.
+    /// Sends the next window, and returns the cursor after it. If the history ends within the
+    /// window, sends NEWLEADER and returns `None`.
     fn send_window(&mut self, to: NodeId, cursor: Cursor, step: &mut Step<'_>) -> Option<Cursor> {
         let gate = self.history_gate();
         let end = self.end_for(to, step.config);
@@ -89,7 +94,7 @@ impl Zab {
             }
         }
 
-        // NEWLEADER comes last, because the follower takes it for the end of the history.
+        // NEWLEADER comes last, because it tells the follower that the history is complete.
         if matches!(cursor, Cursor::After(sent) if self.history.between(sent, end).is_empty()) {
             self.send_new_leader(to, end, step);
             return None;
@@ -99,10 +104,12 @@ impl Zab {
         Some(cursor)
     }
 
+    /// Sends the next window to a follower that is receiving the history.
     pub(super) fn on_pong(&mut self, from: NodeId, step: &mut Step<'_>) {
         let leading = self.role.leading_mut();
         if let Some(Learner::Receiving(cursor)) = leading.learners.get(&from).copied() {
-            // A long history is no reason to give up, even without checks of the quorum.
+            // Count the follower as heard, even without `check_quorum`: a long history is no reason
+            // to give up.
             if leading.stage == LeaderPhase::Synchronization {
                 leading.roll.hear(from);
             }
@@ -110,7 +117,7 @@ impl Zab {
         }
     }
 
-    /// Whether a follower waits for another window.
+    /// Returns whether a follower waits for another window.
     pub(super) fn is_transferring(&self) -> bool {
         let Role::Leading(leading) = &self.role else {
             return false;
@@ -119,13 +126,16 @@ impl Zab {
         learners.any(|learner| matches!(learner, Learner::Receiving(_)))
     }
 
-    /// A late follower need not wait for the leader's disk, because the leader counts itself
-    /// separately. In the first round, this would gain nothing.
+    /// Returns whether the history waits for the leader's disk before it is sent. A late follower
+    /// need not wait, because the leader counts itself separately. Before the leader is
+    /// established, not waiting would gain nothing.
     pub(super) fn history_gate(&self) -> Gate {
         Gate::durable_unless(self.is_established())
     }
 
-    /// A voter gets the whole history, with uncommitted proposals of this leader and earlier ones.
+    /// Returns the last transaction to send to `learner`. A voter gets the whole history, with
+    /// uncommitted proposals of this leader and earlier ones. An observer gets only the committed
+    /// part.
     pub(super) fn end_for(&self, learner: NodeId, config: &Config) -> Zxid {
         if config.is_voter(learner) {
             self.history.last()
@@ -134,7 +144,8 @@ impl Zab {
         }
     }
 
-    /// The start of the latest snapshot, if that has replaced the data at the cursor.
+    /// Returns `cursor`, or the start of the latest snapshot if that has replaced the data at the
+    /// cursor.
     fn skip_compacted(&self, cursor: Cursor) -> Cursor {
         let is_kept = match cursor {
             Cursor::Snapshot { head, .. } => head == self.snapshot.head,
@@ -179,7 +190,8 @@ impl Zab {
         step.outputs.send_gated(to, new_leader, self.history_gate());
     }
 
-    /// A mistake: the follower acknowledges a history of which it has only the snapshot.
+    /// A seeded bug: sends NEWLEADER right after the snapshot. The follower acknowledges a history
+    /// of which it has only the snapshot.
     fn send_new_leader_before_txns(&mut self, to: NodeId, end: Zxid, step: &mut Step<'_>) {
         self.send_new_leader(to, end, step);
         for txn in self.history.between(self.snapshot.head, end) {

@@ -9,7 +9,7 @@ pub type Epoch = u32;
 /// counter (Junqueira et al., §III-C). Shown as `2.5`; `0.0` is before the first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Zxid {
-    /// The epoch of its leader.
+    /// The epoch of the leader that proposed the transaction.
     pub epoch: Epoch,
     /// The number of the leader's proposal, from 1.
     pub counter: u32,

@@ -1,4 +1,4 @@
-//! Everything that a node believes of another, compared with what that node has done.
+//! Properties that compare a node's beliefs about another node with what that node has done.
 //!
 //! | belief | if the other node restarts | if its message is late |
 //! |---|---|---|
@@ -11,9 +11,10 @@
 //! | the epoch of the leader | was durable before NEWEPOCH | names an earlier attempt |
 //! | it was heard from | forgotten at the next check | keeps a leader for one more check |
 //!
-//! A node's own restart erases all of these. Its epochs never go back on its disk, and neither does
-//! its history within an epoch, so that disk shows what it has done. Only votes need a ghost.
-//! The last row only decides when a leader steps down, which every seed checks at its end.
+//! A node's own restart erases all of these beliefs. A node's epochs never go back on its disk, and
+//! neither does its history within an epoch, so the disk shows what the node has done. Only votes
+//! need the ghost, the model's record of past events. The last row only decides when a leader steps
+//! down, which every seed checks at its end.
 
 use crate::election::Vote;
 use crate::{Durable, FollowerInfo, FollowerPhase, LeaderPhase, Learner, Role, Zab, Zxid};
@@ -112,7 +113,7 @@ fn check_votes<A: Scope>(
         }
     }
 
-    // All votes for a candidate are copies of its own.
+    // All votes for a candidate are copies of its own vote, so check that one against its history.
     let true_vote = Vote {
         epoch: zab.current.max(cluster.durable(node).current),
         zxid: zab.history.last(),
@@ -157,11 +158,12 @@ fn check_quorums<A: Scope>(
     Ok(())
 }
 
-/// Whether the disk rules out a promise of this leader's epoch to another node.
+/// Returns whether the disk rules out a promise of this leader's epoch to another node.
 fn has_promised(disk: &Durable, leader: &Zab) -> bool {
     disk.accepted == leader.accepted || disk.accepted.epoch > leader.accepted.epoch
 }
 
+/// Checks the beliefs of `zab` about the epochs of `peer` against that peer's disk.
 fn check_promise(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
     let epoch = zab.accepted.epoch;
     match &zab.role {
@@ -224,6 +226,7 @@ fn check_learner(zab: &Zab, peer: NodeId, learner: Learner, disk: &Durable) -> J
     }
 }
 
+/// Checks that the disk of `peer` has everything that the leader `zab` counts as acknowledged.
 fn check_copy(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
     let Role::Leading(leading) = &zab.role else {
         return Ok(());
@@ -242,12 +245,13 @@ fn check_copy(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
     ))
 }
 
-/// Whether a disk has the leader's history up to `end`, as far as neither has compacted it.
+/// Returns whether a disk has the leader's history up to `end`, as far as neither has compacted it.
 fn has_copy(leader: &Zab, disk: &Durable, end: Zxid) -> bool {
     let base = leader.history.base().max(disk.history.base());
     let own = leader.history.between(base, end);
     let copied = disk.history.between(base, end);
 
-    // Earlier transactions were compared when they were the last, or will be at their delivery.
+    // Compare only the last transaction. Earlier ones were compared when they were the last, or
+    // will be at their delivery.
     disk.history.last() >= end && own.len() == copied.len() && own.last() == copied.last()
 }

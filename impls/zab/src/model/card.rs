@@ -1,4 +1,4 @@
-//! A node as `explore` draws it.
+//! The card of a node: the fields and the log that `explore` draws.
 
 use tribunal_search::card::{LogCell, NodeCard};
 use tribunal_search::register::{describe_call, describe_value};
@@ -10,7 +10,7 @@ pub(super) fn node(machine: &Zab, durable: &Durable) -> NodeCard {
     card.add_durable_field("epoch", machine.current(), durable.current);
     card.add_durable_field("promised", machine.accepted().epoch, durable.accepted.epoch);
 
-    // One row serves both phases, so that the table keeps its height.
+    // One row shows either the leader or the vote, so that the table keeps its height.
     let election = machine.election();
     match (machine.leader(), election.vote()) {
         (Some(leader), _) => card.add_field("leader", leader),

@@ -1,4 +1,4 @@
-//! Nodes and messages in words, for paths.
+//! Describes nodes and messages in words, for the steps of a counterexample.
 
 use crate::{Durable, Epoch, History, Message, Promise, Txn, Zab};
 
@@ -19,6 +19,7 @@ pub(super) fn node(machine: &Zab, durable: &Durable) -> String {
     if let Some(vote) = election.vote() {
         parts.push(format!("round {}, votes for {vote:?}", election.round()));
     }
+    // Mention the disk only where it differs from memory.
     if durable.accepted != machine.accepted() || durable.current != machine.current() {
         let epochs = epochs(durable.current, durable.accepted);
         parts.push(format!("on disk {epochs}"));

@@ -1,4 +1,5 @@
-//! The bases and the features of Zab's generated searches.
+//! The bases and the features of Zab's generated searches. A *base* is a minimal search. A
+//! *feature* is a setting or a kind of event, which generated searches add to the bases.
 
 use crate::{Config, Cursor, Learner, Role, Zab};
 use tribunal_machine::ActivityTracker;
@@ -14,8 +15,9 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
 use tribunal_search::low_limits;
 
-/// `settle-late` is no feature of its own: only an election of three voters waits, and that has too
-/// many states for most pairs. The written search `failover` lets the wait end.
+/// The settings that a real server has on. `settle-late` is not a feature of its own: only an
+/// election of three voters waits, and that has too many states for most pairs of features. The
+/// predefined search `failover` lets the wait end.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (SETTLE_LATE.name, 1)];
 
 fn bounds(nodes: u8, writes: u8, rounds: u8) -> Bounds {
@@ -68,6 +70,7 @@ pub(super) fn election_features() -> Vec<Feature> {
     ]
 }
 
+/// Returns whether `feature` has had an effect in this state of the cluster.
 pub(super) fn shows<A: Scope>(
     config: &Config,
     feature: &str,
@@ -80,6 +83,7 @@ pub(super) fn shows<A: Scope>(
         nodes.any(has_checked_quorum)
     } else if feature == OBSERVERS.name {
         let mut observers = config.observers.iter();
+        // An observer has taken over a leader's history.
         observers.any(|node| cluster.believed(*node).current > 0)
     } else if feature == COUNTER_MAX.name {
         ghost
@@ -87,6 +91,7 @@ pub(super) fn shows<A: Scope>(
             .keys()
             .any(|zxid| zxid.counter == config.counter_max)
     } else if feature == COMPACT_AFTER.name {
+        // A compaction has kept some of the transactions that its snapshot covers.
         nodes.any(|zab| zab.snapshot.head > zab.history.base())
     } else if feature == CHUNK.name {
         nodes.any(is_amid_snapshot)
@@ -97,7 +102,8 @@ pub(super) fn shows<A: Scope>(
     }
 }
 
-/// A leader has heard the promises of its followers, and only a check makes it forget that.
+/// Returns whether a leader has run a quorum check. It has heard the promises of its followers, and
+/// only a check clears that record.
 fn has_checked_quorum(zab: &Zab) -> bool {
     let Role::Leading(leading) = &zab.role else {
         return false;
@@ -105,7 +111,7 @@ fn has_checked_quorum(zab: &Zab) -> bool {
     !leading.promised.is_empty() && leading.roll == ActivityTracker::default()
 }
 
-/// A leader has sent only some parts of its snapshot.
+/// Returns whether a leader has sent only some parts of its snapshot.
 fn is_amid_snapshot(zab: &Zab) -> bool {
     let Role::Leading(leading) = &zab.role else {
         return false;

@@ -1,5 +1,6 @@
-//! The history of a Zab cluster that its current state does not show: leaders, proposals and
-//! deliveries.
+//! The *ghost*: the history of a Zab cluster that its current state does not show. It has the
+//! leaders, proposals and deliveries. A node *delivers* a transaction when it applies it. The model
+//! updates the ghost after each event of a node, and the properties read it.
 
 use std::ops::Bound::{Excluded, Included};
 use std::ptr;
@@ -22,28 +23,31 @@ pub struct Ghost {
     pub broadcast: Map<Zxid, Call>,
     /// The transactions that some node has delivered.
     pub delivered: Map<Zxid, Call>,
-    /// The last transaction that was compacted in the step of its first delivery.
+    /// The last transaction that was compacted in the step of its first delivery, so that the ghost
+    /// never saw it.
     pub unseen: Zxid,
     /// The votes that were sent, each with its round and its voter.
     pub(super) cast: Set<(u64, NodeId, Vote)>,
 }
 
+/// An established leader, with the history that it started with.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Primary {
     pub node: NodeId,
-    /// The end of the compacted part of its history when it was established.
+    /// The end of the compacted part of the leader's history when it was established.
     pub base: Zxid,
-    /// The rest of its history at that time.
+    /// The rest of the leader's history at that time.
     pub initial: Set<Zxid>,
 }
 
 impl Primary {
-    /// Whether its history contained this when it was established.
+    /// Returns whether the leader's history contained `zxid` when it was established.
     fn started_with(&self, zxid: Zxid) -> bool {
         zxid <= self.base || self.initial.contains(&zxid)
     }
 }
 
+/// Updates the ghost with one event of a node, and adds any violations to `broken`.
 pub(super) fn observe<A: Scope>(
     system: &ZabModel<A>,
     ghost: &mut Draft<'_, Ghost>,
@@ -95,7 +99,7 @@ pub(super) fn observe<A: Scope>(
     }
 }
 
-/// Whether a step has left all that the ghost records, or checks.
+/// Returns whether a step has left unchanged everything that the ghost records or checks.
 fn has_same_data(before: &Zab, after: &Zab) -> bool {
     let progress = |zab: &Zab| (zab.committed(), zab.is_established());
     progress(before) == progress(after)
@@ -108,6 +112,7 @@ fn has_same_snapshot(before: &Zab, after: &Zab) -> bool {
     ptr::eq(before.snapshot(), after.snapshot()) || before.snapshot() == after.snapshot()
 }
 
+/// Records the events of Zab nodes in the ghost, and checks them.
 struct ZabRecorder<'a, 'g, A: Scope> {
     system: &'a ZabModel<A>,
     ghost: &'a mut Draft<'g, Ghost>,
@@ -115,7 +120,7 @@ struct ZabRecorder<'a, 'g, A: Scope> {
 }
 
 impl<A: Scope> ZabRecorder<'_, '_, A> {
-    /// Reports a violation, unless the property is not one of this aspect.
+    /// Reports a violation, unless this model does not check the property.
     fn report(&mut self, property: &'static str, why: String) {
         let judged = self.system.properties();
         if judged.iter().any(|judged| judged.name == property) {
@@ -132,7 +137,8 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         }
     }
 
-    /// Leadership: one leader per epoch. Leader Log Completeness: it has all earlier deliveries.
+    /// Records an established leader. Checks Leadership (one leader per epoch) and Leader Log
+    /// Completeness (the leader has all earlier deliveries).
     fn record_leader(&mut self, node: NodeId, after: &Zab) {
         let epoch = after.current();
         if let Some(primary) = self.ghost.primaries.get(&epoch) {
@@ -159,15 +165,16 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         self.ghost.primaries.insert(epoch, primary);
     }
 
-    /// The transactions of a leader's own epoch are its proposals. A leader without followers sends
-    /// none, so they are taken from its history.
+    /// Records the transactions of a leader's own epoch as its proposals. A leader without
+    /// followers sends no proposals, so they are taken from its history.
     fn record_proposals(&mut self, node: NodeId, accepted: Promise, history: &History) {
         let is_same_epoch = |one: &Txn, next: &Txn| one.zxid.epoch == next.zxid.epoch;
         for txns in history.txns().chunk_by(is_same_epoch) {
             let epoch = txns[0].zxid.epoch;
             let is_own = match self.ghost.primaries.get(&epoch) {
                 Some(primary) => primary.node == node,
-                // A leader whose outputs wait for a snapshot can propose before it is ever shown.
+                // A leader whose outputs wait for a snapshot can propose before the model has
+                // observed it as a leader.
                 None => accepted == Promise { epoch, to: node },
             };
             if is_own && !begins_with(&self.ghost.broadcast, txns) {
@@ -176,7 +183,8 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         }
     }
 
-    /// Integrity: one transaction per zxid, and a client has requested it.
+    /// Records a proposal, and checks Integrity: a zxid has one transaction, and a client has
+    /// requested it.
     fn record_proposal(&mut self, txn: &Txn) {
         let Txn { zxid, call } = txn;
         match self.ghost.broadcast.get(zxid) {
@@ -195,19 +203,21 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         }
     }
 
-    /// The deliveries of a node are a prefix of all deliveries.
+    /// Records the deliveries of a node, and checks that they are a prefix of all deliveries.
     fn record_deliveries(&mut self, node: NodeId, before: Option<&History>, after: &Zab) {
         let (base, committed) = (after.history().base(), after.committed());
         let mine = after.history().between(base, committed);
         if base > self.last_delivered() {
             self.record_compacted(node, before, base);
         }
+        // In the common case, the ghost already has exactly these deliveries.
         let range = (Excluded(base), Included(committed.max(base)));
         let known = self.ghost.delivered.range(range);
         if known.eq(mine.iter().map(|txn| (&txn.zxid, &txn.call))) && has_no_gap(base, mine) {
             return;
         }
 
+        // Report the transactions that other nodes delivered and this node skipped.
         let others = self.ghost.delivered.range(range).map(|(zxid, _)| *zxid);
         let skipped: Vec<Zxid> = others
             .filter(|zxid| !mine.iter().any(|txn| txn.zxid == *zxid))
@@ -228,7 +238,7 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         }
     }
 
-    /// Local Primary Order: a leader's transactions are delivered in order and without gaps.
+    /// Checks Local Primary Order: a leader's transactions are delivered in order and without gaps.
     fn check_leader_order(&mut self, node: NodeId, zxid: Zxid, base: Zxid, mine: &[Txn]) {
         let has = |other: Zxid| other <= base || mine.iter().any(|txn| txn.zxid == other);
         let first = Zxid { counter: 0, ..zxid };
@@ -240,9 +250,11 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         }
     }
 
-    /// Transactions that a node delivered and compacted in one step are in its previous history.
+    /// Records the transactions that a node delivered and compacted in one step. They are taken
+    /// from its previous history.
     fn record_compacted(&mut self, node: NodeId, before: Option<&History>, base: Zxid) {
         let gone = before.map_or(&[][..], |before| before.between(before.base(), base));
+        // The previous history does not reach `base`, so some deliveries stay unknown.
         if gone.last().is_none_or(|txn| txn.zxid != base) {
             self.ghost.unseen = base;
             return;
@@ -271,6 +283,7 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
             None => {}
         }
         let last = self.last_delivered();
+        // A first delivery must not fall into a gap that other nodes have already passed.
         if zxid < last && zxid > self.ghost.unseen {
             let why = format!("{node} delivered {zxid}, but others {last} without it");
             self.report("Agreement", why.clone());
@@ -286,8 +299,9 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         self.ghost.delivered.insert(zxid, call.clone());
     }
 
-    /// Primary Integrity: a leader that broadcasts has delivered all transactions of earlier epochs
-    /// that any node delivers. Leader Log Completeness: so has any established leader.
+    /// Checks the leaders of later epochs against a first delivery. Primary Integrity: a leader
+    /// that broadcasts has delivered all transactions of earlier epochs that any node delivers.
+    /// Leader Log Completeness: so has any established leader.
     fn check_primaries(&mut self, node: NodeId, zxid: Zxid) {
         let later = self.ghost.primaries.range(zxid.epoch + 1..);
         let lacking = later.filter(|(_, primary)| !primary.started_with(zxid));
@@ -306,14 +320,16 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         }
     }
 
-    /// Prefix Consistency: object and snapshot are the result of the common prefix.
+    /// Checks Prefix Consistency and Snapshot Integrity: the node's store and snapshot are the
+    /// result of the common prefix of deliveries.
     fn check_store(&mut self, node: NodeId, before: Option<&Zab>, after: &Zab) {
+        // The expected store cannot be computed if a delivery is unknown.
         if self.ghost.unseen > Zxid::default() {
             return;
         }
         let committed = after.committed();
         let expected = match before.filter(|before| before.committed() <= committed) {
-            // That store was checked when it was shown.
+            // The earlier store was already checked, so continue from it.
             Some(before) => self.advance(before.store().clone(), before.committed(), committed),
             None => self.expected_store(committed),
         };
@@ -338,8 +354,9 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         self.report("Snapshot Integrity", why);
     }
 
-    /// Local Reads: the value is the result of all deliveries up to the zxid. The node that answers
-    /// may be ahead of them. Session Order: it is not older than what the client has seen.
+    /// Checks a response. Local Reads: the value is the result of all deliveries up to the zxid.
+    /// The responding node may be ahead of the recorded deliveries. Session Order: the zxid is not
+    /// older than the one that the client has seen.
     fn check_read(&mut self, operation: usize, reply: &Reply) {
         let Reply { zxid, answer } = reply;
         let seen = self.system.seen_before(operation);
@@ -375,13 +392,13 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     }
 }
 
-/// Whether a map has these transactions, one after the other.
+/// Returns whether `known` has these transactions, one after the other.
 fn begins_with(known: &Map<Zxid, Call>, txns: &[Txn]) -> bool {
     let known = known.range(txns[0].zxid..).take(txns.len());
     known.eq(txns.iter().map(|txn| (&txn.zxid, &txn.call)))
 }
 
-/// Whether each transaction is the next one of its leader, or the first.
+/// Returns whether each transaction is the next one of its leader, or that leader's first.
 fn has_no_gap(base: Zxid, txns: &[Txn]) -> bool {
     let zxids = || txns.iter().map(|txn| txn.zxid);
     let mut pairs = [base].into_iter().chain(zxids()).zip(zxids());

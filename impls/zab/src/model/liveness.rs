@@ -1,4 +1,5 @@
-//! The states that a Zab cluster must be able to reach once faults have ended.
+//! The properties of progress: the states that a Zab cluster must be able to reach once faults have
+//! ended.
 
 use crate::{Role, Zab};
 use tribunal_machine::NodeId;
@@ -13,13 +14,15 @@ use tribunal_search::system::{
 
 const TERMINATION: &str = "Termination";
 
-/// A leader that steps down begins a second round, and may still meet an earlier one.
+/// The number of election rounds that a recovery may take. A leader that steps down begins a second
+/// round, and may still meet an earlier one.
 const RECOVERY_ROUNDS: u8 = 3;
 
 pub(super) fn properties<A: Scope>() -> [Property<ZabModel<A>>; 3] {
     [catches_up(), answers_clients(), goes_on()]
 }
 
+/// Describes the cases in which `property` is not checked, for the report.
 pub(super) fn exemption(property: &str) -> Option<&'static str> {
     Some(match property {
         GOES_ON => "where all nodes run, or no quorum does",
@@ -57,8 +60,8 @@ fn catches_up<A: Scope>() -> Property<ZabModel<A>> {
     }
 }
 
-/// Sessions lose nothing, so this needs no timeout. Another election would hide a lost proposal or
-/// commit, and tell the client that the outcome is unknown.
+/// No client waits forever. Sessions lose nothing, so this property allows no timeout. Another
+/// election would hide a lost proposal or commit, and tell the client that the outcome is unknown.
 fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
     Property {
         name: IS_ANSWERED,
@@ -120,8 +123,8 @@ pub(super) fn termination<A: Scope>() -> Property<ZabModel<A>> {
     }
 }
 
-/// A timeout of each kind for each node: followers give up on a leader, or ask again, and a leader
-/// gives up on its followers.
+/// Returns the budget for an election: a timeout of each kind for each node. Followers give up on a
+/// leader, or ask again, and a leader gives up on its followers.
 pub(super) fn election_bounds(bounds: Bounds) -> Bounds {
     bounds
         .with(Limit::Elections, bounds.nodes)
@@ -137,7 +140,7 @@ fn leaders<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> impl Iterator<Item = (No
     shown.filter(|(_, zab)| zab.is_established())
 }
 
-/// The nodes that a leader takes for its followers and observers.
+/// The nodes that a leader considers its followers and observers.
 fn learners(zab: &Zab) -> impl Iterator<Item = NodeId> {
     let learners = match &zab.role {
         Role::Leading(leading) => Some(leading.learners.keys()),
@@ -158,7 +161,7 @@ fn supporters<A: Scope>(
         .filter(move |node| *node == id || cluster.shown(*node).is_some_and(follows))
 }
 
-/// Whether a node has delivered the whole history of this leader.
+/// Returns whether a node has delivered the whole history of this leader.
 fn is_level<A: Scope>(cluster: &Cluster<ZabModel<A>>, node: NodeId, leader: &Zab) -> bool {
     let end = (leader.current(), leader.history().last());
     cluster

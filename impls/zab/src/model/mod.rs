@@ -1,4 +1,5 @@
-//! Zab as a system to check.
+//! The model of Zab: its settings, clients, properties and searches, for the model checker and the
+//! simulator.
 
 mod beliefs;
 mod card;
@@ -39,15 +40,15 @@ use tribunal_search::system::{
 #[derive(Clone, Debug)]
 pub struct ZabModel<A: Scope> {
     bounds: Bounds,
-    /// The configuration of n1. Those of the others differ only in the name.
+    /// The configuration of n1. The other nodes differ only in their names.
     config: Config,
     /// The store before the first transaction.
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Call>,
-    /// The commands of the further clients that low limits bring.
+    /// The commands of the extra clients that the setting `limit` adds.
     further: Vec<Call>,
-    /// Whether only elections are checked, whatever the aspect.
+    /// True if only elections are checked, whatever the scope `A`.
     is_election_only: bool,
     scope: PhantomData<A>,
 }
@@ -103,14 +104,15 @@ impl<A: Scope> ZabModel<A> {
         self.is_election_only || A::PART_OF.is_some()
     }
 
-    /// Whether beliefs are judged only on request. A seeded bug is there to show the harm that the
-    /// catalogue lists, and a false belief would end the search before that.
+    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
+    /// the catalogue lists, and a false belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.config.bug.is_some()
     }
 
-    /// A cluster that a seeded bug has robbed of data may never recover either. To show that takes
-    /// far longer than to show the loss, so it is judged only on request.
+    /// Returns whether liveness is checked by default. A cluster that has lost data to a seeded bug
+    /// may never recover either. Showing that takes far longer than showing the loss, so with a
+    /// safety bug, liveness is checked only on request.
     fn judges_liveness(&self) -> bool {
         let is_chosen =
             |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
@@ -122,8 +124,8 @@ impl<A: Scope> ZabModel<A> {
         is_safe && !self.checks_only_elections()
     }
 
-    /// The record of all votes adds half again to the states of an election. The generated searches
-    /// can afford that, and they have this setting of real servers.
+    /// Returns whether the ghost records all votes, which adds 50% to the states of an election.
+    /// The generated searches can afford that, and they have `settle-late` on, as real servers do.
     fn records_votes(&self) -> bool {
         self.config.settles_late
     }
@@ -139,6 +141,7 @@ impl<A: Scope> ZabModel<A> {
     /// The transaction that the client of a local read has seen before: none for the first client,
     /// and the first transaction for the others.
     fn seen_before(&self, index: usize) -> Zxid {
+        // The plan lists the writes first, so this is the index of the first read.
         let first = usize::from(self.bounds.get(Limit::Operations));
         if !self.reads_locally() || index <= first {
             return Zxid::default();
@@ -170,6 +173,7 @@ fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
         batch_max: set(&BATCH).into(),
         chunk_max: set(&CHUNK).max(1).into(),
         compact_after: given(&COMPACT_AFTER).map(u64::from),
+        // `compact_keep` also encodes the low limits.
         compact_keep: low.limits.mark(set(&KEEP).into()),
         sessions_max: low.sessions_max(usual.sessions_max),
         sessions_founding: founding_sessions(bounds),
@@ -178,7 +182,8 @@ fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
     }
 }
 
-/// Without a session, a snapshot of the one key has a single part.
+/// Returns the number of sessions that are open from the start. `chunk=0` needs at least one:
+/// without a session, a snapshot of the one key has a single part.
 fn founding_sessions(bounds: &Bounds) -> u64 {
     let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
     let further = LowLimits::of(bounds, SETTINGS).founding_sessions();
@@ -195,7 +200,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     const ABOUT: &'static str = A::ABOUT;
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
-    /// Enough for every pair of features to meet. The last is a write with a snapshot in chunks.
+    /// The budget is enough to combine every pair of features. The last pair is a write with a
+    /// snapshot in chunks.
     const GENERATED_STATES: Option<u64> = match A::PART_OF {
         None => Some(5_000_000),
         Some(_) => None,
@@ -414,7 +420,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         register::left_behind(self, cluster, core, self.config.check_quorum)
     }
 
-    /// A leader steps down when its counter is used up.
+    /// False with `counter-max`: a leader steps down when its counter is used up.
     fn must_keep_leader(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         self.setting(&COUNTER_MAX) == 0 && self.must_progress(cluster, core)
     }
@@ -431,7 +437,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         Some(Timer::Settle)
     }
 
-    /// The first election has most of the states, and a separate system checks elections.
+    /// Starts a search after the first election, where possible. That election has most of the
+    /// states, and a separate system checks elections.
     fn usual_start(bounds: &Bounds) -> Option<&'static str> {
         let observers = bounds.setting(SETTINGS, OBSERVERS.name);
         let fits = bounds.nodes == 3 && observers == 0;
@@ -452,14 +459,15 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
                 ("keep", &[0, 2]),
                 ("cas", &[0, 1]),
                 low_limits::DRAWN,
-                // It only bounds searches.
+                // `rounds` only bounds searches, so seeds do not vary it.
                 ("rounds", &[]),
             ],
             ..SeedParams::USUAL
         }
     }
 
-    /// Of three voters, the best candidate has a quorum as soon as another one hears of it.
+    /// True only for up to three voters: among three, the best candidate has a quorum as soon as
+    /// one other voter hears of it.
     fn survives_partial_partitions(&self) -> bool {
         self.config.check_quorum && self.config.voters.len() <= 3
     }
@@ -483,7 +491,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 }
 
-/// Local reads promise less than a register, so they have their own properties.
+/// The object for the linearizability check: a register without the local reads. Those promise less
+/// than a register, so they have their own properties.
 #[derive(Clone, Copy, Debug)]
 pub enum NonLocalReads {}
 
@@ -522,12 +531,13 @@ impl register::HasAnswer for crate::Reply {
     }
 }
 
-/// All of Zab, compiled here so that other crates need not.
+/// Returns the model of all of Zab. It is compiled here, so that other crates need not compile it.
 pub fn system() -> Box<dyn System> {
     erased::<ZabSystem>()
 }
 
-/// Its elections, compiled here so that other crates need not.
+/// Returns the model of Zab's elections. It is compiled here, so that other crates need not compile
+/// it.
 pub fn elections() -> Box<dyn System> {
     erased_as::<ZabElectionSystem, ZabSystem>()
 }

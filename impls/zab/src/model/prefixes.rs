@@ -107,15 +107,18 @@ fn settle_among<const N: usize>(nodes: [NodeId; N]) -> Vec<PrefixStep<Zab>> {
     vec![Settle(nodes.into())]
 }
 
+/// Breaks the sessions between `node` and `others`, and notifies both ends.
 fn cut_off<const N: usize>(node: NodeId, others: [NodeId; N]) -> Vec<PrefixStep<Zab>> {
     let end = |other| [Break(node, other), Tell(node, other), Tell(other, node)];
     others.into_iter().flat_map(end).collect()
 }
 
+/// Notifies two nodes that their session is up.
 fn connect(one: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
     vec![Tell(one, other), Tell(other, one)]
 }
 
+/// Crashes `node`, and notifies `other` that their session has ended.
 fn crash(node: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
     vec![Crash(node, 0), Tell(other, node)]
 }

@@ -1,4 +1,5 @@
-//! The searches that make a check of Zab. All are small except for the last one.
+//! The predefined searches of a check of Zab. All are small except for the last one. `behind` names
+//! the prefix that a search starts from, and `finds` says which mistakes it finds.
 
 use super::prefixes::ESTABLISHED;
 use super::{
@@ -16,6 +17,7 @@ fn set(bounds: Bounds, setting: &Setting, value: u8) -> Bounds {
     bounds.with_setting(ZabSystem::settings(), setting.name, value)
 }
 
+/// Returns the searches of the system `zab`.
 pub(super) fn whole() -> Vec<Profile> {
     let cas = |count| set(writes(count), &CAS, 1);
     let read = |count| writes(count).with(Limit::Reads, 1);
@@ -92,6 +94,7 @@ pub(super) fn whole() -> Vec<Profile> {
     ]
 }
 
+/// Returns the searches of the system `zab-election`.
 pub(super) fn elections() -> Vec<Profile> {
     let two = ZabElectionSystem::default_bounds();
     let two = set(two.with_nodes(2), &ROUNDS, 1);

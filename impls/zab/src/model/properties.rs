@@ -69,6 +69,7 @@ pub(super) fn properties() -> Vec<Property<ZabSystem>> {
     let own = own.into_iter().chain([steps::property()]);
     let mut all: Vec<_> = own.chain(register::properties()).collect();
 
+    // The shared property's description does not mention Zab's local reads.
     for property in &mut all {
         if matches!(property.check, Check::Linearizable) {
             property.about = "the clients' operations are linearizable, as on a single register; \
@@ -92,7 +93,7 @@ pub(super) fn goals() -> Vec<Goal<ZabSystem>> {
             },
         },
     ];
-    // A first election needs no timer.
+    // A first election needs no timer, so drop that need from the shared goals.
     let usual = register::goals().map(|goal| Goal {
         needs: &goal.needs[1..],
         ..goal
@@ -128,16 +129,18 @@ pub(super) fn second_epoch<A: Scope>() -> Goal<ZabModel<A>> {
     }
 }
 
+/// Checks that every delivered transaction is on the disks of a majority of the voters.
 fn durability(system: &ZabSystem, cluster: &Cluster<ZabSystem>) -> Judgement {
     let voters = &system.config.voters;
     let disks: Vec<_> = voters.iter().map(|node| cluster.durable(*node)).collect();
+    // Skip the transactions that every disk has in its snapshot.
     let in_all = disks.iter().map(|disk| disk.snapshot.head).min();
 
     let delivered = &cluster.ghost().delivered;
     for (zxid, _) in delivered.after(|zxid| Some(*zxid) <= in_all) {
         let holds = |durable: &&&Durable| {
             let kept = durable.history.txns();
-            // The history of a wrong version may be out of order.
+            // With a seeded bug, the history may be out of order, so fall back to a linear search.
             durable.snapshot.head >= *zxid
                 || kept.binary_search_by_key(zxid, |txn| txn.zxid).is_ok()
                 || kept.iter().any(|txn| txn.zxid == *zxid)

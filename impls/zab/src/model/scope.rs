@@ -1,8 +1,8 @@
 //! The two systems to check: all of Zab, or only its elections.
 //!
-//! Both run the same [`Zab`] as a server. Its election machine promises nothing: two nodes may
-//! settle for different leaders in one round. Discovery decides who leads an epoch, because a
-//! quorum promises it durably, and synchronization lets the leader continue. So an election ends
+//! Both run the same [`Zab`] as a server. Its embedded election guarantees nothing: two nodes may
+//! settle on different leaders in one round. Discovery decides who leads an epoch, because a quorum
+//! promises the epoch durably, and synchronization lets the leader continue. So an election ends
 //! when a leader is established.
 //!
 //! Checks of elections have no clients, which leaves room for more elections. So only the whole
@@ -26,9 +26,9 @@ pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
     const ABOUT: &'static str;
     /// The system of which this is a part, if any.
     const PART_OF: Option<&'static str>;
-    /// The wrong versions that this part can reveal.
+    /// The seeded bugs that a check of this part can find.
     const BUGS: &'static [Bug];
-    /// Whether a check begins with an established leader by default.
+    /// True if a check begins with an established leader by default.
     const BEGINS_BEHIND_ELECTION: bool;
 
     /// The default bounds.
@@ -39,7 +39,7 @@ pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
         Self::default_bounds()
     }
 
-    /// The searches that make a check.
+    /// The predefined searches of a check.
     fn profiles() -> Vec<Profile>;
 
     /// The properties.
@@ -105,7 +105,7 @@ impl Scope for Elections {
         profiles::elections()
     }
 
-    // Both are inline, so that they are compiled only where they are used.
+    // These two are inline, so that they are compiled only where they are used.
     #[inline]
     fn properties() -> Vec<Property<ZabModel<Self>>> {
         election_properties()

@@ -42,6 +42,7 @@ fn check(before: &Zab, after: &Zab) -> Judgement {
     }
     vote_gets_better(&before.election, &after.election)?;
 
+    // Zxids must rise along the history, and never be of a later epoch than the promise.
     let mut last = after.history().base();
     for txn in after.history().txns() {
         let (zxid, promised) = (txn.zxid, is.epoch);
@@ -55,7 +56,8 @@ fn check(before: &Zab, after: &Zab) -> Judgement {
     Ok(())
 }
 
-/// Otherwise two nodes could outbid each other forever.
+/// Checks that a node's vote never gets worse within a round. Otherwise two nodes could outbid each
+/// other forever.
 fn vote_gets_better(before: &Election, after: &Election) -> Judgement {
     let is_looking = |election: &Election| election.standing() == Standing::Looking;
     let is_same_round = is_looking(before) && is_looking(after) && before.round() == after.round();
