@@ -1,5 +1,6 @@
-//! The wrong versions of two-phase commit: the rule that each breaks, its source, and how to find
-//! it. Each is a single guarded expression, which uses its variant of [`Wrong`].
+//! The seeded bugs of two-phase commit: the rule that each breaks, its source, and how to find it.
+//! Each bug is a single guarded expression in the protocol's code, which tests its variant of
+//! [`Wrong`].
 //!
 //! AC1 to AC5 are the rules of atomic commitment (BHG §7.3): all decisions are the same; a decision
 //! is final; a commit requires a yes from all; if all vote yes and nothing fails, the decision is
@@ -8,9 +9,10 @@
 use tribunal_machine::bugs::{STAGED_AND_RUN, wrong_versions};
 
 wrong_versions! {
-    /// `run` finds some of these only for a few seeds: `unknown-means-abort-after-forgetting` for
-    /// four of ten with `--faults crash-at --crash-after send:decided`,
-    /// `recovery-aborts-undecided-in-flight` for five of ten with short pauses.
+    /// The catalogue, by name. `run` finds some of these bugs only for a few seeds:
+    /// `unknown-means-abort-after-forgetting` for four of ten with
+    /// `--faults crash-at --crash-after send:decided`, `recovery-aborts-undecided-in-flight` for
+    /// five of ten with short pauses.
     pub const BUGS = [
         AckBeforeDecisionDurable = "ack-before-decision-durable" {
             about: "a participant acknowledges a commit before its own record of it is durable; after a restart it is in doubt, but the coordinator has forgotten the commit",

@@ -20,13 +20,14 @@ use tribunal_machine::sorted::Map;
 /// The progress of a transaction that this node coordinates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CoordinatorState {
-    /// Some participants have not yet executed it.
+    /// Some participants have not yet executed the transaction.
     Executing {
         /// The client's request.
         id: RequestId,
-        /// All its operations.
+        /// All operations of the transaction.
         operations: Vec<Operation>,
-        /// The results of the participants that have executed it, with the ids of these executions.
+        /// The results of the participants that have executed the transaction, with the ids of
+        /// these executions.
         executed: BTreeMap<NodeId, (Execution, Vec<OpResult>)>,
     },
     /// Some participants have not yet voted.
@@ -40,16 +41,17 @@ pub enum CoordinatorState {
         /// The participants that have not voted.
         awaited: BTreeSet<NodeId>,
     },
-    /// It is committed, but some participants have not acknowledged it.
+    /// The transaction is committed, but some participants have not acknowledged that.
     Committed {
         /// The participants that wrote.
         writers: BTreeSet<NodeId>,
-        /// The participants that have not acknowledged it.
+        /// The participants that have not acknowledged the commit.
         unacked: BTreeSet<NodeId>,
     },
 }
 
 impl TwoPhase {
+    /// Begins a client's transaction: asks the owner of each key to execute its operations.
     pub(super) fn on_request(
         &mut self,
         id: RequestId,
@@ -95,6 +97,7 @@ impl TwoPhase {
                 executed,
                 ..
             }) => {
+                // Only a participant's first execution counts.
                 executed.entry(from).or_insert((execution, seen));
                 if executed.len() == participants(&*operations, step.config).len() {
                     self.ask_for_votes(txn, step);
@@ -105,7 +108,8 @@ impl TwoPhase {
         }
     }
 
-    /// All participants have executed it, so it holds all its locks.
+    /// Starts the second round. All participants have executed the transaction, so it holds all its
+    /// locks.
     fn ask_for_votes(&mut self, txn: TxnId, step: &mut Step<'_>) {
         let Some(CoordinatorState::Executing {
             id,
@@ -150,7 +154,7 @@ impl TwoPhase {
         reason: Reason,
         step: &mut Step<'_>,
     ) {
-        // Later replies belong to an execution that does not count.
+        // A refusal after the first round belongs to an execution that does not count.
         if let Some(CoordinatorState::Executing { .. }) = self.coordinated.get(&txn) {
             self.abort(txn, reason, Some(from), step);
         }
@@ -173,6 +177,8 @@ impl TwoPhase {
                     self.commit(txn, step);
                 }
             }
+            // The transaction was aborted and forgotten, but this voter is prepared and needs the
+            // decision.
             None if vote == Vote::Yes => self.presume_abort(from, txn, step),
             _ => {}
         }
@@ -214,6 +220,7 @@ impl TwoPhase {
         self.remember_commit(txn, writers, step);
     }
 
+    /// Keeps a committed transaction, and repeats the commit, until all writers acknowledge it.
     pub(super) fn remember_commit(
         &mut self,
         txn: TxnId,
@@ -226,8 +233,8 @@ impl TwoPhase {
         step.outputs.set_timer(Timer::Acks(txn), Span::Retry);
     }
 
-    /// Aborts an undecided transaction, and tells all participants that may hold locks for it,
-    /// except one that has just reported that it does not.
+    /// Aborts an undecided transaction, and tells all participants that may hold locks for it.
+    /// `refuses` has just reported that it holds none, and is left out.
     fn abort(&mut self, txn: TxnId, reason: Reason, refuses: Option<NodeId>, step: &mut Step<'_>) {
         let (id, mut concerned) = match self.coordinated.get(&txn) {
             Some(CoordinatorState::Executing { id, operations, .. }) => {
@@ -239,7 +246,7 @@ impl TwoPhase {
                 awaited,
                 ..
             }) => (*id, writers | awaited),
-            // A forgotten commit would be presumed to be an abort (MLO §3).
+            // Keep a commit: once forgotten, it would be presumed to be an abort (MLO §3).
             Some(CoordinatorState::Committed { .. }) | None => return,
         };
         self.coordinated.remove(&txn);
@@ -262,6 +269,7 @@ impl TwoPhase {
         self.abort(txn, Reason::Late, None, step);
     }
 
+    /// Repeats the commit to the writers that have not acknowledged it.
     pub(super) fn on_acks_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if let Some(CoordinatorState::Committed { unacked, .. }) = self.coordinated.get(&txn) {
             for node in unacked.iter().filter(|node| **node != step.config.id) {
@@ -283,12 +291,14 @@ impl TwoPhase {
                 }
             }
             Some(_) => {}
-            // Only commits are acknowledged, and one is forgotten only after all acknowledgements.
+            // Only commits are acknowledged, and a commit is forgotten only after all
+            // acknowledgements. So an unknown transaction is settled.
             None => step.send(from, Message::Settled { txn }),
         }
     }
 
-    /// No participant will ask about it again: all writers have the commit on disk.
+    /// Forgets a committed transaction. All writers have the commit on disk, so none will ask about
+    /// it again.
     fn end_txn(&mut self, txn: TxnId, step: &mut Step<'_>) {
         let Some(CoordinatorState::Committed { writers, .. }) = self.coordinated.remove(&txn)
         else {
@@ -302,6 +312,7 @@ impl TwoPhase {
     }
 }
 
+/// Returns the owners of the operations' keys.
 fn participants<'a>(
     operations: impl IntoIterator<Item = &'a Operation>,
     config: &Config,
@@ -320,6 +331,7 @@ fn split_by_owner(operations: &[Operation], config: &Config) -> Map<NodeId, Vec<
     parts
 }
 
+/// Merges the participants' results back into the order of the operations.
 fn ordered_results(
     operations: &[Operation],
     executed: BTreeMap<NodeId, (Execution, Vec<OpResult>)>,

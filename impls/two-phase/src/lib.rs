@@ -7,8 +7,8 @@
 //! Control for Distributed Database Systems" (1978), for wait-die.
 //!
 //! Every key belongs to one node. The node that receives a transaction coordinates it, and the
-//! owners of its keys participate. Every step requests at most one persist, before all other
-//! outputs.
+//! owners of its keys participate. A *step* handles one input. Every step requests at most one
+//! *persist* (a write to disk), before all other outputs.
 //!
 //! ```text
 //!   coordinator   Executing ----------> Voting ----------> Committed -----> (none)
@@ -41,11 +41,11 @@
 //!
 //! # Guarantees
 //!
-//! Committed transactions are strictly serializable. A transaction with the answer `Never` has no
-//! effect. A client that retries after an abort begins a new transaction, younger than those that
-//! made the first one die. So wait-die prevents deadlocks, but does not guarantee that any attempt
-//! of a client succeeds. Like every two-phase commit, this one blocks: the locks of a participant
-//! in doubt stay until it learns the decision.
+//! Committed transactions are strictly serializable. A transaction with the outcome `Never` has no
+//! effect. A client that retries after an abort begins a new transaction, which is younger than
+//! those that made the first one die. So wait-die prevents deadlocks, but does not guarantee that
+//! any attempt of a client succeeds. Like every two-phase commit, this one blocks: the locks of a
+//! participant in doubt stay until it learns the decision.
 //!
 //! Messages before the decision are sent only once. If one is lost, the coordinator aborts the
 //! transaction after a timeout.
@@ -122,12 +122,12 @@ pub struct Config {
     pub nodes: BTreeSet<NodeId>,
     /// The maximum number of operations in a transaction.
     pub operations_max: usize,
-    /// The rule that is broken, if any.
+    /// The seeded bug that is turned on, if any.
     pub bug: Option<Wrong>,
 }
 
 impl Config {
-    /// The configuration of a server that breaks no rule.
+    /// Returns the configuration of a server without a seeded bug.
     pub fn new(id: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> Self {
         Config {
             id,
@@ -144,12 +144,14 @@ impl Config {
         owner.copied().unwrap_or(self.id)
     }
 
+    /// Returns whether the seeded bug `rule` is turned on.
     fn breaks(&self, rule: Wrong) -> bool {
         self.bug == Some(rule)
     }
 }
 
-/// The timers of a node. It needs none to take part in a transaction that it coordinates itself.
+/// The timers of a node. A node sets no participant's timers for a transaction that it coordinates
+/// itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     /// The coordinator's timeout for an undecided transaction.
@@ -164,7 +166,8 @@ pub enum Timer {
     Remembered(TxnId),
 }
 
-/// All of these operations take effect, or none. Each one sees the earlier writes to its key.
+/// A list of operations that all take effect, or none does. Each operation sees the earlier writes
+/// to its key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Transaction(pub Vec<Operation>);
 
@@ -175,7 +178,7 @@ pub struct Committed(pub Vec<OpResult>);
 /// The data that a participant must remember until the decision.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Prepared {
-    /// The execution for which it has voted.
+    /// The execution for which the participant has voted.
     pub execution: Execution,
     /// The participants that write.
     pub writers: BTreeSet<NodeId>,
@@ -199,7 +202,7 @@ pub enum Record {
     Decided {
         /// The transaction.
         txn: TxnId,
-        /// Whether it committed.
+        /// True if the transaction committed.
         commit: bool,
     },
     /// A participant can forget a committed transaction.
@@ -230,25 +233,28 @@ pub struct Durable {
     pub store: Store,
     /// The prepared transactions without a decision.
     pub prepared: BTreeMap<TxnId, Prepared>,
-    /// The transactions committed as a participant, about which others may ask.
+    /// The transactions that this node has committed as a participant, and about which other nodes
+    /// may ask.
     pub remembered: BTreeSet<TxnId>,
     /// This coordinator's commits that some participants have not acknowledged, with their writers.
     pub commits: BTreeMap<TxnId, BTreeSet<NodeId>>,
 }
 
-/// One node.
+/// The state machine of one node, which is both coordinator and participant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TwoPhase {
     incarnation: u32,
     /// The logical clock: no transaction that the node knows began later.
     clock: u64,
+    /// The number of executions since the node started.
     executions: u32,
     store: Store,
     locks: LockTable,
     participations: BTreeMap<TxnId, ParticipantState>,
     remembered: BTreeSet<TxnId>,
     coordinated: BTreeMap<TxnId, CoordinatorState>,
-    /// The persists that are not yet durable, oldest first, with messages to itself for afterwards.
+    /// The persists that are not yet durable, oldest first. Each has the messages that the node
+    /// sends to itself once it is durable.
     outstanding: Vec<Vec<Message>>,
 }
 
@@ -258,37 +264,40 @@ impl TwoPhase {
                                      two-phase locking and cooperative termination (Mohan, Lindsay \
                                      and Obermarck 1986)";
 
-    /// The number of its starts.
+    /// The number of times that the node has started.
     pub fn incarnation(&self) -> u32 {
         self.incarnation
     }
 
-    /// The values of its keys, with all known commits applied. The latest may not be durable yet.
+    /// The values of the node's keys, with all known commits applied. The latest may not be durable
+    /// yet.
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// The transactions in which it participates and whose decision it does not know.
+    /// The transactions in which the node participates and whose decision it does not know.
     pub fn participations(&self) -> &BTreeMap<TxnId, ParticipantState> {
         &self.participations
     }
 
-    /// The transactions committed as a participant, about which others may ask.
+    /// The transactions that this node has committed as a participant, and about which other nodes
+    /// may ask.
     pub fn remembered(&self) -> &BTreeSet<TxnId> {
         &self.remembered
     }
 
-    /// The transactions that it coordinates.
+    /// The transactions that the node coordinates.
     pub fn coordinated(&self) -> &BTreeMap<TxnId, CoordinatorState> {
         &self.coordinated
     }
 
-    /// The holders of its keys' locks, with their modes.
+    /// The holders of the locks on the node's keys, with their modes.
     pub fn locks(&self) -> BTreeMap<Key, BTreeMap<TxnId, Mode>> {
         self.locks.by_key()
     }
 
-    /// The pairs of a waiting transaction and its obstacle. A cycle over all nodes is a deadlock.
+    /// The pairs of a waiting transaction and one that it waits for. A cycle across all nodes is a
+    /// deadlock.
     pub fn waits_for(&self) -> impl Iterator<Item = (TxnId, TxnId)> {
         self.locks.waits_for()
     }
@@ -304,6 +313,7 @@ impl TwoPhase {
 
     /// Passes the outputs of a step to the host, with its only persist first.
     fn finish(&mut self, mut step: Step<'_>, outputs: &mut Outputs<TwoPhase>) {
+        // Handle the node's messages to itself within this step. Each may cause more.
         while let Some(message) = step.to_itself.pop_front() {
             self.on_message(step.config.id, message, &mut step);
         }
@@ -351,6 +361,7 @@ impl<'a> Step<'a> {
 
     /// Sends a message, even to the node itself, only once this step's records are durable.
     fn send_when_durable(&mut self, to: NodeId, message: Message, gate: Gate) {
+        // A message to another node is held back by the host; one to this node must be held here.
         let is_behind = gate == Gate::Durable && !self.records.is_empty();
         if to == self.config.id && is_behind {
             self.to_itself_once_durable.push(message);
@@ -359,11 +370,13 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// An answer can depend on transactions whose records are not yet durable here.
+    /// Responds to a client once the earlier records are durable: a response can depend on
+    /// transactions whose records are not yet on this disk.
     fn answer(&mut self, id: RequestId, outcome: Outcome<Committed>) {
         self.outputs.answer(id, outcome, Gate::Durable);
     }
 
+    /// Sets a participant's timer, unless this node coordinates the transaction.
     fn set_remote_timer(&mut self, timer: Timer, span: Span) {
         if timer.txn().coordinator != self.config.id {
             self.outputs.set_timer(timer, span);
@@ -480,11 +493,13 @@ impl Machine for TwoPhase {
         FolderGuard::HoldsClients
     }
 
-    /// Every node has different keys, so there are no replicas, and no single order of decisions.
+    /// Reports only the open transactions. Every node has different keys, so there are no replicas,
+    /// and no single order of decisions.
     fn view(&self, _config: &Config) -> View {
         let is_decided = |it: &&CoordinatorState| matches!(it, CoordinatorState::Committed { .. });
         let undecided = self.coordinated.values().filter(|it| !is_decided(it));
-        // It is never in doubt about its own transactions, because it decides.
+        // A node is never in doubt about the transactions that it coordinates, because it decides
+        // them.
         let in_doubt = self.participations.iter().filter_map(|(txn, part)| {
             let is_prepared = matches!(part, ParticipantState::Prepared(_));
             let is_own = self.coordinated.contains_key(txn);
@@ -506,7 +521,8 @@ impl TwoPhase {
         for (&txn, prepared) in &durable.prepared {
             self.stay_prepared(txn, prepared.clone(), step);
 
-            // As its coordinator, this node would have a record of a commit, so it had not decided.
+            // If this node is the coordinator and has no commit record, it had not decided, so the
+            // transaction aborts.
             let is_own = txn.coordinator == step.config.id;
             let is_aborted = is_own && !durable.commits.contains_key(&txn);
             let drops_prepared = step.config.breaks(Wrong::PreparedDroppedOnRestart)
@@ -557,6 +573,7 @@ impl TwoPhase {
         }
     }
 
+    /// Releases the node's messages to itself that waited for these persists.
     fn on_persisted(&mut self, count: usize, step: &mut Step<'_>) {
         let count = count.min(self.outstanding.len());
         step.to_itself

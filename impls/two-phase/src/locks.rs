@@ -1,10 +1,10 @@
-//! The locks of a shard.
+//! The locks of a shard, the keys that one node owns.
 //!
 //! Wait-die (Rosenkrantz, Stearns & Lewis, "System Level Concurrency Control for Distributed
-//! Database Systems", 1978): a transaction waits only for younger ones, and dies if an older one is
-//! in its way. So there are no deadlocks, on one node or across nodes, and no node has to look for
-//! them. Here, a transaction also dies if an older one waits for the lock. Otherwise, younger
-//! transactions could overtake one that needs many locks forever.
+//! Database Systems", 1978): a transaction waits only for younger ones, and dies (is aborted) if an
+//! older one is in its way. So there are no deadlocks, on one node or across nodes, and no node has
+//! to look for them. Here, a transaction also dies if an older one waits for the lock. Otherwise,
+//! younger transactions could forever overtake one that needs many locks.
 //!
 //! A transaction requests all its locks on a shard at once, each in the strongest mode that it will
 //! need, and gets all or none. So there are no lock upgrades, and a waiting transaction holds no
@@ -26,6 +26,7 @@ pub enum Mode {
 /// The locks that a transaction holds or requests.
 pub type Locks = BTreeMap<Key, Mode>;
 
+/// Returns the locks that `operations` need, each in the strongest mode for its key.
 pub(super) fn needed(operations: &[Operation]) -> Locks {
     let mut locks = Locks::new();
     for operation in operations {
@@ -39,7 +40,8 @@ pub(super) fn needed(operations: &[Operation]) -> Locks {
     locks
 }
 
-/// The order of [`TxnId`] is the transactions' age.
+/// The held and the requested locks of a shard. The maps are ordered by [`TxnId`], which is the
+/// transactions' age.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LockTable {
     held: BTreeMap<TxnId, Locks>,
@@ -53,12 +55,12 @@ pub(super) struct LockGrants {
 }
 
 impl LockTable {
-    /// A transaction requests locks. [`LockTable::grant_or_die`] returns the result.
+    /// Queues a transaction's request for locks. [`LockTable::grant_or_die`] returns the result.
     pub(super) fn request(&mut self, txn: TxnId, locks: Locks) {
         self.waiting.insert(txn, locks);
     }
 
-    /// A transaction holds these locks, whatever others hold.
+    /// Gives a transaction these locks, without checking for conflicts.
     pub(super) fn hold(&mut self, txn: TxnId, locks: Locks) {
         self.held.insert(txn, locks);
     }
@@ -74,16 +76,19 @@ impl LockTable {
         }
     }
 
-    /// Grants all possible locks, oldest first. Returns the transactions that must die, if any may.
+    /// Grants all possible locks, oldest transaction first. Returns the transactions that got their
+    /// locks, and those that must die. With `waits_always`, a seeded bug, none dies.
     pub(super) fn grant_or_die(&mut self, waits_always: bool) -> LockGrants {
         let mut grants = LockGrants::default();
         for (txn, locks) in std::mem::take(&mut self.waiting) {
-            // Older waiting transactions were put back before.
+            // The older transactions that still wait are already back in `self.waiting`, so they
+            // count as blockers.
             let blockers: Vec<TxnId> = self.blockers(txn, &locks).collect();
             if blockers.is_empty() {
                 self.held.insert(txn, locks);
                 grants.granted.push(txn);
             } else if waits_always || blockers.iter().all(|other| *other > txn) {
+                // All blockers are younger (have greater ids), so this transaction may wait.
                 self.waiting.insert(txn, locks);
             } else {
                 grants.died.push(txn);
@@ -142,7 +147,8 @@ mod tests {
         shared.chain(exclusive).collect()
     }
 
-    /// Asks for locks; who is granted some then, and who dies.
+    /// Requests locks. Returns the stamps of the transactions that are granted theirs, and of those
+    /// that die.
     fn ask(table: &mut LockTable, stamp: u64, locks: Locks) -> (Vec<u64>, Vec<u64>) {
         table.request(txn(stamp), locks);
         settle(table)
@@ -169,7 +175,7 @@ mod tests {
         assert_eq!(ask(&mut table, 5, locks(&[], &[1])), (vec![5], vec![]));
         assert_eq!(ask(&mut table, 4, locks(&[], &[1])), (vec![], vec![]));
         assert_eq!(table.waits_for().collect::<Vec<_>>(), [(txn(4), txn(5))]);
-        // Whoever waits is in the way too.
+        // A waiting transaction blocks younger ones too.
         assert_eq!(ask(&mut table, 6, locks(&[1], &[])), (vec![], vec![6]));
         table.release(txn(5));
         assert_eq!(settle(&mut table), (vec![4], vec![]));

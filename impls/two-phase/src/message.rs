@@ -17,7 +17,7 @@ pub struct TxnId {
     pub stamp: u64,
     /// The coordinator.
     pub coordinator: NodeId,
-    /// The number of the coordinator's start.
+    /// The coordinator's incarnation: the number of times that it has started.
     pub incarnation: u32,
 }
 
@@ -37,13 +37,13 @@ impl Debug for TxnId {
     }
 }
 
-/// The id of an execution: the time in which a transaction holds its locks on a participant. If it
-/// loses its locks and takes them again, the execution has a new id.
+/// The id of an execution: the time in which a transaction holds its locks on a participant. If the
+/// transaction loses its locks and takes them again, the execution has a new id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Execution {
-    /// The number of the participant's start.
+    /// The participant's incarnation: the number of times that it has started.
     pub incarnation: u32,
-    /// The number of the execution since this start.
+    /// The number of the execution within this incarnation.
     pub serial: u32,
 }
 
@@ -56,7 +56,7 @@ impl Debug for Execution {
 /// The reason why a transaction was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Reason {
-    /// It died because an older transaction holds or requests one of its locks.
+    /// The transaction died because an older one holds or requests one of its locks.
     Younger,
     /// An operation does not fit the type of its key's value.
     Mismatch,
@@ -64,7 +64,7 @@ pub enum Reason {
     TooLow,
     /// A sum would overflow.
     Overflow,
-    /// A participant had lost it before it was asked to prepare.
+    /// A participant had lost the transaction before it was asked to prepare.
     Lost,
     /// A participant did not answer in time.
     Late,
@@ -103,11 +103,11 @@ impl Display for Reason {
 /// The vote of a participant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Vote {
-    /// It can commit, even after a crash, and waits for the decision.
+    /// The participant can commit, even after a crash, and waits for the decision.
     Yes,
-    /// It has only read, and needs no decision.
+    /// The participant has only read, and needs no decision.
     ReadOnly,
-    /// It cannot commit.
+    /// The participant cannot commit.
     No,
 }
 
@@ -118,7 +118,7 @@ pub enum Message {
     Execute {
         /// The transaction.
         txn: TxnId,
-        /// Its operations in the receiver's shard, in order.
+        /// The transaction's operations on the receiver's keys, in order.
         operations: Vec<Operation>,
     },
     /// The operations were executed, and their keys are locked.
@@ -157,7 +157,7 @@ pub enum Message {
     Decided {
         /// The transaction.
         txn: TxnId,
-        /// Whether it committed.
+        /// True if the transaction committed.
         commit: bool,
     },
     /// ACK: the commit is durable on this node.

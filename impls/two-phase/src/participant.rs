@@ -19,21 +19,21 @@ use tribunal_machine::machine::{Gate, NodeId, Span};
 /// The progress of a transaction in which this node participates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ParticipantState {
-    /// It waits for locks.
+    /// The transaction waits for locks.
     Waiting {
-        /// Its operations on this node.
+        /// The transaction's operations on this node.
         operations: Vec<Operation>,
     },
-    /// It was executed, and holds its locks.
+    /// The transaction was executed, and holds its locks.
     Executed {
         /// The id of the execution.
         execution: Execution,
-        /// Its results.
+        /// The results of the operations.
         seen: Vec<OpResult>,
-        /// Its writes if it commits.
+        /// The values to write if the transaction commits.
         writes: Writes,
     },
-    /// The participant has promised to commit it if the coordinator decides so.
+    /// The participant has promised to commit the transaction if the coordinator decides so.
     Prepared(Prepared),
 }
 
@@ -45,6 +45,7 @@ impl TwoPhase {
         step: &mut Step<'_>,
     ) {
         self.clock = self.clock.max(txn.stamp);
+        // A duplicate request must not execute the transaction again.
         if self.participations.contains_key(&txn) || self.remembered.contains(&txn) {
             return self.report_execution(txn, step);
         }
@@ -64,6 +65,8 @@ impl TwoPhase {
 
     /// Executes all transactions that can have their locks now, and refuses those that must die.
     pub(super) fn run_waiting(&mut self, step: &mut Step<'_>) {
+        // A refused transaction releases its locks, which may let others run. So repeat until
+        // nothing changes.
         loop {
             let waits_always = step.config.breaks(Wrong::NoWaitDie);
             let grants = self.locks.grant_or_die(waits_always);
@@ -138,7 +141,7 @@ impl TwoPhase {
     }
 
     /// Aborts a transaction that is not prepared. A participant may do so at any time, because it
-    /// can no longer vote for this execution.
+    /// then no longer votes for this execution.
     pub(super) fn give_up(&mut self, txn: TxnId, step: &mut Step<'_>) {
         let state = self.participations.get(&txn);
         if !matches!(state, None | Some(ParticipantState::Prepared(_))) {
@@ -170,10 +173,12 @@ impl TwoPhase {
                 self.vote_for(txn, prepared, step)
             }
             Some(ParticipantState::Prepared(prepared)) if prepared.execution == execution => {
+                // The request is a duplicate, so repeat the vote.
                 Vote::Yes
             }
             _ => {
-                // Its locks, if any, belong to an execution that the coordinator has not counted.
+                // The transaction's locks, if any, belong to an execution that the coordinator has
+                // not counted.
                 self.give_up(txn, step);
                 Vote::No
             }
@@ -220,7 +225,7 @@ impl TwoPhase {
         self.run_waiting(step);
     }
 
-    /// Transactions stay prepared after a restart, and their writes stay locked.
+    /// Restores a prepared transaction after a restart, and locks its writes again.
     pub(super) fn stay_prepared(&mut self, txn: TxnId, prepared: Prepared, step: &Step<'_>) {
         let written = prepared.writes.keys();
         let locks = written.map(|key| (*key, Mode::Exclusive)).collect();
@@ -258,7 +263,7 @@ impl TwoPhase {
 
     /// Handles a repeated decision, or an abort before this node's vote.
     fn on_decided_unprepared(&mut self, txn: TxnId, commit: bool, step: &mut Step<'_>) {
-        // Locks that it still holds here no longer count.
+        // Release any locks that the transaction still holds here: they no longer count.
         self.give_up(txn, step);
 
         // An acknowledgement says that the commit was applied here.
@@ -270,18 +275,21 @@ impl TwoPhase {
         }
     }
 
-    /// Other participants may ask about it until all know the decision (BHG §7.4).
+    /// Remembers a commit, because other participants may ask about it until all know the decision
+    /// (BHG §7.4).
     fn remember(&mut self, txn: TxnId, step: &mut Step<'_>) {
         self.remembered.insert(txn);
         step.set_remote_timer(Timer::Remembered(txn), Span::Retry);
     }
 
     fn acknowledge(&self, txn: TxnId, step: &mut Step<'_>) {
-        // The coordinator may forget the commit then, so this node must not lose it (MLO §3).
+        // The coordinator may forget the commit after the acknowledgement, so this node must not
+        // lose it (MLO §3).
         let gate = Gate::durable_unless(step.config.breaks(Wrong::AckBeforeDecisionDurable));
         step.send_when_durable(txn.coordinator, Message::Acked { txn }, gate);
     }
 
+    /// Forgets a commit that all participants have acknowledged.
     pub(super) fn on_settled(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if self.remembered.remove(&txn) {
             step.outputs.cancel_timer(Timer::Remembered(txn));

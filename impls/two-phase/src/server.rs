@@ -33,14 +33,14 @@ use tribunal_runtime::trace::NodeConfig;
 /// The server.
 pub static SERVER: BuiltIn = BuiltIn::new::<TwoPhase>(TwoPhase::NAME, TwoPhase::ABOUT, BUGS);
 
-/// A server chooses the error code of an abort by these.
+/// The methods with which a server chooses the error code of an abort.
 impl Reason {
-    /// The reason with this text.
+    /// Returns the reason with this text.
     pub fn of(told: &str) -> Option<Reason> {
         Reason::ALL.into_iter().find(|reason| reason.told() == told)
     }
 
-    /// Whether the reason is the data or other transactions, not a failed node or link.
+    /// Returns whether the reason is the data or other transactions, not a failed node or link.
     pub fn is_conflict(self) -> bool {
         !matches!(self, Reason::Lost | Reason::Late)
     }
@@ -59,7 +59,8 @@ impl Service for TwoPhase {
             .ok_or_else(|| Refusal::malformed(expected, TXN))
     }
 
-    /// Messages would not do: with presumed abort, a late question about a commit is answered with an abort.
+    /// Takes decisions from records, not from messages: with presumed abort, a late question about
+    /// a commit is answered with an abort.
     fn claim_in_record(record: &Record) -> Option<Claim> {
         match record {
             Record::Commit { txn, .. } | Record::Decided { txn, commit: true } => {

@@ -35,26 +35,26 @@ pub enum Operation {
         /// The new value.
         value: i64,
     },
-    /// Append to the list of a key. No value counts as an empty list.
+    /// Append to the list of a key. A missing value counts as an empty list.
     Append {
         /// The key.
         key: Key,
         /// The number to append.
         value: i64,
     },
-    /// Add to the number of a key. No value counts as 0.
+    /// Add to the number of a key. A missing value counts as 0.
     Add {
         /// The key.
         key: Key,
         /// The number to add, which may be negative.
         amount: i64,
-        /// The transaction is aborted if the sum would be lower.
+        /// The lower limit of the sum. The transaction is aborted if the sum would be lower.
         at_least: Option<i64>,
     },
 }
 
 impl Operation {
-    /// Its key.
+    /// The key that the operation reads or writes.
     pub fn key(&self) -> Key {
         match self {
             Operation::Read { key }
@@ -64,7 +64,7 @@ impl Operation {
         }
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether the operation changes nothing.
     pub fn is_read(&self) -> bool {
         matches!(self, Operation::Read { .. })
     }
@@ -109,11 +109,12 @@ impl Store {
     }
 }
 
-/// The results and the writes of operations on this data. Each operation sees earlier writes.
+/// Returns the results and the writes of `operations`, where `holds` gives the current value of a
+/// key. Each operation sees the earlier writes.
 ///
 /// # Errors
 ///
-/// The reason why one of them is refused.
+/// The reason why one of the operations is refused.
 pub fn run<'a>(
     operations: &[Operation],
     holds: impl Fn(Key) -> Option<&'a Value>,

@@ -10,9 +10,9 @@
 //!   they wait: two-phase commit blocks.
 //!
 //! A writer that does not know the transaction has not voted yes, or knows of an abort. It cannot
-//! have forgotten a commit: this happens only after all writers, including the one in doubt, have
-//! acknowledged it. Read-only participants forget a transaction when they vote, so they are not
-//! asked.
+//! have forgotten a commit: that happens only after all writers, including the one in doubt, have
+//! acknowledged the commit. Read-only participants forget a transaction when they vote, so they are
+//! not asked.
 
 use super::{
     CoordinatorState, Message, ParticipantState, Prepared, Step, Timer, TwoPhase, TxnId, Wrong,
@@ -50,16 +50,18 @@ impl TwoPhase {
     }
 
     fn answer_as_participant(&mut self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
+        // A node that is in doubt itself has nothing to report.
         if let Some(ParticipantState::Prepared(_)) = self.participations.get(&txn) {
             return;
         }
         let commit = self.remembered.contains(&txn);
+        // After it reports an abort, this node must never vote yes on this execution.
         self.give_up(txn, step);
         step.send(from, Message::Decided { txn, commit });
     }
 
-    /// A transaction that the coordinator does not know was aborted: it remembers a commit until
-    /// the asking node has acknowledged it (MLO §3).
+    /// Tells `from` that a transaction was aborted, because this coordinator does not know it. A
+    /// coordinator remembers a commit until the asking node has acknowledged it (MLO §3).
     pub(super) fn presume_abort(&self, from: NodeId, txn: TxnId, step: &mut Step<'_>) {
         let mut decision = Message::Decided { txn, commit: false };
         if step.config.breaks(Wrong::PresumedCommit) {

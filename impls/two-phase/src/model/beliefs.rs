@@ -1,4 +1,4 @@
-//! Everything that a node believes of another, compared with what that node has done.
+//! Properties that compare a node's beliefs about another node with what that node has done.
 //!
 //! | belief | if the other node restarts | if its message is late |
 //! |---|---|---|
@@ -10,9 +10,10 @@
 //! | it has the commit on disk | stays, because it is durable | is still true |
 //! | no writer is in doubt any more | stays true | is still true |
 //!
-//! A coordinator's own restart erases the first two, which aborts the transaction, and makes it ask
-//! for the acknowledgements again. The names of its new transactions differ from all earlier ones.
-//! An abort leaves no field behind, and AC1 compares it with the other decisions.
+//! A coordinator's own restart erases the first two beliefs, which aborts the transaction, and
+//! makes the coordinator ask for the acknowledgements again. The ids of its new transactions differ
+//! from all earlier ones. An abort leaves no state behind, and AC1 compares it with the other
+//! decisions.
 
 use crate::{CoordinatorState, Execution, OpResult, ParticipantState, TxnId, Vote};
 use tribunal_machine::NodeId;
@@ -52,7 +53,8 @@ fn check_coordinator(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId
         return Ok(());
     };
 
-    // Its own part needs no message, and its records reach one disk in order.
+    // Skip the coordinator itself: its own part needs no message, and its records reach one disk in
+    // order.
     for (txn, state) in machine.coordinated() {
         for peer in cluster.nodes().filter(|peer| *peer != node) {
             if let Some(reply) = false_reply(system, cluster, *txn, state, peer) {
@@ -65,7 +67,8 @@ fn check_coordinator(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId
     Ok(())
 }
 
-/// The kind of reply that the coordinator counts for this peer, if the peer has not earned it.
+/// Returns the kind of reply that the coordinator counts for this peer, if that reply is not backed
+/// by the peer's state.
 fn false_reply(
     system: &TwoPhaseSystem,
     cluster: &TxnCluster,
@@ -83,6 +86,7 @@ fn false_reply(
         }
         CoordinatorState::Voting { awaited, .. } if awaited.contains(&peer) => return None,
         CoordinatorState::Voting { writers, .. } => {
+            // The peer is not awaited, so it must have voted as its role requires, or have no part.
             let has_agreed = match cluster.ghost().voted.get(&(txn, peer)) {
                 Some(Vote::Yes) => writers.contains(&peer),
                 Some(Vote::ReadOnly) => !writers.contains(&peer),
@@ -102,7 +106,8 @@ fn false_reply(
     if is_true { None } else { Some(reply) }
 }
 
-/// Whether the node has begun this execution. If it still has it, the results must be these.
+/// Returns whether the node has begun this execution. If the node still has the execution, its
+/// results must equal `results`.
 fn has_executed(
     cluster: &TxnCluster,
     node: NodeId,
@@ -120,6 +125,7 @@ fn has_executed(
             return *of == txn && seen == results;
         }
     }
+    // The node no longer has the execution, so check only that it has issued this id.
     (counted.incarnation, counted.serial) <= (machine.incarnation, machine.executions)
 }
 
@@ -163,6 +169,7 @@ fn check_participant(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId
     }
 }
 
+/// Checks that `node` keeps each commit for as long as another node may ask about it.
 fn check_forgotten(_: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
     let disk = cluster.durable(node);
     for (txn, doubter) in cluster.ghost().prepared.keys() {

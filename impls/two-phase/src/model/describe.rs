@@ -1,4 +1,4 @@
-//! Nodes and messages in words, for paths.
+//! Describes nodes and messages in words, for the steps of a counterexample and for `explore`.
 
 use tribunal_search::card::NodeCard;
 
@@ -11,7 +11,8 @@ pub(super) fn node(machine: &TwoPhase, durable: &Durable) -> String {
     facts(machine, durable).join("; ")
 }
 
-/// Transactions come and go, so the rows have no fixed names.
+/// Returns the card that `explore` draws for a node. Transactions come and go, so the rows have no
+/// fixed names.
 pub(super) fn card(machine: &TwoPhase, durable: &Durable) -> NodeCard {
     let mut card = NodeCard::default();
     for fact in facts(machine, durable) {

@@ -1,5 +1,6 @@
-//! The bases and the features of the generated searches of two-phase commit. Its servers have no
-//! settings, so the features are events and kinds of transaction.
+//! The bases and the features of the generated searches of two-phase commit. A *base* is a minimal
+//! search, and generated searches add *features* to it. The servers have no settings, so the
+//! features are events and kinds of transaction.
 
 use crate::Vote;
 
@@ -15,7 +16,8 @@ const LIMITS: &str = "limits";
 pub(super) fn bases() -> Vec<Profile> {
     let three = Bounds::of(3).with(Limit::Operations, 1);
     vec![
-        // Two writes have too many states for some pairs, so here the first one is a feature.
+        // Two writes have too many states for some pairs of features, so this base has none, and
+        // the first write is a feature.
         Profile::new("pair", Bounds::of(2)),
         Profile::new("three", three),
         Profile::new("voted", three).behind("voted"),
@@ -29,7 +31,7 @@ pub(super) fn features() -> Vec<Feature> {
         Feature::event(Limit::Crashes),
         Feature::event(Limit::Duplicates),
         Feature::event(Limit::Halts),
-        // Other kinds of transaction would replace those that skew.
+        // Keep `kinds` at 0: other kinds of transaction would replace those that cause write skew.
         Feature::named(SKEW.name)
             .setting(SKEW.name, 1)
             .setting(KINDS.name, 0),
@@ -41,7 +43,8 @@ pub(super) fn features() -> Vec<Feature> {
         .into()
 }
 
-/// The first transaction is the one of the feature's kind.
+/// Returns whether `feature` has had an effect in this state. It looks at the first transaction,
+/// which is of the feature's kind.
 pub(super) fn shows(feature: &str, cluster: &Cluster<TwoPhaseSystem>) -> bool {
     let ghost = cluster.ghost();
     let is_first = |txn| ghost.of.get(txn) == Some(&0);

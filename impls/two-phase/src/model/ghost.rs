@@ -1,8 +1,9 @@
-//! The history of a two-phase commit that its current state does not show: votes, decisions, and
-//! answers to clients.
+//! The *ghost*: the history of a two-phase commit that its current state does not show. It has the
+//! votes, decisions, and responses to clients. The model updates it after each event of a node, and
+//! the properties read it.
 //!
-//! A decision counts once it is final: as a record on a participant's disk, or as an answer to a
-//! client. Messages are not judged, because a late answer about a finished transaction may say
+//! A decision counts once it is final: as a record on a participant's disk, or as a response to a
+//! client. Messages are not checked, because a late reply about a finished transaction may say
 //! anything.
 
 use crate::{
@@ -14,10 +15,10 @@ use super::{TwoPhaseSystem, plan_index};
 use tribunal_machine::sorted::{Map, Set};
 use tribunal_search::system::{Draft, NodeEvent, Violation};
 
-/// The history, only of transactions that write.
+/// The recorded history. It covers only transactions that write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
-    /// The planned transaction that each one executes.
+    /// For each transaction, the index of the planned transaction that it executes.
     pub of: Map<TxnId, usize>,
     /// The first vote of each participant; for a coordinator, a yes is the record on its disk.
     pub voted: Map<(TxnId, NodeId), Vote>,
@@ -25,9 +26,9 @@ pub struct Ghost {
     pub denied: Set<TxnId>,
     /// The prepared transactions on disks, with their writes.
     pub prepared: Map<(TxnId, NodeId), Writes>,
-    /// Whether a node has committed or aborted a transaction.
+    /// The decision of each node on each transaction: true for a commit.
     pub decided: Map<(TxnId, NodeId), bool>,
-    /// Whether a client received the answer that its transaction has committed.
+    /// The response that each transaction's client has received: true for a commit.
     pub told: Map<TxnId, bool>,
 }
 
@@ -43,6 +44,7 @@ impl Ghost {
     }
 }
 
+/// Updates the ghost with one event of a node, and adds any violations to `broken`.
 pub(super) fn observe(
     system: &TwoPhaseSystem,
     ghost: &mut Draft<'_, Ghost>,
@@ -74,6 +76,7 @@ pub(super) fn observe(
     }
 }
 
+/// Records the events of nodes in the ghost, and checks them.
 struct TxnRecorder<'a, 'g> {
     system: &'a TwoPhaseSystem,
     ghost: &'a mut Draft<'g, Ghost>,
@@ -85,6 +88,7 @@ impl TxnRecorder<'_, '_> {
         self.broken.push(Violation::new(property, why));
     }
 
+    /// Notes which planned transaction `txn` executes, if that is known.
     fn identify(&mut self, txn: TxnId, operation: Option<usize>) {
         if let Some(operation) = operation
             && !self.ghost.of.contains_key(&txn)
@@ -93,7 +97,7 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
-    /// Only the first vote counts.
+    /// Records a node's vote. Only the first vote counts, but any no is noted in `denied`.
     fn record_vote(&mut self, txn: TxnId, node: NodeId, vote: Vote) {
         let key = (txn, node);
         if vote == Vote::No && !self.ghost.denied.contains(&txn) {
@@ -104,7 +108,7 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
-    /// Derives what was prepared and decided from a node's disk.
+    /// Records the prepared transactions and the decisions on a node's disk.
     fn on_persisted(&mut self, node: NodeId, durable: &Durable) {
         for (txn, prepared) in &durable.prepared {
             let key = (*txn, node);
@@ -123,6 +127,8 @@ impl TxnRecorder<'_, '_> {
         for txn in durable.commits.keys() {
             self.record_decision(*txn, node, true);
         }
+        // A transaction that is no longer prepared has been decided. It committed if its writes are
+        // in the store.
         let mine = self.ghost.prepared.iter();
         let gone: Vec<(TxnId, bool)> = mine
             .filter(|((txn, at), _)| *at == node && !durable.prepared.contains_key(txn))
@@ -134,7 +140,7 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
-    /// Decided Before Told: a node that reports a commit has it on disk.
+    /// Checks Decided Before Told: a node that reports a commit has it on disk.
     fn check_durable(&mut self, txn: TxnId, node: NodeId) {
         if self.ghost.decided.get(&(txn, node)) != Some(&true) {
             let why = format!("{node} reports a commit of {txn} that is not on its disk");
@@ -142,7 +148,7 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
-    /// A node that voted yes, but lost the transaction in a crash, has aborted it.
+    /// Records an abort for each transaction that a node voted yes on, but lost in the crash.
     fn on_crashed(&mut self, node: NodeId, durable: &Durable) {
         let lost: Vec<TxnId> = self.ghost.lost_votes(node, durable).collect();
         for txn in lost {
@@ -150,8 +156,8 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
-    /// AC1: all decisions are the same. AC2: so are answers to clients. AC3: a commit needs all
-    /// votes.
+    /// Records a decision, and checks it. AC1: all decisions are the same. AC2: so are the
+    /// responses to clients. AC3: a commit needs all votes.
     fn record_decision(&mut self, txn: TxnId, node: NodeId, commit: bool) {
         let known = self.ghost.decided.get(&(txn, node));
         if known == Some(&commit) {
@@ -181,6 +187,7 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
+    /// Returns the nodes whose decision on `txn` is not `commit`.
     fn dissenters(&self, txn: TxnId, commit: bool) -> impl Iterator<Item = NodeId> {
         let decided = self.ghost.decided.iter();
         decided
@@ -197,7 +204,8 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
-    /// A coordinator that only reads sends itself no vote, and has agreed.
+    /// Returns whether `node` has voted yes or read-only. A coordinator that only reads sends
+    /// itself no vote, and counts as having agreed.
     fn has_agreed(&self, txn: TxnId, node: NodeId) -> bool {
         let key = (txn, node);
         let vote = self.ghost.voted.get(&key);
@@ -210,8 +218,9 @@ impl TxnRecorder<'_, '_> {
         matches!(vote, Some(Vote::Yes | Vote::ReadOnly)) || node == txn.coordinator && only_reads()
     }
 
-    /// AC2: a client receives the decision. AC3 as above. AC4: a transaction with only yes votes is
-    /// not aborted, unless there was a timeout. Crashed nodes are not counted.
+    /// Records and checks a response. AC2: a client receives the decision. AC3: a commit needs all
+    /// votes. AC4: a transaction with only yes votes is not aborted, unless there was a timeout.
+    /// Crashed nodes are not counted.
     fn on_answered(&mut self, operation: usize, outcome: &Outcome<Committed>) {
         let commit = match outcome {
             Outcome::Ok(_) => true,
@@ -224,7 +233,8 @@ impl TxnRecorder<'_, '_> {
             .map(|(txn, _)| *txn)
             .collect();
 
-        // After an abort, a client may begin a new transaction. The answer is about that one.
+        // After an abort, a client may begin a new transaction. The response is about the
+        // transactions that have none yet.
         let told = &self.ghost.told;
         let contradicts = mine.iter().any(|txn| told.get(txn) == Some(&!commit));
         mine.retain(|txn| !told.contains_key(txn));
@@ -262,7 +272,8 @@ impl TxnRecorder<'_, '_> {
     }
 }
 
-/// The planned transaction with these writes, identified by the last number that it appended.
+/// Returns the index of the planned transaction with these writes. The last number that it appended
+/// identifies it.
 fn index_of_writes(writes: &Writes) -> Option<usize> {
     writes.values().find_map(|value| match value {
         Value::List(list) => usize::try_from(*list.last()?).ok()?.checked_sub(1),

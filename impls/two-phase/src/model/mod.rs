@@ -1,4 +1,5 @@
-//! Two-phase commit as a system to check.
+//! The model of two-phase commit: its transactions, settings, properties and searches, for the
+//! model checker and the simulator.
 
 mod beliefs;
 mod describe;
@@ -60,10 +61,11 @@ const KEYS: [Key; 2] = [1, 2];
 /// A key with a number, on a third node if there is one.
 const NUMBER_KEY: Key = 3;
 
-/// From this value on, [`KINDS`] are mixes.
+/// The first value of [`KINDS`] that selects a mix of reads and writes.
 const MIXED: u8 = 4;
 
-/// The mix that begins with a write to a list, and a sum that overflows.
+/// The mix whose first two transactions must abort: one writes a number to a list, and the other
+/// has a sum that overflows.
 const DOOMED: u8 = 12;
 
 /// The number that a planned transaction appends, which identifies it.
@@ -71,7 +73,7 @@ fn txn_marker(operation: usize) -> i64 {
     operation as i64 + 1
 }
 
-/// The planned transaction with these operations, if they append.
+/// Returns the index of the planned transaction with these operations, if they append.
 fn plan_index(operations: &[Operation]) -> Option<usize> {
     operations.iter().find_map(|operation| match operation {
         Operation::Append { value, .. } => usize::try_from(*value).ok()?.checked_sub(1),
@@ -95,9 +97,10 @@ fn may_fall_too_low(operation: &Operation) -> bool {
     matches!(operation, Operation::Add { amount: ..0, .. })
 }
 
-/// A transaction as varied as those of runs. It reads and writes any keys, and appends to at
-/// least one.
+/// Returns a transaction as varied as those of runs. It reads and writes any keys, and appends to
+/// at least one.
 fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
+    // Use the digits of a hash as repeatable random choices.
     let mut drawn = content_hash(mix.into(), &index);
     let mut below = |count: u64| {
         let digit = drawn % count;
@@ -122,6 +125,7 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
     });
     parts.rotate_left(below(3));
     let mut operations = parts.concat();
+    // Every transaction needs an append, which identifies it.
     if plan_index(&operations).is_none() {
         operations.push(append(KEYS[below(2)]));
     }
@@ -129,8 +133,8 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
 }
 
 impl TwoPhaseSystem {
-    /// Whether beliefs are judged only on request. A seeded bug is there to show the harm that the
-    /// catalogue lists, and a false belief would end the search before that.
+    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
+    /// the catalogue lists, and a false belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.bug.is_some()
     }
@@ -139,6 +143,7 @@ impl TwoPhaseSystem {
         self.bounds.setting(Self::settings(), KINDS.name)
     }
 
+    /// Returns the operations of the planned transaction with this index.
     fn transaction(&self, index: usize) -> Vec<Operation> {
         if let Some(adopted) = self.adopted.get(index) {
             return adopted.clone();
@@ -154,6 +159,7 @@ impl TwoPhaseSystem {
         if self.kinds() >= MIXED {
             return mixed_txn(self.kinds(), index);
         }
+        // With `kinds` from 1 to 3, three kinds take turns, beginning with that one.
         let first = usize::from(self.kinds());
         match first.checked_sub(1).map(|first| (first + index) % 3) {
             None => {}
@@ -171,7 +177,8 @@ impl TwoPhaseSystem {
         vec![read(seen), append(written)]
     }
 
-    /// The owners of the planned transaction's keys, and of those that it writes.
+    /// Returns the owners of the planned transaction's keys, and the owners of the keys that it
+    /// writes.
     fn participants(&self, operation: usize) -> [BTreeSet<NodeId>; 2] {
         let config = self.config(NodeId(1));
         let operations = self.transaction(operation);
@@ -191,7 +198,7 @@ impl ModelSystem for TwoPhaseSystem {
     const NAME: &'static str = TwoPhase::NAME;
     const ABOUT: &'static str = TwoPhase::ABOUT;
     const VOUCHES_FOR_REDUCTIONS: bool = true;
-    /// They take less time than the written searches.
+    /// The generated searches take less time than the predefined ones.
     const GENERATED_STATES: Option<u64> = Some(2_000_000);
     const UNSEARCHED: Option<&'static str> = Some("a fourth key, retries of clients");
 
@@ -270,7 +277,8 @@ impl ModelSystem for TwoPhaseSystem {
         }
     }
 
-    /// Transactions, each by a separate client, then ones that read all keys.
+    /// Plans the writing transactions, each by a separate client, and then transactions that read
+    /// all keys.
     fn plan(&self) -> Vec<ClientOp<Vec<Operation>>> {
         let changes = usize::from(self.bounds.get(Limit::Operations));
         let reads = usize::from(self.bounds.get(Limit::Reads));
@@ -288,7 +296,8 @@ impl ModelSystem for TwoPhaseSystem {
         (0..changes + reads).map(planned).collect()
     }
 
-    /// Only reads and appends: the appended number identifies a transaction.
+    /// Adopts a workload's transaction if it has only reads and appends: the appended number
+    /// identifies a transaction.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Vec<Operation>> {
         let value = txn_marker(index);
         let marked = |operation| match operation {
@@ -310,7 +319,8 @@ impl ModelSystem for TwoPhaseSystem {
         false
     }
 
-    /// A client tries again after an abort, as wait-die expects. Below a limit, that would not help.
+    /// A client tries again after an abort, as wait-die expects. That would not help a transaction
+    /// whose sum falls below its limit.
     fn may_renew(&self, operations: &Vec<Operation>) -> bool {
         !operations.iter().any(may_fall_too_low)
     }
@@ -392,7 +402,7 @@ impl ModelSystem for TwoPhaseSystem {
         })
     }
 
-    /// No node leads.
+    /// Always false, because no node leads.
     fn must_keep_leader(&self, _: &Cluster<Self>, _: &[NodeId]) -> bool {
         false
     }
@@ -418,7 +428,8 @@ impl ModelSystem for TwoPhaseSystem {
     }
 }
 
-/// Two-phase commit, compiled here so that other crates need not.
+/// Returns the model of two-phase commit. It is compiled here, so that other crates need not
+/// compile it.
 pub fn system() -> Box<dyn System> {
     erased::<TwoPhaseSystem>()
 }

@@ -39,7 +39,8 @@ pub(super) fn prefixes() -> Vec<Prefix<TwoPhaseSystem>> {
     ]
 }
 
-/// n1 coordinates the first transaction, until messages of this kind are in transit.
+/// Returns a prefix in which n1 coordinates the first transaction, until the messages that match
+/// `stay` are in transit.
 fn prefix(
     name: &'static str,
     about: &'static str,

@@ -1,4 +1,5 @@
-//! The searches that make a check of two-phase commit. Each tests for one kind of mistake.
+//! The predefined searches of a check of two-phase commit. Each tests for one kind of mistake,
+//! which `finds` describes.
 
 use super::{KINDS, SKEW, TwoPhaseSystem};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};

@@ -140,8 +140,8 @@ pub(super) fn weaknesses() -> Vec<Property<TwoPhaseSystem>> {
     }]
 }
 
-/// All participants of every transaction may have to repeat a question. The three keys are on at
-/// most three nodes besides the coordinator.
+/// Returns the budget of timeouts for a recovery. All participants of every transaction may have to
+/// repeat a question. The three keys are on at most three nodes besides the coordinator.
 fn retry_bounds(bounds: Bounds) -> Bounds {
     let [writes, reads] = [Limit::Operations, Limit::Reads].map(|limit| bounds.get(limit));
     let participants = bounds.nodes.clamp(3, 4) - 1;
@@ -169,6 +169,8 @@ pub(super) fn goals() -> Vec<Goal<TwoPhaseSystem>> {
             needs: &[(Limit::Operations, 1), (Limit::Crashes, 1)],
             reached: |_, cluster| {
                 in_doubt(cluster).any(|(node, _, prepared)| {
+                    // The execution began in an earlier incarnation, so the node has restarted
+                    // since.
                     prepared.execution.incarnation < cluster.believed(node).incarnation()
                 })
             },
@@ -201,8 +203,8 @@ fn in_doubt(cluster: &TxnCluster) -> impl Iterator<Item = (NodeId, TxnId, &Prepa
     })
 }
 
-/// Whether no running node can decide on a transaction: its coordinator has stopped, and all its
-/// running writers are in doubt.
+/// Returns whether no running node can decide on a transaction: its coordinator has stopped, and
+/// all its running writers are in doubt.
 fn is_blocked(cluster: &TxnCluster, txn: TxnId) -> bool {
     let prepared_at: BTreeMap<NodeId, &Prepared> = in_doubt(cluster)
         .filter(|(_, of, _)| *of == txn)
@@ -213,7 +215,7 @@ fn is_blocked(cluster: &TxnCluster, txn: TxnId) -> bool {
         && writers.all(|node| cluster.is_halted(*node) || prepared_at.contains_key(node))
 }
 
-/// Whether no node has data of a transaction, in memory or on disk.
+/// Returns whether no node has data of any transaction, in memory or on disk.
 fn all_forgotten(cluster: &TxnCluster) -> bool {
     cluster.nodes().all(|node| {
         let (machine, durable) = (cluster.believed(node), cluster.durable(node));
@@ -235,6 +237,7 @@ fn lock_safety(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> J
             return Err(format!("key {key} is locked by {holders:?} on {node}"));
         }
     }
+    // Each transaction must hold the locks for its writes and, until it is prepared, for its reads.
     let holds = |txn: TxnId, key: &Key, mode: Mode| {
         let held = locks.get(key).and_then(|holders| holders.get(&txn));
         held.is_some_and(|held| *held >= mode)
@@ -292,7 +295,8 @@ fn keys_read(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: No
     keys.filter(|key| config.owner(*key) == node).collect()
 }
 
-/// Removes transactions that wait for no other, until all do or none is left.
+/// Checks that the waiting transactions form no cycle. It repeatedly removes those that wait for no
+/// waiting transaction. Any that remain are deadlocked.
 fn deadlock_freedom(_: &TwoPhaseSystem, cluster: &TxnCluster) -> Judgement {
     let mut waits: BTreeMap<TxnId, BTreeSet<TxnId>> = BTreeMap::new();
     let shown = cluster.running().filter_map(|node| cluster.shown(node));

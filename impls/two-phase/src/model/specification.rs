@@ -9,7 +9,7 @@ use super::TwoPhaseSystem;
 use tribunal_search::object::Object;
 use tribunal_search::system::Response;
 
-/// Keys without initial values.
+/// The specification of a store whose keys have no initial values.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreSpec;
 
@@ -70,6 +70,7 @@ impl Specification for StoreSpec {
                 }
                 Operation::Read { key } => {
                     let there = state.get(key).cloned();
+                    // Without a response, a read may have returned anything.
                     let result = returned.map(|result| result.get(place));
                     if result.is_some_and(|result| result != Some(&OpResult::Value(there))) {
                         return None;

@@ -5,7 +5,8 @@ use crate::{ParticipantState, TwoPhase};
 use tribunal_machine::machine::NodeId;
 use tribunal_search::system::Violation;
 
-/// Locks Are Held Throughout: the prepared execution is the one that the coordinator counted.
+/// Checks Locks Are Held Throughout: the prepared execution is the one that the coordinator
+/// counted.
 pub(super) fn judge(node: NodeId, before: &TwoPhase, after: &TwoPhase) -> Vec<Violation> {
     let mut broken = Vec::new();
     for (txn, part) in after.participations() {
