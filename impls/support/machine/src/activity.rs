@@ -1,13 +1,14 @@
-//! A failure detector for machines without a clock.
+//! A failure detector for state machines without a clock.
 
 use std::collections::BTreeSet;
 
 use crate::machine::NodeId;
 use crate::sorted::Set;
 
-/// The peers that were heard since the last call. A machine calls it whenever one of its timers
-/// expires, and suspects all peers that are missing. So it always suspects stopped nodes in the
-/// end, and other nodes by mistake while messages take longer than this timer.
+/// The peers that were heard since the last `call`. A state machine calls that method whenever one
+/// of its timers expires, and suspects all peers that are missing. So it always suspects stopped
+/// nodes in the end. It also suspects other nodes by mistake while messages take longer than this
+/// timer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ActivityTracker {
     heard: Set<NodeId>,

@@ -1,17 +1,17 @@
-//! What a protocol takes for granted, as its paper does.
+//! The assumptions that a protocol makes about its links and nodes, as its paper does.
 
 use crate::machine::{Channel, Machine};
 
-/// Something that a protocol takes for granted. Searches, simulations and runs keep to it, and their
-/// verdicts name it.
+/// An assumption of a protocol. Searches, simulations and runs respect it, and their verdicts name
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Assumption {
     /// Each message arrives exactly once, in any order, however long a link was cut. These are the
     /// *perfect links* of Cachin, Guerraoui and Rodrigues (2011, §2.4.4).
     ///
-    /// As there, this holds between nodes that never crash. Once a node has crashed, any message from
-    /// or to it may be lost. None ever arrives twice.
+    /// As in that book, this holds between nodes that never crash. Once a node has crashed, any
+    /// message from or to it may be lost. No message ever arrives twice.
     ReliableLinks,
     /// Like [`Assumption::ReliableLinks`], and the messages from one node to another arrive in the
     /// order in which they were sent. If a node stops for good, its last messages may be lost. Only a
@@ -23,7 +23,7 @@ pub enum Assumption {
     Nodes(&'static [u8]),
 }
 
-/// The links between nodes, from a machine's [`Channel`] and its assumptions.
+/// The kind of links between nodes, derived from a state machine's [`Channel`] and its assumptions.
 #[doc(hidden)] // for the hosts
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Links {
@@ -38,31 +38,32 @@ pub enum Links {
 }
 
 impl Links {
-    /// Whether the host delivers every message between nodes that never crash.
+    /// Returns whether the host delivers every message between nodes that never crash.
     pub fn are_reliable(self) -> bool {
         matches!(self, Links::Reliable | Links::Ordered)
     }
 
-    /// Whether no message overtakes another on the same link.
+    /// Returns whether no message overtakes another on the same link.
     pub fn keep_order(self) -> bool {
         matches!(self, Links::Sessions | Links::Ordered)
     }
 }
 
-/// All assumptions of a machine, in the form in which hosts ask about them.
+/// All assumptions of a state machine, in the form that hosts (searches, simulations and servers)
+/// use.
 #[doc(hidden)] // for the hosts
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Assumptions {
     /// The links between nodes.
     pub links: Links,
-    /// Whether nodes may crash or stop.
+    /// True if nodes may crash or stop.
     pub has_crashes: bool,
-    /// The sizes of clusters, unless any will do.
+    /// The allowed sizes of a cluster; `None` for any size.
     pub sizes: Option<&'static [u8]>,
 }
 
 impl Assumptions {
-    /// The assumptions of a machine.
+    /// Returns the assumptions of the state machine `M`.
     pub fn of<M: Machine>() -> Self {
         Self::new(M::CHANNEL, &M::assumptions())
     }
@@ -72,6 +73,7 @@ impl Assumptions {
         let is_reliable = listed.contains(&Assumption::ReliableLinks);
         let links = match channel {
             _ if listed.contains(&Assumption::OrderedLinks) => Links::Ordered,
+            // A reliable session never breaks, which makes it an ordered link.
             Channel::Fifo if is_reliable => Links::Ordered,
             Channel::Fifo => Links::Sessions,
             Channel::Unordered if is_reliable => Links::Reliable,
@@ -89,20 +91,21 @@ impl Assumptions {
         }
     }
 
-    /// Whether a cluster may have this many nodes.
+    /// Returns whether a cluster may have this many nodes.
     pub fn allows_size(&self, nodes: usize) -> bool {
         let is_it = |size: &u8| usize::from(*size) == nodes;
         self.sizes.is_none_or(|sizes| sizes.iter().any(is_it))
     }
 
-    /// The largest possible size up to `usual`, or else the smallest one.
+    /// Returns the largest allowed size up to `usual`, or else the smallest allowed size.
     pub fn size_near(&self, usual: u8) -> u8 {
         let sizes = self.sizes.unwrap_or_default().iter().copied();
         let smaller = sizes.clone().filter(|size| *size <= usual).max();
         smaller.or(sizes.min()).unwrap_or(usual)
     }
 
-    /// The reason why `system` cannot have this many nodes, with the remedy.
+    /// Returns the reason why `system` cannot have this many nodes, with the remedy; `None` if it
+    /// can.
     pub fn refusal_of_size(&self, system: &str, nodes: usize) -> Option<String> {
         let sizes = self.sizes.filter(|_| !self.allows_size(nodes))?;
         Some(format!(
@@ -127,7 +130,7 @@ impl Assumptions {
     }
 }
 
-/// The sizes as in "3, 5 or 7".
+/// Formats the sizes as in "3, 5 or 7".
 fn one_of(sizes: &[u8]) -> String {
     let sizes = Vec::from_iter(sizes.iter().map(u8::to_string));
     match sizes.split_last() {

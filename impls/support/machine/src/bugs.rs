@@ -1,30 +1,31 @@
-//! Catalogues of wrong versions.
+//! Catalogues of seeded bugs.
 //!
-//! A wrong version is a single guarded expression at the rule that it breaks. A machine's
-//! configuration selects it by name.
+//! A seeded bug is a deliberate mistake: a single guarded expression at the rule that it breaks. A
+//! state machine's configuration selects it by name.
 
-/// A wrong version, as a catalogue entry.
+/// A seeded bug, as a catalogue entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Bug {
     /// The name, for `--bug`.
     pub name: &'static str,
     /// The mistake, in one sentence.
     pub about: &'static str,
-    /// Where the mistake was published; or `own: ` and the reason why it is included.
+    /// The place where the mistake was published; or `own: ` and the reason why it is included.
     pub source: &'static str,
-    /// The published name of the property that it breaks.
+    /// The published name of the property that the bug breaks.
     pub property: &'static str,
-    /// The hosts that can find it: `atomic`, `staged`, `run`; or `simulate` if it takes seeds. If
-    /// there are none, `about` says why.
+    /// The hosts that can find the bug: `atomic` and `staged` (models in which persists are instant
+    /// or take time), `run`; or `simulate` if it takes seeds. If there are none, `about` says why.
     pub hosts: &'static [&'static str],
-    /// Arguments with which `check` refutes it, and finds the correct machine valid.
+    /// The arguments with which `check` finds the bug, and reports the correct version as valid.
     pub check_args: &'static [&'static str],
-    /// Arguments with which `run` refutes it for most seeds, and finds the correct machine valid.
+    /// The arguments with which `run` finds the bug for most seeds, and reports the correct version
+    /// as valid.
     pub run_args: &'static [&'static str],
 }
 
 impl Bug {
-    /// A wrong version that `check` refutes without arguments. To set other fields than the
+    /// Creates a seeded bug that `check` finds without arguments. To set fields other than the
     /// source, write `Bug { hosts: …, ..Bug::new(…) }`.
     pub const fn new(name: &'static str, about: &'static str, property: &'static str) -> Bug {
         Bug {
@@ -57,29 +58,31 @@ pub const SEEDS: &[&str] = &["simulate"];
 /// Hosts: all.
 pub const EVERYWHERE: &[&str] = &["atomic", "staged", "run"];
 
-/// Runs that kill all nodes while their disks are slow.
+/// Arguments for runs that kill all nodes while their disks are slow.
 pub const ALL_KILLED: &str = "\
     --nodes 3 --time 12s --faults kill --targets kill:all --fault-interval 1s --fault-lasts 200ms \
     --disk-delay 30ms --concurrency 20";
-/// Runs that cut off leaders from all other nodes.
+/// Arguments for runs that cut off leaders from all other nodes.
 pub const LEADER_CUT_OFF: &str = "\
     --time 12s --faults partition --shapes isolate-leader --fault-interval 2s --fault-lasts 1s \
     --concurrency 20";
-/// Runs that pause leaders, with clients that retry.
+/// Arguments for runs that pause leaders, with clients that retry.
 pub const LEADER_PAUSED: &str = "\
     --time 12s --faults pause --targets pause:leader --fault-interval 1500ms --fault-lasts 900ms \
     --disk-delay 20ms --rate 2000 --concurrency 30 --keys 12 --ops-per-key 1000 --retry";
-/// The same, with compacted logs.
+/// Like `LEADER_PAUSED`, with compacted logs.
 pub const LEADER_PAUSED_LOGS_COMPACTED: &str = "\
     --time 12s --faults pause,compact --targets pause:leader,compact:all --fault-interval 1500ms \
     --fault-lasts 900ms --disk-delay 20ms --rate 2000 --concurrency 30 --keys 12 \
     --ops-per-key 1000 --retry --compact-after 20";
 
-/// Declares the catalogues of a protocol, and `Wrong`: the rules that its wrong versions break.
+/// Declares the catalogues of a protocol, and the enum `Wrong`, with a variant for each rule that a
+/// seeded bug breaks.
 ///
 /// A row has the variant of its rule, its name, and fields of [`Bug`]. Write arguments as on the
-/// command line. A mistake that is only described has no rule. A missing field is empty, or as in
-/// the catalogue after `of`. Without `hosts`, all hosts that have arguments can find it.
+/// command line. A mistake that is only described has no variant. A missing field is empty, or is
+/// copied from the catalogue that is named after `of`. Without `hosts`, all hosts that have
+/// arguments can find the bug.
 #[macro_export]
 macro_rules! wrong_versions {
     ($(
@@ -100,7 +103,7 @@ macro_rules! wrong_versions {
             ),*];
         )*
 
-        /// A rule that a wrong version breaks.
+        /// A rule that a seeded bug breaks.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[expect(missing_docs, reason = "the catalogue says what each one is")]
         pub enum Wrong {
@@ -120,7 +123,7 @@ macro_rules! wrong_versions {
 }
 pub use crate::wrong_versions;
 
-/// A field of a row, with the type that it has in [`Bug`].
+/// Converts a field of a row to the type that it has in [`Bug`].
 #[doc(hidden)]
 #[macro_export]
 macro_rules! value {
@@ -171,7 +174,7 @@ pub const fn split<const N: usize>(mut text: &str) -> [&str; N] {
     words
 }
 
-/// The first word, and the rest. A word in quotes can contain spaces.
+/// Returns the first word, and the rest of the text. A word in single quotes can contain spaces.
 const fn first_word(text: &str) -> Option<(&str, &str)> {
     let text = text.trim_ascii_start();
     let (text, end) = match text.as_bytes() {
@@ -185,12 +188,14 @@ const fn first_word(text: &str) -> Option<(&str, &str)> {
     }
     let (word, rest) = text.split_at(length);
     match end {
+        // Skip the closing quote.
         b'\'' => Some((word, rest.split_at(1).1)),
         _ => Some((word, rest)),
     }
 }
 
-/// The default fields of a row: those of the same name in the other catalogue, if there is one.
+/// Returns the default fields of a row: those of the row with the same name in the other catalogue,
+/// if one is given.
 pub const fn base(name: &'static str, other: &[&[Bug]]) -> Bug {
     let [bugs] = other else {
         return Bug {
@@ -218,7 +223,7 @@ pub const fn with_usual_hosts(bug: Bug) -> Bug {
     Bug { hosts, ..bug }
 }
 
-/// Constants cannot compare texts with `==`.
+/// Compares two texts. A `const fn` cannot do that with `==`.
 const fn str_eq(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
     let mut index = 0;
@@ -228,8 +233,8 @@ const fn str_eq(one: &str, other: &str) -> bool {
     index == one.len() && index == other.len()
 }
 
-/// Panics unless the catalogue is sorted by name, describes each wrong version and how to find it,
-/// and has a rule with the same name for each that can be found.
+/// Checks a catalogue, for tests. Panics unless it is sorted by name, describes each seeded bug and
+/// how to find it, and has a rule with the same name for each bug that can be found.
 pub fn check_catalogue<W: std::fmt::Debug>(bugs: &[Bug], named: fn(&str) -> Option<W>) {
     assert!(bugs.is_sorted_by(|a, b| a.name < b.name));
     for bug in bugs {
@@ -242,6 +247,7 @@ pub fn check_catalogue<W: std::fmt::Debug>(bugs: &[Bug], named: fn(&str) -> Opti
         assert!(!texts.contains(&""), "{name}");
         let known = |host: &&str| EVERYWHERE.contains(host) || SEEDS.contains(host);
         assert!(bug.hosts.iter().all(known), "{name}");
+        // A bug that no host can find must say why, and each host needs its arguments.
         let why_not = bug.about.contains("; not shown: ");
         assert_eq!(bug.hosts.is_empty(), why_not, "{name}");
         let is_run = bug.hosts.contains(&"run");

@@ -1,8 +1,9 @@
-//! Free choices of a machine, such as a vote to commit or abort.
+//! Free choices of a state machine, such as a vote to commit or abort.
 //!
-//! A choice is an input like any other, but the machine asks for it in the middle of a step. So the
-//! host puts its answers aside for the thread before it calls the machine, with [`Choices::during`],
-//! and [`choose`] takes them from there. That also reaches a machine inside another one.
+//! A choice is an input like any other, but the state machine asks for it in the middle of a step.
+//! So the host stores its answers in a thread-local variable before it calls the state machine,
+//! with [`Choices::during`], and [`choose`] takes them from there. That also works for a state
+//! machine inside another one.
 //!
 //! | host | answers |
 //! |---|---|
@@ -20,23 +21,24 @@ use std::fmt::Debug;
 
 use crate::fingerprint::hash_of;
 
-/// The most cases of one choice.
+/// The maximum number of cases of one choice.
 pub const CASES_MAX: usize = u8::MAX as usize;
 
-/// A call with more choices is taken to have no end.
+/// The maximum number of choices in one call. A call with more is assumed to be in an endless loop.
 const CHOICES_MAX: usize = 64;
 
 thread_local! {
     static CURRENT: RefCell<Option<Choices>> = const { RefCell::new(None) };
 }
 
-/// The answers of a host to the choices of one call of a machine.
+/// The answers of a host to the choices in one call of a state machine.
 #[derive(Clone, Debug, Default)]
 pub struct Choices {
     /// The numbers of the cases for the first choices.
     given: Vec<u8>,
     /// The seed for all further choices. Without one, they take their first case.
     seed: Option<u64>,
+    /// The numbers of the cases that were chosen so far.
     made: Vec<u8>,
     open: Option<OpenChoice>,
 }
@@ -67,7 +69,7 @@ impl Choices {
         }
     }
 
-    /// Answers the choices of `call`.
+    /// Runs `call`, and answers the choices that it makes.
     pub fn during<T>(&mut self, call: impl FnOnce() -> T) -> T {
         let _installed = Installed::new(self);
         call()
@@ -78,11 +80,13 @@ impl Choices {
         &self.made
     }
 
-    /// The first choice without an answer. The call has gone on with its first case.
+    /// Returns the first choice without an answer. The call has continued with that choice's first
+    /// case.
     pub fn into_open(self) -> Option<OpenChoice> {
         self.open
     }
 
+    /// Picks one of `count` cases for the next choice. `texts` describes the cases.
     fn answer(&mut self, count: usize, texts: &dyn Fn() -> Vec<String>) -> usize {
         let place = self.made.len();
         assert!(
@@ -91,10 +95,12 @@ impl Choices {
         );
 
         let case = match (self.given.get(place), self.seed) {
-            // A trace of another version may name a case that is gone. The states then differ.
+            // A trace of another version may name a case that no longer exists. The states then
+            // differ.
             (Some(given), _) => usize::from(*given).min(count - 1),
             (None, Some(seed)) => (hash_of(&(seed, place)).0 % count as u64) as usize,
             (None, None) => {
+                // Note the first choice without an answer, and continue with its first case.
                 self.open.get_or_insert_with(|| OpenChoice {
                     earlier: self.made.clone(),
                     cases: texts(),
@@ -107,9 +113,11 @@ impl Choices {
     }
 }
 
-/// Keeps a host's answers in the thread, and hands them back also after a panic.
+/// A guard that keeps a host's answers in the thread-local variable, and hands them back even after
+/// a panic.
 struct Installed<'a> {
     home: &'a mut Choices,
+    /// The answers of an enclosing call, which the guard restores.
     outer: Option<Choices>,
 }
 
@@ -126,12 +134,13 @@ impl Drop for Installed<'_> {
     }
 }
 
-/// The case that the host chooses. Outside [`Choices::during`], that is the first.
+/// Returns the case that the host chooses. Outside [`Choices::during`], that is the first.
 ///
 /// # Panics
 ///
 /// If there is no case, or more than [`CASES_MAX`].
 pub fn choose<T: Debug>(cases: impl IntoIterator<Item = T>) -> T {
+    // Take one more than the limit, so that too many cases are noticed without collecting them all.
     let mut cases = Vec::from_iter(cases.into_iter().take(CASES_MAX + 1));
     let texts = || Vec::from_iter(cases.iter().map(|case| format!("{case:?}")));
     let case = choose_number(cases.len(), &texts);

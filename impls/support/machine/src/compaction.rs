@@ -1,14 +1,14 @@
 //! Snapshots of a large store, without a pause.
 //!
 //! A small store is copied and written in one step. With a million keys, that would stop every node
-//! for longer than an election timeout, again and again. Three things prevent it:
+//! for longer than an election timeout, again and again. Three things prevent that:
 //!
 //! - A snapshot is due only when the entries since the previous one outweigh it (Ongaro's
 //!   dissertation, §5.1.2). So its cost for each entry does not depend on the size of the store.
-//! - A [`Compactor`] copies a few keys in each step, while commands go on (§5.1.1).
+//! - A [`Compactor`] copies a few keys in each step, while commands continue (§5.1.1).
 //! - The journal gets only a [`recipe`]: the previous snapshot and the log already say what the new
-//!   one contains. Whoever folds the records works it out with [`resolve`]. A server does that on
-//!   the thread that writes its checkpoints, and at a start.
+//!   snapshot contains. The code that folds the records computes it with [`resolve`]. A server does
+//!   that on the thread that writes its checkpoints, and when it starts.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +18,17 @@ use crate::object::{Call, Key, Operation, Part, Store, Value};
 use crate::snapshot::Snapshot;
 use crate::weight::{ENTRY_WEIGHT, MESSAGE_WEIGHT_MAX, PART_WEIGHT};
 
-/// A step copies so many keys, which takes less than a millisecond.
+/// The number of keys that one step copies, which takes less than a millisecond.
 const KEYS_PER_STEP: usize = 16_384;
 
-/// For a node that is catching up, a log keeps up to this many times the weight of the snapshot.
-/// Beyond that, the node is slower than the writes, or gone.
+/// The most that a log keeps for a node that is catching up, as a multiple of the snapshot's
+/// weight. Beyond that, the node is slower than the writes, or gone.
 pub const KEPT_PER_SNAPSHOT: u64 = 4;
 
-/// The beginning of the only part of a recipe.
+/// The tag at the beginning of a recipe's only part.
 const RECIPE: &[u8] = b"\0tribunal: apply the log\0";
 
-/// Whether a snapshot of the store takes more than one message.
+/// Returns whether a snapshot of the store takes more than one message.
 pub fn is_large(store: &Store, limits: Limits) -> bool {
     store.part_count() as u64 * PART_WEIGHT > limits.weight(MESSAGE_WEIGHT_MAX)
 }
@@ -38,23 +38,25 @@ pub fn weight_in_entries<H>(snapshot: &Snapshot<H>) -> u64 {
     snapshot.parts.len() as u64 * PART_WEIGHT / ENTRY_WEIGHT
 }
 
-/// Takes snapshots of a store that goes on changing.
+/// Takes snapshots of a store that keeps changing, a few keys at a time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Compactor<H: Eq>(HashedIfSet<Option<Box<Draft<H>>>>);
 
+/// A snapshot that is being taken.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Draft<H> {
     /// The snapshot so far, with the keys before `next`.
     snapshot: Snapshot<H>,
     next: Key,
-    /// The values of later keys at the beginning, if a command has come for them since.
+    /// The values that keys from `next` on had when the snapshot began, for the keys that were
+    /// written since. `None` means that the key had no value.
     earlier: BTreeMap<Key, Option<Value>>,
-    /// The sessions at the beginning.
+    /// The sessions when the snapshot began.
     sessions: Vec<Part>,
 }
 
 impl<H: Eq> Compactor<H> {
-    /// Whether a snapshot was begun, and is not complete yet.
+    /// Returns whether a snapshot was begun, and is not complete yet.
     pub fn is_busy(&self) -> bool {
         self.0.0.is_some()
     }
@@ -70,7 +72,8 @@ impl<H: Eq> Compactor<H> {
         }));
     }
 
-    /// Must be called before the store executes a command.
+    /// Saves the old value of a key that `call` may overwrite before it is copied. Must be called
+    /// before the store executes a command.
     pub fn before_call(&mut self, store: &Store, call: &Call) {
         if let Some(draft) = &mut self.0.0
             && let Call::Execute { operation, .. } = call
@@ -88,6 +91,7 @@ impl<H: Eq> Compactor<H> {
         // No key is ever deleted, so the store still has all that the snapshot needs.
         let mut values = store.values_from(draft.next);
         for (key, value) in values.by_ref().take(limits.count(KEYS_PER_STEP)) {
+            // Prefer the saved value, and skip keys that did not exist when the snapshot began.
             if let Some(value) = draft.earlier.remove(&key).unwrap_or(Some(value)) {
                 draft.snapshot.parts.push(Part::Value(key, value));
             }
@@ -102,27 +106,29 @@ impl<H: Eq> Compactor<H> {
         Some(draft.snapshot)
     }
 
-    /// Gives up the snapshot, because another one has overtaken it.
+    /// Abandons the snapshot, because a newer one has replaced it.
     pub fn cancel(&mut self) {
         self.0.0 = None;
     }
 }
 
-/// What a record contains in place of a snapshot of the store after `head`. The log must have all
-/// entries since the previous snapshot. The limits of sessions are those of the store.
+/// Returns a recipe: the placeholder that a record contains instead of a snapshot of the store
+/// after `head`. The log must have all entries since the previous snapshot. The limits of sessions
+/// are those of the store.
 pub fn recipe<H>(head: H, sessions_founding: u64, sessions_max: usize) -> Snapshot<H> {
     let limits = [sessions_founding, sessions_max as u64].map(u64::to_le_bytes);
     let parts = vec![Part::Other([RECIPE, limits.as_flattened()].concat())];
     Snapshot { head, parts }
 }
 
-/// Whether a recorded snapshot is a [`recipe`].
+/// Returns whether a recorded snapshot is a [`recipe`].
 pub fn is_recipe<H>(recorded: &Snapshot<H>) -> bool {
     limits_in(&recorded.parts).is_some()
 }
 
-/// The snapshot that a record stands for: the recorded one, unless that is a [`recipe`]. `calls` are
-/// the commands between `previous` and it, with their positions.
+/// Returns the snapshot that a record stands for: the recorded one, unless that is a [`recipe`]. A
+/// recipe is resolved by applying `calls` to `previous`. They are the commands between the two
+/// snapshots, with their positions.
 pub fn resolve<'a, H: Clone + Default + PartialEq>(
     recorded: &Snapshot<H>,
     previous: &Snapshot<H>,
@@ -132,6 +138,7 @@ pub fn resolve<'a, H: Clone + Default + PartialEq>(
         return recorded.clone();
     };
 
+    // A default head means that there is no previous snapshot.
     let mut store = if previous.head == H::default() {
         Store::new(sessions_founding)
     } else {
@@ -184,7 +191,7 @@ mod tests {
         compactor.begin(7, &store);
         let (mut steps, mut serial) = (0, 0);
         let snapshot = loop {
-            // Old keys and new ones, before the copied range ends and after it.
+            // Write old keys and new ones, both inside and after the range that is already copied.
             for key in (0..2 * keys).step_by(1001).chain([Key::MAX]) {
                 serial += 1;
                 compactor.before_call(&store, &write(key, serial));

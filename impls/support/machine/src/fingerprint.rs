@@ -1,4 +1,4 @@
-//! Hashes by which processes compare machines, messages and answers.
+//! Hashes by which processes compare state machines, messages and responses.
 
 use std::fmt::{self, Debug};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,7 +13,7 @@ pub fn message_to(to: NodeId, message: &(impl Hash + ?Sized)) -> Fingerprint {
     hash_of(&(0_u8, to, message))
 }
 
-/// The fingerprint of an answer to the request with this number.
+/// The fingerprint of a response to the request with this number.
 pub fn answer_to(id: u64, outcome: &(impl Hash + ?Sized)) -> Fingerprint {
     hash_of(&(1_u8, id, outcome))
 }

@@ -1,8 +1,9 @@
 //! Notices a node that has lost its data folder, or has been given another one.
 //!
-//! Such a node has forgotten its votes and its records, and every protocol here relies on them. It cannot
-//! tell this from a first start, but its peers can. So each folder has a random id, and a node stores the id
-//! of a peer before it takes a message from it. A node that returns with another id is refused, and ends.
+//! Such a node has forgotten its votes and its records, and every protocol here relies on them. The
+//! node cannot tell this from a first start, but its peers can. So each folder has a random id, and
+//! a node stores the id of a peer before it accepts a message from that peer. A node that returns
+//! with another id is refused, and exits.
 //!
 //! A peer that has never heard from the node cannot notice the loss.
 //!
@@ -14,22 +15,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::NodeId;
 
-/// How a host keeps a node with an empty folder from doing harm.
+/// The way in which a host keeps a node with an empty folder from doing harm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FolderGuard {
-    /// Its peers refuse it. Until then, it may answer clients.
+    /// The node's peers refuse it. Until then, it may answer clients.
     #[default]
     OnlyPeers,
-    /// Its peers refuse it, and the protocol answers no client without a peer. Simulations verify that.
+    /// The node's peers refuse it, and the protocol answers no client without a peer. Simulations
+    /// verify that.
     NeedsPeers,
-    /// Its peers refuse it, and its host refuses all clients until a peer has accepted it.
+    /// The node's peers refuse it, and its host refuses all clients until a peer has accepted it.
     HoldsClients,
-    /// A seeded bug: nobody notices the loss.
+    /// A seeded bug: no node notices the loss.
     Off,
 }
 
 impl FolderGuard {
-    /// The guard for a protocol whose nodes answer from their own data alone, or never do.
+    /// Returns the guard for a node. `serves_alone` is true if the node can answer clients without
+    /// any peer.
     pub fn for_node(serves_alone: bool) -> FolderGuard {
         if serves_alone {
             return FolderGuard::HoldsClients;
@@ -42,20 +45,20 @@ impl FolderGuard {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FolderId(pub u64);
 
-/// The folder of a node, and those of the peers that it has heard from.
+/// The id of a node's folder, and the ids of the folders of the peers that it has heard from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FolderIds {
     own: FolderId,
-    /// Whether the folder began empty, and no peer has accepted that yet.
+    /// True if the folder began empty, and no peer has accepted it yet.
     is_new: bool,
     peers: BTreeMap<NodeId, FolderId>,
 }
 
-/// What a greeting says about the folders of its sender and its receiver.
+/// The part of a greeting between two nodes that names the folders of its sender and its receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FolderGreeting {
     own: FolderId,
-    /// The folder with which the sender knows the receiver.
+    /// The receiver's folder, as the sender knows it.
     yours: Option<FolderId>,
 }
 
@@ -71,7 +74,8 @@ pub enum ChangedFolder {
 }
 
 impl FolderIds {
-    /// The ids of a folder that had none. One of an earlier release need not be empty.
+    /// Creates the ids for a folder that had none. A folder of an earlier release need not be
+    /// empty.
     pub fn new(own: FolderId, is_empty: bool) -> FolderIds {
         FolderIds {
             own,
@@ -80,7 +84,8 @@ impl FolderIds {
         }
     }
 
-    /// Whether a node that has peers must refuse its clients, because its folder may replace a lost one.
+    /// Returns whether a node that has peers must refuse its clients, because its folder may
+    /// replace a lost one.
     pub fn holds_clients(&self, guard: FolderGuard) -> bool {
         self.is_new && guard == FolderGuard::HoldsClients
     }
@@ -110,6 +115,7 @@ impl FolderIds {
         Ok(())
     }
 
+    /// Checks the greeting against the folders that this node knows, the peer's and its own.
     fn compare(&self, peer: NodeId, greeting: FolderGreeting) -> Result<(), ChangedFolder> {
         let is_peer_other = self.peers.get(&peer).is_some_and(|it| *it != greeting.own);
         let is_own_other = greeting.yours.is_some_and(|it| it != self.own);
@@ -126,7 +132,8 @@ impl FolderIds {
 mod tests {
     use super::*;
 
-    /// The verdict of n1, whose folder is 1 and who knows n2 with `known`, on a greeting of n2.
+    /// Returns the verdict of n1 on a greeting of n2. n1 has folder 1, and knows n2 with the folder
+    /// `known`.
     fn compare(known: Option<u64>, own: u64, yours: Option<u64>) -> Result<(), ChangedFolder> {
         let peer = NodeId(2);
         let mut ids = FolderIds::new(FolderId(1), false);

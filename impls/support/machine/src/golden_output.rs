@@ -1,4 +1,4 @@
-//! Prints the outputs of a machine, input by input, for tests to compare.
+//! Prints the outputs of a state machine, input by input, for tests to compare.
 
 use std::fmt::Debug;
 
@@ -19,6 +19,7 @@ pub fn format_outputs<M: Machine, S: Debug>(
     for input in before {
         node.step(context, input, &mut outputs);
     }
+    // Discard the outputs of the recovery and of `before`.
     outputs.take();
     let mut text = String::new();
     for input in inputs {

@@ -1,4 +1,4 @@
-//! Seeded bugs that are younger than the public types of their protocol.
+//! Seeded bugs that were added after the public types of their protocol were released.
 //!
 //! The released `Wrong` and `Config` of each built-in protocol are exhaustive, so a new variant or
 //! field would break users' programs. A later bug is therefore a mark in the upper half of a count
@@ -29,7 +29,7 @@ pub struct LaterBug {
 }
 
 impl LaterBug {
-    /// The bugs of one protocol need different numbers below 16.
+    /// Creates a bug. The bugs of one protocol need different numbers below 16.
     pub const fn new(number: u8, name: &'static str) -> Self {
         assert!(number < 16);
         LaterBug { name, number }
@@ -45,12 +45,13 @@ impl LaterBug {
         all.iter().copied().find(|bug| Some(bug.name) == name)
     }
 
-    /// The count with the mark of this bug. Other marks stay: an earlier release had several bugs.
+    /// Returns `count` with the mark of this bug. Other marks stay: an earlier release had several
+    /// bugs.
     pub fn mark(self, count: u64) -> u64 {
         marked(count) | self.bit()
     }
 
-    /// Whether the count has the mark of this bug.
+    /// Returns whether `count` has the mark of this bug.
     #[inline]
     pub fn is_in(self, count: u64) -> bool {
         is_marked(count) && count & self.bit() != 0
@@ -67,6 +68,7 @@ fn is_marked(count: u64) -> bool {
     count >> MARK_SHIFT == MARK
 }
 
+/// Returns `count` in its marked form. A count that does not fit into 32 bits is capped.
 fn marked(count: u64) -> u64 {
     if is_marked(count) {
         return count;
@@ -74,7 +76,7 @@ fn marked(count: u64) -> u64 {
     (MARK << MARK_SHIFT) | count.min(u32::MAX.into())
 }
 
-/// The count with a limit, which it must not have yet.
+/// Returns `count` with a limit. It must not have one yet.
 pub(crate) fn with_limit(count: u64, limit: u8) -> u64 {
     marked(count) | (u64::from(limit) << LIMIT_SHIFT)
 }
@@ -96,8 +98,8 @@ pub fn unmarked(count: u64) -> u64 {
     count
 }
 
-/// A field whose default value has no hash. Traces have hashes of nodes, and those of releases
-/// without the field must still match.
+/// A field that adds nothing to a hash while it has its default value. Traces contain hashes of
+/// nodes, and the hashes from releases without the field must still match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HashedIfSet<T>(pub T);
 
@@ -109,7 +111,7 @@ impl<T: Default + Eq + Hash> Hash for HashedIfSet<T> {
     }
 }
 
-/// Like [`check_catalogue`], for one that also lists these later bugs.
+/// Like [`check_catalogue`], for a catalogue that also lists these later bugs.
 pub fn check_catalogue_with<W: std::fmt::Debug>(
     bugs: &[Bug],
     named: fn(&str) -> Option<W>,

@@ -1,10 +1,10 @@
-//! Protocols as deterministic machines.
+//! Protocols as deterministic state machines.
 //!
 //! A [`Machine`] is a plain value: it turns inputs into outputs, and does nothing else. The model
-//! checker, the simulator and the server process all run the same machine, and this crate depends
-//! on none of them.
+//! checker, the simulator and the server process all run the same state machine, as its *hosts*.
+//! This crate depends on none of them.
 //!
-//! Machines use no clocks, sockets, files, threads, randomness or unordered maps. The file
+//! State machines use no clocks, sockets, files, threads, randomness or unordered maps. The file
 //! `impls/clippy.toml` forbids those of the standard library, here and in every system.
 //!
 //! # Start here

@@ -1,11 +1,11 @@
-//! The thresholds of size and number in Raft, Paxos and Zab, which a model can turn down.
+//! The thresholds of size and number in Raft, Paxos and Zab, which a model can lower.
 //!
 //! No search and no seed has thousands of keys or of waiting requests. So each such threshold goes
-//! through [`Limits`]. With the least limits, a queue is full with one request, every message is long,
-//! and a store with two parts is compacted gradually.
+//! through [`Limits`]. With the lowest limits, a queue is full with one request, every message is
+//! long, and a store with two parts is compacted gradually.
 //!
-//! The released configurations can get no new field, so they carry their limits as they carry their
-//! [later bugs](crate::later_bugs).
+//! The released configurations cannot get a new field, so they encode their limits in the same way
+//! as their [later bugs](crate::later_bugs).
 
 use crate::later_bugs::{limit_in, with_limit};
 use crate::weight::PART_WEIGHT;
@@ -15,23 +15,23 @@ use crate::weight::PART_WEIGHT;
 pub struct Limits(Option<u8>);
 
 impl Limits {
-    /// Limits with room for so many items, or those of a server for 0.
+    /// Returns limits with room for `items` items, or the limits of a server for 0.
     pub fn lowered_to(items: u8) -> Limits {
         Limits(Some(items).filter(|items| *items > 0))
     }
 
-    /// The limits that a configuration has in its count `compact_keep`.
+    /// Returns the limits that are encoded in a configuration's `compact_keep`.
     #[inline]
     pub fn of(count: u64) -> Limits {
         Limits::lowered_to(limit_in(count))
     }
 
-    /// The count with the mark of these limits.
+    /// Returns `count` with these limits encoded in it.
     pub fn mark(self, count: u64) -> u64 {
         self.0.map_or(count, |items| with_limit(count, items))
     }
 
-    /// Whether these are lower than the limits of a server.
+    /// Returns whether these limits are lower than those of a server.
     pub fn are_lowered(self) -> bool {
         self.0.is_some()
     }
@@ -41,13 +41,14 @@ impl Limits {
         self.0.map_or(usual, |items| usual.min(items.into()))
     }
 
-    /// The greatest weight of something that may weigh `usual` in a server.
+    /// The maximum weight of something that may weigh `usual` in a server.
     pub fn weight(self, usual: u64) -> u64 {
         let lowered = |items| usual.min(u64::from(items) * PART_WEIGHT);
         self.0.map_or(usual, lowered)
     }
 
-    /// The same for a threshold that lies below the size of a full message, so that messages can exceed it.
+    /// Like `weight`, for a threshold that must lie below the weight of a full message, so that
+    /// messages can exceed it.
     pub fn partial_weight(self, usual: u64) -> u64 {
         usual.min(self.weight(u64::MAX) / 2)
     }

@@ -1,8 +1,10 @@
-//! Machines, their inputs and outputs, and the promises of every host.
+//! State machines, their inputs and outputs, and the guarantees of every host.
 //!
-//! A machine takes an [`Input`] and returns [`Output`]s, in order. It has no clock, randomness,
-//! files or sockets: everything it needs from them arrives as an input. Its state is ordered and
-//! derives `Hash` and `Eq`, so that millions of states can be stored, compared and replayed.
+//! A state machine takes an [`Input`] and returns [`Output`]s, in order. It has no clock,
+//! randomness, files or sockets: everything it needs from them arrives as an input. Its state is
+//! ordered and derives `Hash` and `Eq`, so that millions of states can be stored, compared and
+//! replayed. Its *host* delivers the inputs and carries out the outputs. A *persist* is a request
+//! to write records to disk.
 //!
 //! # What a host promises
 //!
@@ -13,17 +15,18 @@
 //! - Timers are set and cancelled at once, and an old expiry is never delivered.
 //! - A persist is atomic. A crash keeps the first few outstanding persists, or none, each complete.
 //!   All outputs that have not left are lost.
-//! - After a crash, [`Machine::recover`] restores the machine from the fold of the surviving
+//! - After a crash, [`Machine::recover`] restores the state machine from the fold of the surviving
 //!   records, and from nothing else.
 //!
 //! This is the whole crash model. A protocol that needs more defines it in its fault contract.
 //!
 //! # The model is never kinder than the server
 //!
-//! A machine runs on three *hosts*: a search, a simulation and a server. All that it can observe of
-//! its host is the same on the three, or harsher in the first two. Whatever a host newly shows to a
-//! machine needs a line below, and a test in `impls/support/systems/tests/hosts/`. That test runs one
-//! protocol on all three hosts, and compares what it has observed.
+//! A state machine runs on three hosts: a search, a simulation and a server. Everything that it can
+//! observe of its host is the same on all three, or harsher in the first two. Anything new that a
+//! host shows to a state machine needs a line below, and a test in
+//! `impls/support/systems/tests/hosts/`. That test runs one protocol on all three hosts, and
+//! compares its observations.
 //!
 //! ## The same on all three
 //!
@@ -42,8 +45,8 @@
 //! | the node's id, the members, settings, the seeded bug | They are as the command line gives them. |
 //!
 //! A value that postcard cannot decode violates *No Panic*. That happens with serde's `untagged`,
-//! `tag`, `flatten` and `skip_serializing_if`. A value that only changes is no violation by itself,
-//! but a counterexample names the first one:
+//! `tag`, `flatten` and `skip_serializing_if`. A value that merely changes when it is decoded is
+//! not a violation by itself, but a counterexample names the first such value:
 //!
 //! ```text
 //! look at: the record Version { value: None, skipped: Some(11) } is encoded, and decoded as
@@ -116,8 +119,8 @@ impl Debug for NodeId {
     }
 }
 
-/// The host's name for one client request. No other request has it, at any node or after any
-/// restart. Its size and its order mean nothing.
+/// The host's id for one client request. No other request has it, at any node or after any restart.
+/// Its size and its order mean nothing.
 ///
 /// Only the node that received the request can answer it: once, and until it restarts.
 #[derive(
@@ -125,11 +128,12 @@ impl Debug for NodeId {
 )]
 pub struct RequestId(pub u64);
 
-/// A reading of the node's own clock, in the protocol's time units; zero for an untimed machine.
+/// A reading of the node's own clock, in the protocol's time units; zero for an untimed state
+/// machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Clock(pub u64);
 
-/// The links between nodes that a machine expects.
+/// The kind of links between nodes that a state machine expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Channel {
     /// Messages may be lost or duplicated, and may overtake each other.
@@ -139,19 +143,20 @@ pub enum Channel {
     Fifo,
 }
 
-/// Whether safety depends on clocks.
+/// The way in which a protocol's safety depends on clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockUse {
-    /// No: a timer may expire at any time after it was set.
+    /// Safety does not depend on clocks: a timer may expire at any time after it was set.
     Untimed,
-    /// Yes: no clock gains more than `drift` units on another, whatever they show at first.
+    /// Safety requires that no clock gains more than `drift` units on another, whatever they show
+    /// at first.
     BoundedDrift {
         /// The drift that the protocol tolerates, in its time units.
         drift: u64,
     },
 }
 
-/// What a machine receives along with its input.
+/// The configuration and the clock, which a state machine receives along with its input.
 #[derive(Debug)]
 pub struct Context<'a, M: Machine> {
     /// The configuration, the same at every step until the node restarts.
@@ -169,7 +174,7 @@ impl<M: Machine> Clone for Context<'_, M> {
 impl<M: Machine> Copy for Context<'_, M> {}
 
 impl<'a, M: Machine> Context<'a, M> {
-    /// The context of an untimed machine.
+    /// The context of an untimed state machine.
     pub fn untimed(config: &'a M::Config) -> Self {
         Context {
             config,
@@ -178,7 +183,7 @@ impl<'a, M: Machine> Context<'a, M> {
     }
 }
 
-/// The most bytes of an encoded message.
+/// The maximum size of an encoded message, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// A value that can be stored in a state, compared and shown.
@@ -189,21 +194,21 @@ impl<T: Clone + Eq + Ord + Hash + Debug + Send + Sync + 'static> Plain for T {}
 pub trait Wire: Plain + Serialize + DeserializeOwned {}
 impl<T: Plain + Serialize + DeserializeOwned> Wire for T {}
 
-/// One node of a protocol.
+/// The state machine of one node of a protocol.
 pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The protocol's name; peers with another name are refused.
     const NAME: &'static str;
     /// The version of messages and records; peers and journals with another one are refused.
     const FORMAT: u32;
-    /// The links that the machine expects.
+    /// The kind of links that the state machine expects.
     const CHANNEL: Channel;
-    /// Whether safety depends on clocks.
+    /// The way in which safety depends on clocks.
     const CLOCK: ClockUse;
 
-    /// Whether some durable data is stored outside the journal, where it may be damaged.
+    /// True if some durable data is stored outside the journal, where it may be damaged.
     const HAS_BULK: bool = false;
 
-    /// Whether the machine may call [`crate::choices::choose`].
+    /// True if the state machine may call [`crate::choices::choose`].
     #[doc(hidden)] // for `Protocol`
     const MAY_CHOOSE: bool = false;
 
@@ -211,13 +216,13 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     type Config: Clone + Debug + Send + Sync + 'static;
     /// The messages between nodes.
     type Message: Wire;
-    /// The names of the machine's timers.
+    /// The names of the state machine's timers.
     type Timer: Plain + Copy;
     /// The requests of clients.
     type Request: Wire;
-    /// The answer to a request that took effect.
+    /// The response to a request that took effect.
     type Response: Wire;
-    /// One durable fact.
+    /// One durable fact, which is written to the journal.
     type Record: Wire;
     /// The fold of all durable facts. Recovery sees nothing else.
     type Durable: Clone
@@ -231,7 +236,8 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         + Sync
         + 'static;
 
-    /// Adds one fact. Models, journals and checkpoints change the durable state only with this.
+    /// Adds one record to the durable state. Models, journals and checkpoints change that state
+    /// only with this function.
     fn apply(durable: &mut Self::Durable, record: &Self::Record);
 
     /// Damages all data outside the journal, like a failing disk. Returns whether there was any.
@@ -240,7 +246,8 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         false
     }
 
-    /// Creates the machine from the surviving data: `Durable::default()` at the first start.
+    /// Creates the state machine from the surviving data, which is `Durable::default()` at the
+    /// first start.
     fn recover(
         context: Context<'_, Self>,
         durable: &Self::Durable,
@@ -250,12 +257,13 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Handles one input, and pushes the outputs in order.
     fn step(&mut self, context: Context<'_, Self>, input: Input<Self>, outputs: &mut Outputs<Self>);
 
-    /// Drops the `count` oldest entries of the machine's list of outstanding persists, and changes
-    /// nothing else.
+    /// Drops the `count` oldest entries of the state machine's list of outstanding persists, and
+    /// changes nothing else.
     ///
     /// If handling [`Input::Persisted`] does nothing more than this, which the host checks, a
-    /// persist may complete in the step that requested it. A search does so only for a system that
-    /// vouches for its reductions. A machine without such a list keeps the default.
+    /// persist may complete in the step that requested it. A search uses that shortcut only for a
+    /// system that vouches for its reductions. A state machine without such a list keeps the
+    /// default.
     fn forget_outstanding(&mut self, count: usize) {
         let _ = count;
     }
@@ -266,33 +274,34 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         None
     }
 
-    /// What the machine takes for granted, beyond its [`Machine::CHANNEL`].
+    /// The state machine's assumptions, beyond its [`Machine::CHANNEL`].
     #[doc(hidden)] // for `Protocol`
     fn assumptions() -> Vec<Assumption> {
         Vec::new()
     }
 
-    /// Whether a message of a node to itself stands for a client's copy of a request. A model
-    /// delivers it only as a duplicate.
+    /// Returns whether a message of a node to itself stands for a client's copy of a request. A
+    /// model delivers such a message only as a duplicate.
     #[doc(hidden)] // for stateright's actors
     fn is_repeated_request(message: &Self::Message) -> bool {
         let _ = message;
         false
     }
 
-    /// Whether further damage could lose data, such as before a repair. Until then, no disk may be
-    /// damaged.
+    /// Returns whether further damage could lose data, such as before a repair is complete. While
+    /// that is true, no disk may be damaged.
     fn repairs(&self, config: &Self::Config) -> bool {
         let _ = config;
         false
     }
 
-    /// If the nodes share the work: the number of requests that this one has executed since its start.
+    /// The number of requests that this node has executed since its start, if the nodes share the
+    /// work.
     fn served(&self) -> Option<u64> {
         None
     }
 
-    /// How a host must treat the node if its folder may replace a lost one.
+    /// Returns how a host must treat the node if its folder may replace a lost one.
     #[doc(hidden)] // for the built-in protocols
     fn folder_guard(config: &Self::Config) -> FolderGuard {
         let _ = config;
@@ -316,7 +325,7 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     fn view(&self, config: &Self::Config) -> View;
 }
 
-/// Everything that can happen to a machine.
+/// An event that a host delivers to a state machine.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input<M: Machine> {
     /// A peer's message arrived.
@@ -330,14 +339,14 @@ pub enum Input<M: Machine> {
     Link {
         /// The peer.
         peer: NodeId,
-        /// Whether it is up now.
+        /// True if the session has begun, false if it has broken.
         up: bool,
     },
     /// A timer that was set has expired.
     Timer(M::Timer),
-    /// A client asks.
+    /// A client's request arrived.
     Request {
-        /// Its number, which the answer repeats.
+        /// The id of the request, which the response repeats.
         id: RequestId,
         /// The request.
         request: M::Request,
@@ -347,7 +356,7 @@ pub enum Input<M: Machine> {
     Persisted(usize),
 }
 
-/// An action that a machine requests from its host.
+/// An action that a state machine requests from its host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output<M: Machine> {
     /// Make these facts durable, all or none.
@@ -358,30 +367,30 @@ pub enum Output<M: Machine> {
         to: NodeId,
         /// The message.
         message: M::Message,
-        /// When it may leave.
+        /// The condition under which the message may leave.
         gate: Gate,
     },
     /// Answer a client.
     Answer {
-        /// The number of the request.
+        /// The id of the request.
         id: RequestId,
-        /// Its outcome.
+        /// The outcome of the request.
         outcome: Outcome<M::Response>,
-        /// When it may leave.
+        /// The condition under which the response may leave.
         gate: Gate,
     },
     /// Start, or restart, a timer.
     SetTimer {
-        /// Its name.
+        /// The name of the timer.
         timer: M::Timer,
-        /// Its approximate length.
+        /// The approximate length of the timer.
         span: Span,
     },
     /// Stop a timer; stopping one that is not set does nothing.
     CancelTimer(M::Timer),
 }
 
-/// When an output may leave.
+/// The condition under which a message or a response may leave the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Gate {
     /// After all earlier persists are durable.
@@ -392,7 +401,7 @@ pub enum Gate {
 }
 
 impl Gate {
-    /// [`Gate::Now`] for an output that may leave early, and [`Gate::Durable`] for all others.
+    /// Returns [`Gate::Now`] if `is_early`, and [`Gate::Durable`] otherwise.
     pub fn durable_unless(is_early: bool) -> Gate {
         if is_early { Gate::Now } else { Gate::Durable }
     }
@@ -401,13 +410,13 @@ impl Gate {
 /// The outcome of a client's request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Outcome<R> {
-    /// It took effect, and returned this.
+    /// The request took effect, and returned this.
     Ok(R),
-    /// It has not taken effect, and never will.
+    /// The request has not taken effect, and never will.
     Never(String),
-    /// It may have taken effect, or may yet.
+    /// The request may have taken effect, or may yet.
     Unknown(String),
-    /// It was not accepted, but this node may accept it.
+    /// The request was not accepted, but the given node may accept it.
     Redirect(NodeId),
 }
 
@@ -428,7 +437,7 @@ pub enum Span {
 pub struct View {
     /// Term, ballot or epoch; 0 if the protocol has none.
     pub epoch: u64,
-    /// Whether the node considers itself the leader of `epoch`.
+    /// True if the node considers itself the leader of `epoch`.
     pub leads: bool,
     /// Position up to which the node knows that decisions are final.
     pub committed: u64,
@@ -463,7 +472,7 @@ pub struct Members {
     pub voters: BTreeSet<NodeId>,
     /// The nodes that receive decisions, but do not vote.
     pub learners: BTreeSet<NodeId>,
-    /// Whether the node knows of a later membership that is not committed.
+    /// True if the node knows of a later membership that is not committed.
     pub is_changing: bool,
 }
 
@@ -471,7 +480,7 @@ pub struct Members {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outputs<M: Machine> {
     list: Vec<Output<M>>,
-    /// The most outputs that [`Outputs::push`] accepts.
+    /// The maximum number of outputs that [`Outputs::push`] accepts.
     limit: usize,
 }
 
@@ -487,13 +496,13 @@ impl<M: Machine> Outputs<M> {
         Self::default()
     }
 
-    /// An empty collection that ends a step with more outputs than this, by a panic.
+    /// An empty collection that panics if a step has more than `limit` outputs.
     pub fn limited_to(limit: usize) -> Self {
         let list = Vec::new();
         Outputs { list, limit }
     }
 
-    /// An empty collection with the same limit, for a machine inside this one.
+    /// An empty collection with the same limit, for a state machine inside this one.
     pub fn for_inner<Inner: Machine>(&self) -> Outputs<Inner> {
         Outputs::limited_to(self.limit)
     }
@@ -549,7 +558,7 @@ impl<M: Machine> Outputs<M> {
         self.push(Output::CancelTimer(timer));
     }
 
-    /// Whether there are no outputs.
+    /// Returns whether there are no outputs.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }

@@ -1,7 +1,7 @@
 //! The replicated object: a key-value store with client sessions.
 //!
-//! All protocols that replicate commands share it, so that retried commands are recognized in a
-//! single place. The checkers have their own specification of the object on purpose: a shared
+//! All protocols that replicate commands share this object, so that retried commands are recognised
+//! in a single place. The checkers have their own specification of the object on purpose: a shared
 //! mistake would be invisible.
 //!
 //! A decided command opens a session. Only the order of decisions determines when a session is
@@ -45,10 +45,10 @@ pub enum Operation {
     },
 }
 
-/// The answer to an operation.
+/// The response to an operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Answer {
-    /// It took effect.
+    /// The operation took effect.
     Done,
     /// The value of the key.
     Value(Option<Value>),
@@ -58,9 +58,10 @@ pub enum Answer {
     Missing,
     /// A session was opened.
     Session(SessionId),
-    /// The session is unknown, and so is whether an earlier copy of the command took effect.
+    /// The session is unknown, so it is also unknown whether an earlier copy of the command took
+    /// effect.
     NoSession,
-    /// The session has already executed a later command, so the answer to this one is lost.
+    /// The session has already executed a later command, so the response to this one is lost.
     Superseded,
 }
 
@@ -98,7 +99,7 @@ pub enum Call {
 }
 
 impl Call {
-    /// The same command without a ticket, so that retries are not recognized.
+    /// Returns the same command without a ticket, so that retries are not recognised.
     pub fn without_ticket(&self) -> Call {
         match self {
             Call::Execute { operation, .. } => Call::Execute {
@@ -113,6 +114,7 @@ impl Call {
 /// The state of a client's session.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Session {
+    /// The serial number and the response of the session's last command.
     latest: Option<(Serial, Answer)>,
     /// Position of the decision that last used the session.
     used: u64,
@@ -130,7 +132,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// The same part without the last answer of the session.
+    /// Returns the same part without the last response of the session, for a seeded bug.
     pub fn forgetting_answers(mut self) -> Part {
         if let Part::Session(_, session) = &mut self {
             session.latest = None;
@@ -142,8 +144,8 @@ impl Part {
 /// The store: values by key, and the sessions that wrote them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Store {
-    /// Models copy and compare a node at most of its steps, and few of these change its store. So
-    /// copies share both maps.
+    /// The values by key. Copies of a store share this map and `sessions`: models copy and compare
+    /// a node at most of its steps, and few steps change its store.
     values: Arc<BTreeMap<Key, Value>>,
     sessions: Arc<BTreeMap<SessionId, Session>>,
     sessions_founding: u64,
@@ -235,6 +237,7 @@ impl Store {
     /// Opens a session for the decision at `position`. Evicts the least recently used sessions if
     /// there are more than `sessions_max`.
     pub fn register(&mut self, position: u64, sessions_max: usize) -> Answer {
+        // Every replica derives the same unique id from the position, above the founding sessions.
         let id = SessionId(self.sessions_founding + position);
         self.put_session(id, None, position);
         while self.sessions.len() > sessions_max.max(1) {
@@ -258,6 +261,7 @@ impl Store {
         let Some(session) = self.sessions.get(&ticket.session) else {
             return Answer::NoSession;
         };
+        // A retry gets the stored response, and an older command is not executed again.
         match &session.latest {
             Some((serial, answer)) if *serial == ticket.serial => return answer.clone(),
             Some((serial, _)) if *serial > ticket.serial => return Answer::Superseded,
@@ -318,7 +322,7 @@ fn digest_of_value(key: Key, value: Value) -> u64 {
 }
 
 fn digest_of_session(id: SessionId, session: &Session) -> u64 {
-    // Clients choose their serials, so the largest one is legal.
+    // Clients choose their serials, so the largest one is legal, and the addition must wrap.
     let latest = session.latest.as_ref();
     let serial = latest.map_or(0, |(serial, _)| serial.wrapping_add(1));
     hash_words(&[2, id.0, session.used, serial])

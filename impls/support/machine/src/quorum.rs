@@ -36,11 +36,11 @@ pub enum Rule {
     /// More than half of the members, in both phases.
     #[default]
     Majority,
-    /// This number of members, whichever they are.
+    /// A fixed number of members, whichever they are.
     Counts {
-        /// In the first phase.
+        /// The size of a quorum in the first phase.
         one: usize,
-        /// In the second.
+        /// The size of a quorum in the second phase.
         two: usize,
     },
     /// The members form a grid in the order of their names. A quorum is a whole row in the first
@@ -49,13 +49,13 @@ pub enum Rule {
         /// The number of members in a row.
         columns: usize,
     },
-    /// Members with this total weight.
+    /// Any members with at least a given total weight.
     Weights {
         /// The weight of each member; 0 if it is missing.
         weights: BTreeMap<NodeId, u64>,
-        /// In the first phase.
+        /// The weight of a quorum in the first phase.
         one: u64,
-        /// In the second.
+        /// The weight of a quorum in the second phase.
         two: u64,
     },
 }
@@ -128,12 +128,12 @@ impl Quorums {
         &self.members
     }
 
-    /// Whether `nodes` are a quorum. Only members count.
+    /// Returns whether `nodes` are a quorum. Only members count.
     pub fn is_quorum(&self, phase: Phase, nodes: &BTreeSet<NodeId>) -> bool {
         self.is_quorum_where(phase, |node| nodes.contains(&node))
     }
 
-    /// Whether the members for which `counts` holds are a quorum.
+    /// Returns whether the members for which `counts` holds are a quorum.
     pub fn is_quorum_where(&self, phase: Phase, counts: impl Fn(NodeId) -> bool) -> bool {
         let counted = || self.members.iter().filter(|node| counts(**node));
         let count = || counted().count();
@@ -152,11 +152,12 @@ impl Quorums {
         }
     }
 
-    /// Whether every quorum of a phase contains one of `nodes`.
+    /// Returns whether every quorum of a phase contains one of `nodes`.
     pub fn meets_every(&self, phase: Phase, nodes: &BTreeSet<NodeId>) -> bool {
         !self.is_quorum_where(phase, |node| !nodes.contains(&node))
     }
 
+    /// Returns whether `counts` holds for a whole row (phase one) or a whole column (phase two).
     fn has_whole_line(
         &self,
         phase: Phase,
@@ -201,7 +202,8 @@ impl Quorums {
             Rule::Weights { weights, one, two } => {
                 let counted = self.members.iter().filter_map(|node| weights.get(node));
                 let total: u128 = counted.copied().map(u128::from).sum();
-                // This is stricter than necessary, because some totals are impossible.
+                // This check is stricter than necessary, because no set of members may have some of
+                // the totals.
                 (u128::from(*one) + u128::from(*two) <= total).then(|| {
                     format!(
                         "{one} and {two} of a weight of {total} need not have a member in common"
@@ -243,7 +245,8 @@ mod tests {
         (0..1 << members.len()).map(chosen).collect()
     }
 
-    /// By trying every set and the rest.
+    /// Returns whether all quorums of the two phases overlap, by trying every subset of the
+    /// members.
     fn all_meet(quorums: &Quorums) -> bool {
         let subsets = subsets(&quorums.members);
         subsets

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::NodeId;
 
-/// What a protocol has decided about its nodes. A server dials these addresses, and tells its own cluster
-/// from others by the founders.
+/// The founders and the addresses that a protocol has agreed on. A server connects to these
+/// addresses, and tells its own cluster from others by the founders.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Roster {
     /// The first voters. They may be unknown in a cluster that was founded under release 0.5.0.

@@ -1,16 +1,17 @@
-//! Snapshots of the object after some decision, sent in chunks that each identify their snapshot.
+//! Snapshots of the replicated object, and their transfer in chunks. Each chunk identifies its
+//! snapshot.
 
 use serde::{Deserialize, Serialize};
 
 use crate::object::{Part, Store};
 use crate::weight::count_within;
 
-/// The object after some decision.
+/// The state of the replicated object after some decision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Snapshot<H> {
-    /// The protocol's information, such as the last position in the log.
+    /// The protocol's data that identifies the snapshot, such as its last position in the log.
     pub head: H,
-    /// The object.
+    /// The content of the object.
     pub parts: Vec<Part>,
 }
 
@@ -19,16 +20,16 @@ pub struct Snapshot<H> {
 pub struct Chunk<H> {
     /// Identifies the snapshot.
     pub head: H,
-    /// The number of parts before it.
+    /// The number of parts before this chunk.
     pub offset: u64,
     /// The parts.
     pub parts: Vec<Part>,
-    /// Whether it is the last chunk.
+    /// True for the last chunk of the snapshot.
     pub is_last: bool,
 }
 
 impl<H> Chunk<H> {
-    /// Describes which parts it has, for paths.
+    /// Describes which parts the chunk has, for counterexamples.
     pub fn describe_parts(&self) -> String {
         let (first, end) = (self.offset + 1, self.offset + self.parts.len() as u64);
         let last = if self.is_last { ", the last" } else { "" };
@@ -37,7 +38,8 @@ impl<H> Chunk<H> {
 }
 
 impl<H> Snapshot<H> {
-    /// The current object. `forgets_answers` wrongly omits the last answers of the sessions.
+    /// Takes a snapshot of `store`. `forgets_answers`, a seeded bug, omits the last responses of
+    /// the sessions.
     pub fn of(head: H, store: &Store, forgets_answers: bool) -> Self {
         let mut parts = store.parts();
         if forgets_answers {
@@ -61,7 +63,8 @@ impl<H: Clone> Snapshot<H> {
         }
     }
 
-    /// Like [`Snapshot::chunk`], with no more parts than weigh `weight_max`, or with a single one.
+    /// Like [`Snapshot::chunk`], but the parts weigh at most `weight_max` together, unless there is
+    /// only one.
     #[doc(hidden)] // for the built-in protocols
     pub fn chunk_within(&self, offset: u64, most: usize, weight_max: u64) -> Chunk<H> {
         let rest = self.parts.get(offset as usize..).unwrap_or_default();
@@ -87,13 +90,14 @@ impl<H: Clone + Default + PartialEq> Arriving<H> {
         self.parts.len() as u64
     }
 
-    /// Adds a chunk to the parts in `slot`, and returns the snapshot once it is complete. If the
-    /// parts belong to another snapshot, they are dropped, unless `any` is set.
+    /// Adds a chunk to the parts in `slot`, and returns the snapshot once it is complete. Parts
+    /// that belong to another snapshot are dropped first, unless `any` is set for a seeded bug.
     pub fn gather(slot: &mut Option<Self>, chunk: Chunk<H>, any: bool) -> Option<Snapshot<H>> {
         let same = |arriving: &mut Self| any || arriving.head == chunk.head;
         let mut arriving = slot.take_if(same).unwrap_or_default();
         arriving.head = chunk.head;
-        // A chunk after a gap cannot be used.
+        // `known` is the number of the chunk's parts that have already arrived. It is `None` for a
+        // chunk after a gap, which cannot be used.
         let known = arriving.count().checked_sub(chunk.offset);
         if let Some(known) = known {
             let new = chunk.parts.into_iter().skip(known as usize);
@@ -127,7 +131,7 @@ mod tests {
         let mut slot = None;
         assert_eq!(Arriving::gather(&mut slot, whole.chunk(0, 2), false), None);
         assert_eq!(slot.as_ref().map(Arriving::count), Some(2));
-        // One that comes twice, and one before which a part is missing.
+        // A duplicate chunk, and a chunk after a missing part.
         assert_eq!(Arriving::gather(&mut slot, whole.chunk(0, 2), false), None);
         assert_eq!(Arriving::gather(&mut slot, whole.chunk(4, 2), false), None);
         assert_eq!(slot.as_ref().map(Arriving::count), Some(2));

@@ -21,7 +21,7 @@ impl<K: Ord, V> Map<K, V> {
         self.search(key).ok().map(|index| &self.0[index].1)
     }
 
-    /// Whether a key has a value.
+    /// Returns whether a key has a value.
     pub fn contains_key(&self, key: &K) -> bool {
         self.search(key).is_ok()
     }
@@ -42,7 +42,7 @@ impl<K: Ord, V> Map<K, V> {
         self.search(key).ok().map(|index| &mut self.0[index].1)
     }
 
-    /// The value of a key, mutable. If there is none, inserts the value of `first`.
+    /// The value of a key, mutable. If there is none, inserts the result of `first`.
     pub fn get_or_insert_with(&mut self, key: K, first: impl FnOnce() -> V) -> &mut V {
         let index = self.search(&key).unwrap_or_else(|index| {
             self.0.insert(index, (key, first()));
@@ -78,7 +78,7 @@ impl<K: Ord, V> Map<K, V> {
 }
 
 impl<K, V> Map<K, V> {
-    /// All entries but the first ones, for whose keys `is_before` holds.
+    /// Skips the leading entries for whose keys `is_before` holds, and returns the rest.
     pub fn after(&self, is_before: impl Fn(&K) -> bool) -> impl Iterator<Item = (&K, &V)> {
         let first = self.0.partition_point(|(key, _)| is_before(key));
         self.0[first..].iter().map(|(key, value)| (key, value))
@@ -134,7 +134,7 @@ impl<K, V> Map<K, V> {
         self.0.len()
     }
 
-    /// Whether there are no entries.
+    /// Returns whether there are no entries.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -207,7 +207,7 @@ impl<T: Ord> Set<T> {
         index.map(|index| self.0.remove(index)).is_ok()
     }
 
-    /// Whether the set contains the element.
+    /// Returns whether the set contains the element.
     pub fn contains(&self, element: &T) -> bool {
         self.0.binary_search(element).is_ok()
     }
@@ -274,7 +274,8 @@ mod tests {
         }
     }
 
-    /// Every short word of insertions and removals, beside a tree.
+    /// Applies every short sequence of insertions and removals to a `Map` and a `BTreeMap`, and
+    /// compares them.
     #[test]
     fn it_is_the_map_that_a_tree_is() {
         let hasher = BuildHasherDefault::<DefaultHasher>::default();

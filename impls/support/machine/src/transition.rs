@@ -1,4 +1,4 @@
-//! What happens to a node, in terms that another process understands.
+//! The events of a node, in a form that another process understands.
 //!
 //! Processes share no memory. So messages, timers and states are identified by their fingerprints,
 //! and requests of clients are bytes.
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::NodeId;
 use crate::fingerprint::Fingerprint;
 
-/// An event at a node, and the node afterwards.
+/// An event at a node, and the node's state afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transition {
     /// The node.
@@ -17,13 +17,13 @@ pub struct Transition {
     pub event: Event,
     /// The node's clock.
     pub clock: u64,
-    /// The machine. `None` if it panics, or stops for good.
+    /// The state machine. `None` if it panics, or stops for good.
     pub state: Option<Fingerprint>,
     /// The durable data.
     pub disk: Fingerprint,
     /// The number of persists that are not complete.
     pub pending: usize,
-    /// The messages and answers that left, in order.
+    /// The messages and responses that left the node, in order.
     pub left: Vec<Fingerprint>,
 }
 
@@ -32,7 +32,7 @@ pub struct Transition {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are those of `Input`")]
 pub enum Event {
-    /// Its first start.
+    /// The node starts for the first time.
     Start,
     /// A message arrives. With `copy`, it can arrive again.
     Message {
@@ -42,14 +42,14 @@ pub enum Event {
     },
     /// A timer expires.
     Timer(Fingerprint),
-    /// A client asks.
+    /// A client's request arrives.
     Request { id: u64, request: Vec<u8> },
     /// A session begins or breaks.
     Link { peer: NodeId, up: bool },
     /// This many of the oldest persists complete.
     Persist(usize),
-    /// A crash that keeps this many persists, and a recovery. With `damaged`, data outside the
-    /// journal is damaged before.
+    /// A crash that keeps `kept` of the outstanding persists, and a recovery. With `damaged`, data
+    /// outside the journal is damaged before the recovery.
     Crash { kept: usize, damaged: bool },
     /// The clock advances.
     Tick,
@@ -57,20 +57,22 @@ pub enum Event {
     Halt,
 }
 
-/// [`Event`] can get no further variant. So a choice is written as the expiry of a timer whose
-/// fingerprint begins with these bits, and ends with the number of the case.
+/// The upper bits of a timer's fingerprint that mark it as a choice. [`Event`] cannot get a further
+/// variant, so a choice is written as the expiry of such a timer. The lowest byte is the number of
+/// the case.
 const CHOICE_MARK: u64 = 0xc401_ce00_c401_ce00;
 
 impl Event {
-    /// A crash in which the node loses its whole folder. No node has so many persists to keep.
+    /// A crash in which the node loses its whole folder. It is marked by a `kept` that no real
+    /// crash has.
     #[doc(hidden)] // for the hosts
     pub const FOLDER_LOSS: Event = Event::Crash {
         kept: u32::MAX as usize,
         damaged: true,
     };
 
-    /// The event that the node takes a case of its open choice. The transition before it at the same
-    /// node has ended at that choice.
+    /// Returns the event in which the node takes a case of its open choice. The node's previous
+    /// transition has ended at that choice.
     #[doc(hidden)] // for the hosts
     pub fn choice(case: u8) -> Event {
         Event::Timer(Fingerprint(CHOICE_MARK | u64::from(case)))
@@ -80,6 +82,7 @@ impl Event {
     #[doc(hidden)] // for the hosts
     pub fn chosen_case(&self) -> Option<u8> {
         match self {
+            // Only a fingerprint with the mark leaves a value that fits into a byte.
             Event::Timer(Fingerprint(name)) => u8::try_from(name ^ CHOICE_MARK).ok(),
             _ => None,
         }

@@ -1,6 +1,6 @@
 //! The sizes of commands and of the parts of snapshots, by which messages and logs are bounded.
 //!
-//! A machine does not know how its host encodes a value. A weight is therefore an estimate in
+//! A state machine does not know how its host encodes a value. A weight is therefore an estimate in
 //! bytes, which is close for small values and exact for the content of large ones.
 //!
 //! No message, queue or step may grow with the store. So a protocol weighs what it sends, and builds
@@ -10,25 +10,26 @@
 
 use crate::object::{Call, Part};
 
-/// The most that the entries or parts of one message weigh, unless there is only one. A link of
-/// 1 MB a second carries that in less than half an election timeout. etcd's `MaxSizePerMsg` has the
-/// same purpose.
+/// The maximum total weight of the entries or parts in one message, unless there is only one. A
+/// link of 1 MB a second carries that in less than half an election timeout. etcd's `MaxSizePerMsg`
+/// has the same purpose.
 pub const MESSAGE_WEIGHT_MAX: u64 = 128 << 10;
 
-/// An entry of a log without any content of its own: a position, a ticket, a key and a value.
+/// The weight of a log entry without any content of its own: a position, a ticket, a key and a
+/// value.
 pub const ENTRY_WEIGHT: u64 = 32;
 
-/// A key and its value.
+/// The weight of a part of a snapshot: a key and its value.
 pub const PART_WEIGHT: u64 = 16;
 
-/// The most requests that wait at a leader. Further ones are refused, so that a leader without a
-/// quorum, or with a slow one, does not fill its memory. ZooKeeper's `globalOutstandingLimit` has
-/// the same purpose.
+/// The maximum number of requests that wait at a leader. Further requests are refused, so that a
+/// leader without a quorum, or with a slow one, does not fill its memory. ZooKeeper's
+/// `globalOutstandingLimit` has the same purpose.
 pub const OPEN_REQUESTS_MAX: usize = 16_384;
 
 /// A value with a size.
 pub trait Weigh {
-    /// About how many bytes it has in a message.
+    /// Returns the approximate number of bytes that the value takes in a message.
     fn weight(&self) -> u64;
 }
 
@@ -56,8 +57,8 @@ impl<T: Weigh> Weigh for [T] {
     }
 }
 
-/// How many of the first items weigh at most `most` together. The very first always counts, or an
-/// item that is too heavy would never be sent.
+/// Returns the number of leading items that weigh at most `most` together. The very first always
+/// counts, or an item that is too heavy would never be sent.
 pub fn count_within<'a, T: Weigh + 'a>(items: impl IntoIterator<Item = &'a T>, most: u64) -> usize {
     let (mut count, mut weight) = (0, 0);
     for item in items {

@@ -15,14 +15,14 @@ use crate::machine::*;
 pub const COORDINATOR: NodeId = NodeId(1);
 type Out = Outputs<TwoPhase>;
 
-/// The wrong versions.
+/// The seeded bugs.
 pub const BUGS: &[Bug] = &[hasty(
     "a decision is told before it is durable",
     "Agreement",
 )];
 
-/// The name of the node, the participants, and the gate of a decision. It must be durable, because
-/// a coordinator that forgot it would abort.
+/// The name of the node, the participants, and the gate of a decision. The gate must be durable,
+/// because a coordinator that forgot its decision would abort.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "said above")]
 pub struct Config {
@@ -42,7 +42,7 @@ pub enum Message {
     Decided(bool),
 }
 
-/// The progress of a node. Each durable fact contains all of it.
+/// The progress of a node. Each record on disk contains all of it.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -52,7 +52,7 @@ pub enum Phase {
     Idle,
     /// The coordinator has sent its request, or the participant has promised to commit.
     Prepared,
-    /// Decided: whether to commit.
+    /// The node knows the decision: true for a commit.
     Decided(bool),
 }
 
@@ -60,7 +60,7 @@ pub enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VoteTimeout;
 
-/// The request to commit. The answer is whether the transaction was committed.
+/// The request to commit. The response is true if the transaction was committed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Commit;
 
@@ -111,6 +111,7 @@ impl TwoPhase {
         }
     }
 
+    /// Sends `peer` the message of the current phase: the request to prepare, or the decision.
     fn announce(&self, peer: NodeId, out: &mut Out) {
         match self.phase {
             Phase::Idle => {}
@@ -144,6 +145,7 @@ impl Machine for TwoPhase {
             waiting: Vec::new(),
         };
         match (durable, context.config.id) {
+            // A coordinator that restarts without a decision aborts.
             (Phase::Prepared, COORDINATOR) => node.decide(false, context.config, out),
             (Phase::Idle, id) if id != COORDINATOR => out.set_timer(VoteTimeout, Span::Election),
             _ => {}
@@ -172,6 +174,7 @@ impl Machine for TwoPhase {
                 }
             }
             (Input::Timer(VoteTimeout), _) => self.decide(false, config, out),
+            // Messages may have been lost with the previous session, so repeat them.
             (Input::Link { peer, up: true }, _) if config.id == COORDINATOR => {
                 self.announce(peer, out)
             }

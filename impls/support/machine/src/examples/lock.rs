@@ -1,8 +1,8 @@
 //! A lock with a lease that ends by the clock (Gray and Cheriton, "Leases", 1989).
 //!
-//! Node 1 grants the lock, the others request it. Each measures the length of a lease with its own
-//! clock: the holder from its request, the grantor from its answer. The grantor also adds the
-//! maximum drift. So there are never two holders, whatever the clocks show.
+//! Node 1 grants the lock, and the other nodes request it. Each node measures the length of a lease
+//! with its own clock: the holder from its request, the grantor from its answer. The grantor also
+//! adds the maximum drift. So there are never two holders, whatever the clocks show.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,13 +18,14 @@ pub const DRIFT: u64 = 1;
 pub const TERM: u64 = 1;
 type Out = Outputs<Lock>;
 
-/// The wrong versions.
+/// The seeded bugs.
 pub const BUGS: &[Bug] = &[hasty(
     "a lease is granted before it is durable",
     "Mutual Exclusion",
 )];
 
-/// The name of the node, and the gate of a grant: durable, or a restart would forget it.
+/// The name of the node, and the gate of a grant. The gate must be durable, or a restart would
+/// forget the grant.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "said above")]
 pub struct Config {
@@ -41,8 +42,8 @@ pub enum Message {
     Granted(u64),
 }
 
-/// The end of the latest lease, by the clock that the grantor had before a restart. The only
-/// durable fact is that a lease was granted.
+/// The end of the latest lease, by the grantor's clock. The time is useless after a restart, so the
+/// record on disk says only that a lease was granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LeaseExpiry(pub u64);
 
@@ -50,7 +51,7 @@ pub struct LeaseExpiry(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AskAgain;
 
-/// The request for the lock. The answer is the end of the lease.
+/// The request for the lock. The response is the end of the lease.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Acquire;
 
@@ -64,7 +65,7 @@ pub enum Lock {
 }
 
 impl Lock {
-    /// Whether the node has the lock at this time of its clock.
+    /// Returns whether the node has the lock at this time of its clock.
     pub fn holds(&self, clock: Clock) -> bool {
         matches!(self, Lock::Holder(until, _) if clock.0 < *until)
     }

@@ -1,4 +1,4 @@
-//! Two small machines, as examples.
+//! Two small state machines, as examples.
 //!
 //! | module | protocol | links | clocks |
 //! |---|---|---|---|
@@ -14,7 +14,7 @@ pub mod lock;
 
 use crate::bugs::Bug;
 
-/// The wrong version of an example: its gate is [`Gate::Now`].
+/// Returns the seeded bug of an example: its gate is [`Gate::Now`].
 #[doc(hidden)]
 pub const fn hasty(about: &'static str, property: &'static str) -> Bug {
     Bug {
