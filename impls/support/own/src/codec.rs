@@ -1,4 +1,5 @@
-//! Calls and answers in the format of histories and clients: the name of the operation, and values.
+//! Converts a protocol's calls and responses to and from the format of histories and clients: the
+//! name of the operation, and values.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -6,12 +7,13 @@ use serde_json::{Map, Value as Json};
 use tribunal_histories::Value;
 use tribunal_runtime::kinds::{kebab, variants};
 
-/// The operation of a call whose type is not an enum.
+/// The operation's name for a call whose type is not an enum.
 const UNNAMED: &str = "ask";
 
-/// The operation and its value.
+/// Returns the name of a call's operation, and its value.
 pub(crate) fn encode_call<C: Serialize + DeserializeOwned>(call: &C) -> (String, Value) {
     let is_enum = !variants::<C>().is_empty();
+    // serde writes a unit variant as a string, and any other as an object with one field.
     match to_json(call) {
         Json::String(name) if is_enum => (kebab(&name), Value::Null),
         Json::Object(fields) if is_enum && fields.len() == 1 => {
@@ -22,11 +24,11 @@ pub(crate) fn encode_call<C: Serialize + DeserializeOwned>(call: &C) -> (String,
     }
 }
 
-/// The call with this operation and value.
+/// Parses the call with the operation `f` and this value.
 ///
 /// # Errors
 ///
-/// The expected input.
+/// A description of the expected input.
 pub(crate) fn decode_call<C: DeserializeOwned>(f: &str, value: &Value) -> Result<C, String> {
     let value = to_json(value);
     let names = variants::<C>();
@@ -40,7 +42,7 @@ pub(crate) fn decode_call<C: DeserializeOwned>(f: &str, value: &Value) -> Result
         }
         Some(name) if value.is_null() => {
             let alone = serde_json::from_value(Json::String((*name).to_owned()));
-            // A variant may contain an optional value.
+            // If it is not a unit variant, it may contain an optional value.
             alone.or_else(|_| serde_json::from_value(variant_json(name, Json::Null)))
         }
         Some(name) => serde_json::from_value(variant_json(name, value)),
@@ -62,7 +64,7 @@ pub(crate) fn call_names<C: DeserializeOwned>() -> Vec<String> {
 
 /// # Errors
 ///
-/// The expected input.
+/// A description of the expected input.
 pub(crate) fn decode_answer<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
     serde_json::from_value(to_json(value)).map_err(|why| format!("a response: {why}"))
 }
@@ -74,6 +76,7 @@ pub(crate) fn to_json<T: Serialize>(value: &T) -> Json {
     serde_json::to_value(value).expect("what clients ask and hear can be written as JSON")
 }
 
+/// Converts JSON to a history's value. JSON that does not fit becomes text.
 fn to_value(json: Json) -> Value {
     let text = json.to_string();
     serde_json::from_value(json).unwrap_or(Value::Text(text))
@@ -123,7 +126,7 @@ mod tests {
         assert_eq!(decode_call::<u64>("ask", &Value::Int(7)), Ok(7));
         assert_eq!(call_names::<u64>(), ["ask"]);
 
-        // Its JSON looks like that of a variant.
+        // The JSON of this struct looks like that of a variant.
         #[derive(Debug, PartialEq, Serialize, Deserialize)]
         struct Take {
             amount: u8,

@@ -15,7 +15,7 @@ impl Disk for () {
     fn save(&mut self, (): &()) {}
 }
 
-/// Only the last saved value survives a crash.
+/// A disk on which only the last saved value survives a crash.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -36,7 +36,7 @@ impl<T> Deref for LastValue<T> {
     }
 }
 
-/// All saved values survive a crash, in order.
+/// A disk on which all saved values survive a crash, in order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Log<T>(pub Vec<T>);
 

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use tribunal_machine::NodeId;
 
-/// The number of ticks since each other node was heard. It may suspect a slow node by mistake, so
-/// safety must not depend on it.
+/// A failure detector that counts the ticks since each other node was heard. It may suspect a slow
+/// node by mistake, so safety must not depend on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FailureDetector(BTreeMap<NodeId, u8>);
 
 impl FailureDetector {
-    /// One more tick. After `patience` silent ones, a node is suspected.
+    /// Counts one more tick of silence for each peer. After `patience` silent ticks, a node is
+    /// suspected.
     pub fn tick(&mut self, peers: impl Iterator<Item = NodeId>, patience: u8) {
         for peer in peers {
             let silence = self.0.entry(peer).or_default();
@@ -18,12 +19,12 @@ impl FailureDetector {
         }
     }
 
-    /// A node was heard.
+    /// Notes that a node was heard.
     pub fn hear(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
-    /// Whether a node was silent for this many ticks.
+    /// Returns whether a node has been silent for `patience` ticks.
     pub fn suspects(&self, node: NodeId, patience: u8) -> bool {
         self.0.get(&node).is_some_and(|ticks| *ticks >= patience)
     }

@@ -1,4 +1,4 @@
-//! The actions of a node, and information about itself.
+//! The actions that a node can take, and the information that it has about itself.
 
 use std::fmt::{Debug, Display};
 
@@ -8,7 +8,7 @@ use tribunal_machine::machine::{Clock, Gate, NodeId, Outcome, Outputs, RequestId
 use crate::machine::Node;
 use crate::protocol::{Disk, Protocol, ReturnOf, Setup};
 
-/// The beginning of a reason that blames other transactions.
+/// The prefix of a refusal's reason that blames a conflict with other transactions.
 pub(crate) const ABORTED: &str = "aborted: ";
 
 /// The environment of a node: a model, a simulation, or a process with sockets and a disk.
@@ -39,7 +39,7 @@ pub struct Host<'a, P: Protocol> {
     pub(crate) setup: &'a Setup,
     pub(crate) clock: Clock,
     pub(crate) outputs: &'a mut Outputs<Node<P>>,
-    /// Set by the default of [`Protocol::on_saved`], and by nothing else.
+    /// True if the default of [`Protocol::on_saved`] has run. Nothing else sets it.
     pub(crate) has_ignored_save: bool,
 }
 
@@ -87,9 +87,9 @@ impl<'a, P: Protocol> Host<'a, P> {
         }
     }
 
-    /// Sends a message without waiting for the disk. It must stay correct after a crash.
+    /// Sends a message without waiting for the disk. The message must stay correct after a crash.
     ///
-    /// It does not overtake an earlier message or answer that waits.
+    /// The message does not overtake an earlier message or answer that waits.
     pub fn send_now(&mut self, to: NodeId, message: P::Message) {
         self.outputs.send_gated(to, message, Gate::Now);
     }
@@ -169,7 +169,7 @@ impl<'a, P: Protocol> Host<'a, P> {
         self.setup.bug
     }
 
-    /// Whether the node runs the seeded bug with this name.
+    /// Returns whether the node runs the seeded bug with this name.
     pub fn is(&self, bug: &str) -> bool {
         self.setup.bug == Some(bug)
     }

@@ -1,7 +1,9 @@
-//! The thresholds of size and number in the built-in protocols, and the two settings that turn them down.
+//! The thresholds of size and number in the built-in protocols, and the two settings that lower
+//! them.
 //!
-//! No search and no seed has a thousand waiting requests, or a message of 128 KiB. So each such threshold goes
-//! through a function here, and with the least settings, a full queue or a second page takes two items.
+//! No search and no seed has a thousand waiting requests, or a message of 128 KiB. So each such
+//! threshold goes through a function here. With the lowest settings, two items are enough for a
+//! full queue or a second page.
 
 use serde::Serialize;
 use tribunal_machine::limits::Limits;
@@ -21,17 +23,18 @@ settings! {
          usual limits";
 }
 
-/// The most requests of clients that a node works on. Each is repeated until it is done, so many more would
-/// fill the links with copies.
+/// The maximum number of client requests that a node works on. Each is repeated until it is done,
+/// so many more would fill the links with copies.
 const REQUESTS_MAX: usize = 1024;
 
-/// From so many bytes of waiting requests on, further ones are refused.
+/// The total bytes of waiting requests at which further ones are refused.
 const QUEUE_BYTES_MAX: u64 = 16 << 20;
 
 /// The reason for the refusal of a request that finds its queue full.
 pub const QUEUE_IS_FULL: &str = "too many requests are waiting";
 
-/// A user's protocol may have a setting of the same name, with any value.
+/// Returns the value of `setting`, capped at its maximum: a user's protocol may have a setting of
+/// the same name, with any value.
 fn exponent(setting: &Setting, setup: &Setup) -> u8 {
     setup.setting_or_default(setting).min(setting.most)
 }
@@ -41,7 +44,7 @@ pub fn queue_length(usual: usize, setup: &Setup) -> usize {
     usual.min(1 << exponent(&QUEUE_LIMIT, setup))
 }
 
-/// The bytes from which a queue is full. The first request always has room.
+/// The number of bytes at which a queue is full. The first request always has room.
 pub(crate) fn queue_bytes(setup: &Setup) -> u64 {
     QUEUE_BYTES_MAX >> (QUEUE_LIMIT.default - exponent(&QUEUE_LIMIT, setup))
 }
@@ -51,13 +54,15 @@ pub fn batch_length(usual: usize, setup: &Setup) -> usize {
     usual.min(1 << exponent(&BATCH_LIMIT, setup))
 }
 
-/// The same for a batch of `usual` bytes, whose items count as small entries of a log.
+/// The size in bytes of a batch that has `usual` bytes in a server. Its items count as small
+/// entries of a log.
 pub(crate) fn batch_bytes(usual: u64, setup: &Setup) -> u64 {
     usual.min(batch_length(usize::MAX, setup) as u64 * ENTRY_WEIGHT)
 }
 
-/// The limits of an embedded Raft. It has one number for its queues and its batches, and a queue that is shorter
-/// than those before it would make them overflow. So it takes the greater of the two settings.
+/// Returns the limits of an embedded Raft. Raft has one number for its queues and its batches, and
+/// a queue that is shorter than those before it would make them overflow. So Raft takes the greater
+/// of the two settings.
 pub(crate) fn log_limits(setup: &Setup) -> Limits {
     let batch = batch_length(usize::MAX, setup);
     let queue = queue_length(usize::MAX, setup);
@@ -69,9 +74,10 @@ pub(crate) fn log_limits(setup: &Setup) -> Limits {
     }
 }
 
-/// Whether a node of `P` must refuse a request, because requests with these sizes in bytes are waiting.
+/// Returns whether a node of `P` must refuse a request, because requests with these sizes in bytes
+/// are waiting.
 ///
-/// A subprotocol refuses none: its requests serve those that the outer protocol has accepted.
+/// A subprotocol refuses no requests: they serve those that the outer protocol has accepted.
 pub fn is_queue_full<P: Protocol>(sizes: impl Iterator<Item = u64>, setup: &Setup) -> bool {
     if setup.outermost != P::NAME {
         return false;
@@ -80,7 +86,7 @@ pub fn is_queue_full<P: Protocol>(sizes: impl Iterator<Item = u64>, setup: &Setu
     count >= queue_length(REQUESTS_MAX, setup) || bytes >= queue_bytes(setup)
 }
 
-/// The bytes of a call in a message.
+/// The number of bytes that a call takes in a message.
 pub fn size_of_call(call: &impl Serialize) -> u64 {
     let counted = postcard::serialize_with_flavor(call, postcard::ser_flavors::Size::default());
     counted.expect("what travels can be written") as u64

@@ -1,4 +1,4 @@
-//! A protocol as a state machine for models and servers.
+//! Adapts a `Protocol` to the trait `Machine`, so that models and servers can run it.
 
 use std::fmt;
 use std::ops::Deref;
@@ -40,10 +40,11 @@ fn host<'a, P: Protocol>(
 }
 
 impl<P: Protocol> Node<P> {
-    /// Whether the protocol has no [`Protocol::on_saved`] of its own.
+    /// Returns whether the protocol has no [`Protocol::on_saved`] of its own.
     pub(crate) fn ignores_saves(&self, context: Context<'_, Self>) -> bool {
         let mut outputs = Outputs::limited_to(0);
         let mut host = host(context, &mut outputs);
+        // Call the handler on a copy. Only the default implementation sets the flag.
         self.0.clone().on_saved(1, &mut host);
         host.has_ignored_save
     }

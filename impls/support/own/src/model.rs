@@ -27,7 +27,7 @@ use crate::remedies;
 use crate::replicated::{COMPACT, LOG};
 
 settings! {
-    /// The first of the object's changes that clients make.
+    /// The number of the object's change with which clients begin.
     FIRST_CHANGE = "first-change", 0 in 0..=255:
         "the kind of operation with which clients begin, by number";
 }
@@ -41,11 +41,13 @@ pub fn beginning_with<P: Protocol>(first: u8, bounds: Bounds) -> Bounds {
 impl<P: Protocol> Model<P> {
     /// The settings of the protocol, then those that every protocol has.
     const ALL_SETTINGS: &'static [Setting] = {
+        // A constant array needs a fixed length, so pad it and then cut off the surplus.
         let all: &'static [Setting; SETTINGS_MAX] = &const { padded(P::SETTINGS, FIRST_CHANGE) };
         all.split_at(P::SETTINGS.len() + 1).0
     };
 
-    /// The values that seeds draw for the protocol's settings, then the usual ones.
+    /// The values that seeds choose from for the protocol's settings, and then for the usual
+    /// settings.
     const ALL_SEED_SETTINGS: &'static [DrawnSetting] = &const {
         let mut all: [DrawnSetting; 8] = padded(P::SEED_SETTINGS, ("", &[]));
         let (_, rest) = all.split_at_mut(4);
@@ -57,9 +59,10 @@ impl<P: Protocol> Model<P> {
 
 type DrawnSetting = (&'static str, &'static [u8]);
 
-/// Compacted logs reveal more mistakes, and a short run reaches only the first changes. Without
-/// heartbeats, paths are shorter. A log on one node is a shortcut for searches: nodes that restart
-/// do not catch up with it by themselves.
+/// The values that seeds choose from for the settings that many protocols share. Compacted logs
+/// reveal more mistakes, and a short run reaches only the first changes. Without heartbeats, paths
+/// are shorter. A log on one node is a shortcut for searches: nodes that restart do not catch up
+/// with it by themselves.
 const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
     (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]),
     (COMPACT.name, &[1, 2, 3, COMPACT.default]),
@@ -67,6 +70,7 @@ const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
     (LOG.name, &[]),
 ];
 
+/// Returns an array that begins with `first`, and is padded with `filler`.
 pub(crate) const fn padded<T: Copy, const N: usize>(first: &[T], filler: T) -> [T; N] {
     let mut all = [filler; N];
     let (front, _) = all.split_at_mut(first.len());
@@ -74,14 +78,15 @@ pub(crate) const fn padded<T: Copy, const N: usize>(first: &[T], filler: T) -> [
     all
 }
 
-/// A protocol with the bounds of a check.
+/// The model of a protocol, with the bounds of a check.
 #[derive(Clone, Debug)]
 pub struct Model<P> {
     bounds: Bounds,
     /// The configuration of each node.
     setups: Vec<Setup>,
+    /// The properties of steps, with their names.
     steps: Vec<(&'static str, StepCheck<P>)>,
-    /// The operations that a seed has drawn from a workload, in place of the plan.
+    /// The operations that a seed has taken from a workload, in place of the plan.
     adopted: Vec<EncodedCall>,
     protocol: PhantomData<fn() -> P>,
 }
@@ -98,8 +103,9 @@ pub struct Model<P> {
 /// | `messages()` | all messages in transit, with `from`, `to` and `message` |
 /// | `size()`, `is_halted(node)`, `had_faults()` | the number of nodes; whether a node has stopped forever; whether there was a crash, a halt or a broken session |
 ///
-/// A search skips only states that your properties could not tell from others. So the less they read,
-/// the further it gets. `messages()` costs the most, since every loss then becomes a step.
+/// A search skips only states that your properties could not tell from others. So the less they
+/// read, the further the search gets. `messages()` costs the most, since every loss then becomes a
+/// step.
 pub type Cluster<P> = tribunal_search::Cluster<Model<P>>;
 /// Checks a cluster. An error describes the violation.
 pub type StateCheck<P> = fn(&Model<P>, &Cluster<P>) -> Judgement;
@@ -118,8 +124,8 @@ pub type StepCheck<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
 /// | what holds once faults and requests have stopped | [`Property::in_the_end`] |
 /// | other liveness | [`Property::new`] with [`Check::Recoverable`] |
 ///
-/// List your properties in [`Protocol::properties`]. If one matters only in some situation, such as
-/// after an election, name that with [`Property::when`].
+/// List your properties in [`Protocol::properties`]. If a property matters only in some situation,
+/// such as after an election, name that situation with [`Property::when`].
 ///
 /// # Liveness
 ///
@@ -164,8 +170,9 @@ pub struct Property<P: Protocol> {
     end: Option<StateCheck<P>>,
 }
 
-/// The timeouts within which a search must find the way to a property of the end, unless
-/// [`Protocol::ANSWERS_AFTER`] gives another number. With three, each node of the usual cluster has one.
+/// The number of timeouts within which a search must reach a state that satisfies a property of the
+/// end, unless [`Protocol::ANSWERS_AFTER`] gives another number. With three, each node of the usual
+/// cluster has one.
 const TIMEOUTS_TO_END: u8 = 3;
 
 impl<P: Protocol> Property<P> {
@@ -223,13 +230,13 @@ impl<P: Protocol> Property<P> {
     /// | `simulate` | it holds some time after each heal |
     /// | `run` | it holds after the last heal, in the states that the traces show |
     ///
-    /// Stopped nodes restart first. Unless links are reliable, the messages in flight may all be lost,
-    /// so a timer must send them again. A search reports a violation if it finds no path, and has tried
-    /// all those with [`Protocol::ANSWERS_AFTER`] timeouts, or 3.
+    /// Stopped nodes restart first. Unless links are reliable, the messages in flight may all be
+    /// lost, so a timer must send them again. A search reports a violation if it finds no path, and
+    /// has tried all paths with [`Protocol::ANSWERS_AFTER`] timeouts, or 3.
     pub fn in_the_end(name: &'static str, about: &'static str, check: StateCheck<P>) -> Self {
         let recovery = Recovery {
             from: |_, _| true,
-            // The model asks `end_check` instead.
+            // This is a placeholder: the model calls `end_check` instead.
             to: |_, _| true,
             goal: "a state in which it holds",
             grant: |bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(TIMEOUTS_TO_END)),
@@ -245,8 +252,9 @@ impl<P: Protocol> Property<P> {
     /// A property of every step of a node. The check gets the state before, unless the node has
     /// just started, and the state now.
     ///
-    /// It sees each start, and each call of a handler that changes the node, also while the node waits
-    /// for its disk. As in TLA+'s `[][A]_v`, a step that changes nothing is always allowed.
+    /// The check sees each start, and each call of a handler that changes the node, even while the
+    /// node waits for its disk. As in TLA+'s `[][A]_v`, a step that changes nothing is always
+    /// allowed.
     pub fn of_steps(name: &'static str, about: &'static str, check: StepCheck<P>) -> Self {
         Property {
             steps: Some(check),
@@ -254,9 +262,9 @@ impl<P: Protocol> Property<P> {
         }
     }
 
-    /// Adds the condition under which the property applies: one about leaders is not tested while
-    /// there is no leader. If the condition never holds, a default check is invalid. Within your own
-    /// bounds, the report lists it as not tested.
+    /// Adds the condition under which the property applies. For example, a property about leaders
+    /// is not tested while there is no leader. If the condition never holds, a default check is
+    /// invalid. Within your own bounds, the report lists the property as not tested.
     ///
     /// A property of steps applies to the steps that begin in such a state.
     pub fn when(self, when: ClusterPredicate<P>) -> Self {
@@ -274,7 +282,7 @@ impl<P: Protocol> Property<P> {
         }
     }
 
-    /// The goal that the property's condition holds at some point.
+    /// Returns the goal that the property's condition holds at some point, if it has a condition.
     fn goal(self) -> Option<Goal<P>> {
         Some(system::Goal {
             name: goal_name(self.name),
@@ -285,7 +293,8 @@ impl<P: Protocol> Property<P> {
     }
 }
 
-/// The name of that goal. It is leaked, so each is made only once.
+/// Returns the name of the goal for a property's condition. The name is leaked, so each is made
+/// only once.
 fn goal_name(property: &'static str) -> &'static str {
     static NAMES: Mutex<BTreeMap<&str, &str>> = Mutex::new(BTreeMap::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
@@ -311,7 +320,7 @@ impl<P: Protocol> Model<P> {
         }
     }
 
-    /// The same without a copy, for properties that need it at every step.
+    /// Like `setup`, without a copy, for properties that need the configuration at every step.
     ///
     /// # Panics
     ///
@@ -325,6 +334,7 @@ impl<P: Protocol> Model<P> {
         if !self.adopted.is_empty() {
             return P::Object::said(self.adopted.get(operation)?).ok();
         }
+        // The plan has the changes first, and then the reads.
         if operation >= self.bounds.get(Limit::Operations).into() {
             return P::Object::read();
         }
@@ -332,9 +342,10 @@ impl<P: Protocol> Model<P> {
         Some(P::Object::change(u64::from(first) + operation as u64))
     }
 
-    /// Whether only one node keeps an embedded log. That is a shortcut for searches, and promises no
-    /// recovery in seeds: the other nodes do not catch up by themselves.
+    /// Returns whether only one node keeps an embedded log. That is a shortcut for searches, and
+    /// promises no recovery in seeds: the other nodes do not catch up by themselves.
     fn has_single_log(&self) -> bool {
+        // Compare the description too, because another setting may have the same name.
         let is_log = |setting: &Setting| (setting.name, setting.about) == (LOG.name, LOG.about);
         self.setups[0].setting_or_default(&LOG) == 0 && P::SETTINGS.iter().any(is_log)
     }
@@ -348,7 +359,7 @@ impl<P: Protocol> Model<P> {
     }
 }
 
-/// Checks the answers to clients with the protocol's object.
+/// Checks the responses to clients against the protocol's object.
 #[derive(Clone, Copy, Debug)]
 pub enum AnswerCheck {}
 
@@ -391,7 +402,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         first.unwrap_or(Bounds::of(nodes).with(Limit::Operations, 1))
     }
 
-    /// For each limit, the maximum of all searches; any number of operations may overlap.
+    /// Takes the maximum of each limit over all searches. Any number of operations may overlap.
     fn wide_bounds() -> Bounds {
         let most = |bounds: Bounds, profile: Profile| {
             let limits = Limit::ALL.into_iter();
@@ -408,7 +419,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::profiles()
     }
 
-    /// The protocol's settings, and the operations that the first few changes lack.
+    /// Lists the protocol's settings, and the operations that the first few changes lack.
     fn features() -> Vec<Feature> {
         let settings = P::SETTINGS.iter().flat_map(Feature::for_setting);
         let beginning_at = |name: &str, first: u8| {
@@ -456,8 +467,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         self.setup(node)
     }
 
-    /// A server's clock does not begin at 0, and those of two hosts show different times. Some nodes
-    /// are ahead of n1 and some behind it, by more than a search has ticks.
+    /// Gives each node another starting time, as on real hosts, where no clock begins at 0. Some
+    /// nodes are ahead of n1 and some behind it, by more than a search has ticks.
     fn clock_at_start(&self, node: NodeId) -> Clock {
         let thousands = match (P::CLOCK, node.0) {
             (ClockUse::Untimed, _) => 0,
@@ -468,7 +479,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         Clock(1_000 * u64::from(thousands))
     }
 
-    /// Changes, then reads, each by a client of its own unless the protocol shares some.
+    /// Plans the changes, then the reads. Each has its own client, unless the protocol shares
+    /// clients.
     fn plan(&self) -> Vec<ClientOp<CallOf<P>>> {
         if Self::CLIENTS == Clients::None {
             return Vec::new();
@@ -477,7 +489,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         let changes = self.bounds.get(Limit::Operations);
         let first = self.bounds.setting(Self::settings(), FIRST_CHANGE.name);
         let reads = (0..self.bounds.get(Limit::Reads)).filter_map(|_| P::Object::read());
-        // Reads differ only in their clients. Other orders are symmetric, so each follows the last.
+        // Reads differ only in their clients. Other orders are symmetric, so each read follows the
+        // previous one.
         let reads = (usize::from(changes)..).zip(reads).enumerate();
         let mut plan: Vec<ClientOp<CallOf<P>>> = Vec::new();
         for number in 0..changes {
@@ -522,12 +535,13 @@ impl<P: Protocol> ModelSystem for Model<P> {
         call.clone()
     }
 
-    /// A repeated call could not be told from the first.
+    /// Always false: a repeated call could not be told from the first.
     fn may_retry(&self, _: &CallOf<P>) -> bool {
         false
     }
 
-    /// A client that has gone on to its next operation would have two at once.
+    /// False with shared clients: a client that has moved on to its next operation would have two
+    /// at once.
     fn may_renew(&self, _: &CallOf<P>) -> bool {
         P::shared_clients(&self.setups[0]).is_none()
     }
@@ -617,11 +631,12 @@ impl<P: Protocol> ModelSystem for Model<P> {
         let grant = |bounds: Bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(2));
         let mut settles = system::Property::left_behind(|_, _| true, grant);
         if let Check::Recoverable(recovery) = &mut settles.check {
-            // A search that asks for it gets it also with a single log.
+            // A search that asks for this property checks it even with a single log.
             recovery.to = |model, cluster| {
                 P::left_behind(model, cluster, &Vec::from_iter(cluster.nodes())).is_ok()
             };
         }
+        // Offer each of the two properties only if the protocol asks for it.
         let is_judged = |profile: &Profile| profile.property == Some(LEFT_BEHIND);
         let settles = P::profiles().iter().any(is_judged).then_some(settles);
         let is_answered = P::ANSWERS_AFTER.map(|_| is_answered);
@@ -642,7 +657,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn draws() -> SeedParams {
-        // Seeds draw again if they get a size that the protocol refuses.
+        // A seed that gets a size that the protocol refuses chooses again. So the assumed sizes are
+        // needed only if no usual size is allowed.
         let assumed = Assumptions::of::<Node<P>>();
         let usual = SeedParams::USUAL.nodes;
         let has_usual = usual.iter().any(|it| assumed.allows_size(usize::from(*it)));
@@ -701,7 +717,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
     fn growth(&self, calls: &[CallOf<P>]) -> Growth {
         let declared = P::growth(&self.setups[0]);
-        // Without a specification, nobody knows whether the object grows.
+        // Without a specification, it is unknown whether the object grows.
         let may_grow = || {
             Self::CLIENTS != Clients::Checked
                 || grows_with::<P::Object>(calls, &self.planned_calls())

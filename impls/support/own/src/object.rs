@@ -19,7 +19,7 @@ use crate::protocol::Setup;
 /// The system is correct if a single object could have given the same answers, with each operation
 /// at one moment between its start and end (linearizability; Herlihy and Wing, 1990).
 ///
-/// [`objects`](crate::objects) has ready-made ones. For your own, you mainly write
+/// [`objects`](crate::objects) has ready-made objects. For your own, you mainly write
 /// [`Object::perform`]:
 ///
 /// ```
@@ -53,22 +53,22 @@ use crate::protocol::Setup;
 /// Define only what a single client would see. If several responses are correct, as with stale
 /// reads, also implement [`Object::allows`].
 ///
-/// An object needs neither a read nor keys. Without both, or if it can be used only once, `run` starts
-/// one fresh instance of the protocol after the other. An object with a read has a single history in a
-/// run, which may be too hard to check. [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`, has
-/// one object for each key, and keeps histories short.
+/// An object needs neither a read nor keys. If it has neither, or can be used only once, `run`
+/// starts one fresh instance of the protocol after another. An object with a read has a single
+/// history in a run, which may be too hard to check. [`Keyed`](crate::objects::Keyed), as in
+/// `Keyed<Tickets>`, has one object for each key, and keeps histories short.
 ///
 /// [`Replicated`](crate::Replicated) replicates any object with Raft, so you can try yours before you
 /// write a protocol for it.
 pub trait Object: 'static {
-    /// The state. It begins with its default.
+    /// The state of the object. It begins as the type's default.
     type State: Clone + Eq + Hash + Debug + Default + Send + Sync + 'static;
     /// The calls of clients, usually an enum. Histories use the names of its variants.
     type Call: Wire;
-    /// The answers.
+    /// The responses to calls.
     type Return: Wire;
 
-    /// Performs a call, and returns the answer.
+    /// Performs a call, and returns the response.
     fn perform(state: &mut Self::State, call: &Self::Call) -> Self::Return;
 
     /// Performs a call on a node with a copy ([`Replicated`](crate::Replicated)). Override this for
@@ -78,8 +78,8 @@ pub trait Object: 'static {
         Self::perform(state, call)
     }
 
-    /// Whether an answer, or no answer, is allowed; updates the state. Override this only if
-    /// several answers are correct, for example if reads can be old.
+    /// Returns whether a response, or the lack of one, is allowed, and updates the state. Override
+    /// this only if several responses are correct, for example if reads can be stale.
     fn allows(state: &mut Self::State, call: &Self::Call, returned: Option<&Self::Return>) -> bool {
         let answer = Self::perform(state, call);
         returned.is_none_or(|told| *told == answer)
@@ -98,7 +98,8 @@ pub trait Object: 'static {
         None
     }
 
-    /// Whether a call is possible now. Otherwise it waits, like a request for a lock that is held.
+    /// Returns whether a call is possible in this state. Otherwise it waits, like a request for a
+    /// lock that is held.
     fn is_possible(state: &Self::State, call: &Self::Call) -> bool {
         let _ = (state, call);
         true
@@ -117,15 +118,15 @@ pub trait Object: 'static {
         "an order of all operations, consistent with real time, explains every response",
     );
 
-    /// What it promises to clients.
+    /// The kind of clients: none, or clients whose responses are checked or unchecked.
     #[doc(hidden)] // for `()` and `Unchecked`
     const CLIENTS: Clients = Clients::Checked;
 
-    /// Whether it is known to last for a whole run, and to have a way to probe it.
+    /// True if the object is known to last for a whole run, and a run has a way to probe it.
     #[doc(hidden)] // for the ready-made objects
     const IS_LASTING: bool = Self::HAS_KEYS || Self::HAS_TRANSACTIONS;
 
-    /// Whether there is a separate object for each key, as with [`Keyed`](crate::objects::Keyed).
+    /// True if there is a separate object for each key, as with [`Keyed`](crate::objects::Keyed).
     const HAS_KEYS: bool = false;
 
     /// Converts a call to the format of histories and clients. Override [`Object::said`], too.
@@ -142,15 +143,15 @@ pub trait Object: 'static {
     ///
     /// # Errors
     ///
-    /// The expected input.
+    /// A description of the expected input.
     fn said(said: &EncodedCall) -> Result<Self::Call, String> {
         codec::decode_call(&said.f, &said.value)
     }
 
-    /// Whether clients use transactions, as with [`Transactions`](crate::objects::Transactions).
+    /// True if clients use transactions, as with [`Transactions`](crate::objects::Transactions).
     const HAS_TRANSACTIONS: bool = false;
 
-    /// The fields of an answer to a client.
+    /// Returns the fields of a response to a client.
     fn tell(returned: &Self::Return) -> Body {
         Body::from_iter([("value".to_owned(), codec::to_json(returned))])
     }

@@ -8,7 +8,7 @@ use tribunal_histories::Value;
 use crate::Object;
 use crate::codec;
 
-/// The specification of an object.
+/// Adapts an `Object` to the checker's `Specification`.
 pub struct ObjectSpec<O>(PhantomData<fn() -> O>);
 
 impl<O> ObjectSpec<O> {
@@ -56,7 +56,7 @@ impl<O: Object> Specification for ObjectSpec<O> {
 }
 
 impl<O: Object> Recorded for ObjectSpec<O> {
-    /// No functions: the names come from the type of calls.
+    /// Empty, because the names of the operations come from the type of calls.
     const FUNCTIONS: &'static [&'static str] = &[];
 
     fn holding(initial: &Value) -> Result<Self, String> {
@@ -75,6 +75,7 @@ impl<O: Object> Recorded for ObjectSpec<O> {
     }
 
     fn show(&self, state: &O::State) -> Value {
+        // Use the `Debug` text as JSON where it parses, as a number does.
         let shown = format!("{state:?}");
         serde_json::from_str(&shown).unwrap_or(Value::Text(shown))
     }

@@ -1,4 +1,5 @@
-//! Any actors as a protocol without clients. Their `ActorModel` gives the assumptions and the properties.
+//! Runs any stateright actors as a protocol without clients, for the macro `actors!`. Their
+//! `ActorModel` gives the assumptions and the properties. The *owner* is the author of that model.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -43,11 +44,11 @@ pub trait ModelledActors: 'static {
     fn models() -> &'static ActorModels<Self::Actor>;
 }
 
-/// The `ActorModel` for each size that has one.
+/// The `ActorModel` for each cluster size that has one.
 pub struct ActorModels<A: Actor> {
     by_size: BTreeMap<u8, Box<dyn DynActorModel<A>>>,
     sizes: &'static [u8],
-    /// The properties that any size has, each once.
+    /// The properties of the models of all sizes, each listed once.
     properties: Vec<(&'static str, Expectation)>,
 }
 
@@ -61,17 +62,18 @@ trait DynActorModel<A: Actor>: Send + Sync {
 
     fn properties(&self) -> Vec<(&'static str, Expectation)>;
 
-    /// `None` if this size lacks the property, or the state is beyond the boundary.
+    /// Evaluates a property in `state`. Returns `None` if this size lacks the property, or the
+    /// state is beyond the boundary.
     fn holds(&self, property: &(&str, Expectation), state: ActorModelState<A>) -> Option<bool>;
 
     fn is_within_boundary(&self, state: &dyn Fn() -> Option<ActorModelState<A>>) -> bool;
 
-    /// Whether the model would add this message to its history.
+    /// Returns whether the model would add this message to its history.
     fn records(&self, envelope: Envelope<&A::Msg>) -> bool;
 }
 
 impl<A: Actor + Send + Sync + 'static> ActorModels<A> {
-    /// `build` makes the model for a number of nodes.
+    /// Builds the models for all cluster sizes. `build` makes the model for a number of nodes.
     pub fn new<C, H>(build: fn(usize) -> ActorModel<A, C, H>) -> Self
     where
         A::Msg: Ord + Send + Sync,
@@ -81,7 +83,8 @@ impl<A: Actor + Send + Sync + 'static> ActorModels<A> {
     {
         let mut by_size: BTreeMap<u8, Box<dyn DynActorModel<A>>> = BTreeMap::new();
         for size in 1..=NODES_MAX {
-            // A model may ignore the number, and it may panic at one that makes no sense for it.
+            // Keep only the sizes that work: a model may ignore the number, or panic at one that
+            // makes no sense for it.
             let model = catch_panic(|| build(size.into()));
             if let Some(model) = model.ok().filter(|it| it.actors.len() == usize::from(size)) {
                 by_size.insert(size, Box::new(model));
@@ -104,13 +107,13 @@ impl<A: Actor + Send + Sync + 'static> ActorModels<A> {
 }
 
 impl<A: Actor> ActorModels<A> {
-    /// Hosts refuse every other size.
+    /// Returns the model for this many nodes. Hosts refuse the sizes that have none.
     fn of_size(&self, nodes: usize) -> &dyn DynActorModel<A> {
         &*self.by_size[&(nodes as u8)]
     }
 
-    /// The model whose network stands for those of all sizes. With the most nodes, it has the
-    /// most crashes.
+    /// Returns the model with the most nodes, whose assumptions are used for all sizes. It also has
+    /// the most crashes.
     fn largest(&self) -> Option<&dyn DynActorModel<A>> {
         self.by_size.values().next_back().map(Box::as_ref)
     }
@@ -155,6 +158,7 @@ where
         }
         let all = self.properties.iter();
         let named = all.filter(|it| it.name == property.0 && it.expectation == property.1);
+        // Several properties can have the same name, and all of them must hold.
         named
             .map(|it| (it.condition)(self, &state))
             .reduce(|one, other| one && other)
@@ -202,6 +206,7 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
     type Object = ();
 
     fn start(disk: &Self::Disk, host: &mut Host<'_, Self>) -> Self {
+        // Each node sends its own messages of the model's `init_network`.
         let own = actor_id(host.id());
         let first = model_of::<S>(host.setup()).first_network().iter_all();
         let mut first = Vec::from_iter(first.filter(|it| it.src == own));
@@ -209,7 +214,8 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
             model_of::<S>(host.setup()).first_network(),
             Network::Ordered(_)
         ) {
-            // Stateright keeps these in a hash table.
+            // stateright keeps unordered messages in a hash table, so sort them to be
+            // deterministic.
             first.sort_by_key(|it| (it.dst, ByHash(it.msg)));
         }
         for envelope in first {
@@ -227,6 +233,7 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
     ) {
         let (actor, delivery) = (actor_of::<S>(host.setup()), (actor_id(from), message));
         if self.0.deliver(actor, delivery.clone(), host) {
+            // The actor's state may have changed, so it may react to messages that it has ignored.
             self.0.offer_ignored(actor, host);
         } else if Self::assumptions().contains(&Assumption::ReliableLinks) {
             // In stateright, such a network keeps a message until its receiver reacts to it.
@@ -308,6 +315,7 @@ impl<S: ModelledActors> ActorProtocol<S::Actor> for ModelledNode<S> {
             msg: &message,
         };
         if model_of::<S>(setup).records(envelope) {
+            // A server panics. A model reports the flaw instead.
             let why = "its model records a history, which no node has; register the server of a register \
                        with `actor!`, or the whole model with `model!`";
             assert!(!setup.is_process, "{why}");
@@ -337,7 +345,8 @@ fn actor_of<S: ModelledActors>(setup: &Setup) -> &'static S::Actor {
 type Checks<P> = (StateCheck<P>, ClusterPredicate<P>);
 
 impl<S: ModelledActors> ModelledNode<S> {
-    /// A property is a plain function, so each place in the owner's list needs its own.
+    /// The checks for each position in the owner's list of properties. A check is a plain function
+    /// and cannot capture the position, so each position needs its own.
     const CHECKS: [Checks<Self>; 16] = {
         macro_rules! checks {
             ($($place:literal)*) => { [$((Self::check::<$place>, Self::is_reached::<$place>)),*] };
@@ -360,6 +369,8 @@ impl<S: ModelledActors> ModelledNode<S> {
     fn check<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> Judgement {
         let is_of_end = S::models().properties[PLACE].1 == Expectation::Eventually;
         let Some(state) = Self::owners_state(cluster) else {
+            // No state exists while an actor waits for its disk. That fails only a property of the
+            // end.
             return match is_of_end {
                 true => Err("an actor still waits for its disk".to_owned()),
                 false => Ok(()),
@@ -380,7 +391,8 @@ impl<S: ModelledActors> ModelledNode<S> {
         model.holds(&S::models().properties[place], state)
     }
 
-    /// The cluster as stateright has it. There is no such state while an actor waits for its disk.
+    /// Converts the cluster to stateright's state. There is no such state while an actor waits for
+    /// its disk.
     fn owners_state(cluster: &Cluster<Self>) -> Option<ActorModelState<S::Actor>> {
         let mut state = ActorModelState {
             actor_states: Vec::new(),
@@ -412,6 +424,8 @@ impl<S: ModelledActors> ModelledNode<S> {
         Some(state)
     }
 
+    /// Returns stateright's network with the messages in flight, and those that actors have
+    /// ignored.
     fn owners_network(cluster: &Cluster<Self>) -> Network<MessageOf<S>> {
         let envelopes = cluster.messages().map(|it| Envelope {
             src: actor_id(it.from),

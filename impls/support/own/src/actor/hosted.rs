@@ -1,4 +1,5 @@
-//! An actor's state and timers, and its commands as the actions of a host.
+//! Runs one stateright actor inside a protocol: keeps its state and timers, and turns its commands
+//! into actions of a `Host`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ pub(super) trait ActorProtocol<A: Actor>: Protocol<Timer = ActorTimer> {
     fn save(storage: A::Storage, host: &mut Host<'_, Self>);
 }
 
+/// The state of a running actor.
 pub(super) struct HostedActor<A: Actor> {
     pub(super) state: A::State,
     /// The meaning of each timer that is set.
@@ -32,6 +34,7 @@ pub(super) struct HostedActor<A: Actor> {
     pub(super) ignored: Vec<(Id, A::Msg)>,
 }
 
+/// The event that the expiry of a timer stands for: a timeout, or one case of a random choice.
 pub(super) enum Wakening<A: Actor> {
     Timeout(A::Timer),
     Choice { key: String, value: A::Random },
@@ -56,7 +59,7 @@ impl<A: Actor> HostedActor<A> {
         hosted
     }
 
-    /// Returns whether the actor has reacted.
+    /// Delivers a message. Returns whether the actor has reacted.
     pub(super) fn deliver<P: ActorProtocol<A>>(
         &mut self,
         actor: &A,
@@ -81,6 +84,7 @@ impl<A: Actor> HostedActor<A> {
         while let Some(delivery) = self.ignored.get(place).cloned() {
             if self.deliver(actor, delivery, host) {
                 self.ignored.remove(place);
+                // The actor's state may have changed, so offer the earlier messages again.
                 place = 0;
             } else {
                 place += 1;
@@ -101,6 +105,7 @@ impl<A: Actor> HostedActor<A> {
                 });
             }
             Some(Wakening::Choice { key, value }) => {
+                // This case has won, so cancel the other cases of the choice.
                 self.offer_choices(&key, Vec::new(), host);
                 self.step(host, |id, state, out| {
                     actor.on_random(id, state, &value, out)
@@ -110,7 +115,8 @@ impl<A: Actor> HostedActor<A> {
         }
     }
 
-    /// Calls a handler of the actor, and performs its commands. Returns whether it has reacted.
+    /// Calls a handler of the actor, and performs its commands. Returns whether the actor has
+    /// reacted.
     fn step<P: ActorProtocol<A>>(
         &mut self,
         host: &mut Host<'_, P>,
@@ -171,6 +177,7 @@ impl<A: Actor> HostedActor<A> {
     }
 }
 
+/// Converts a node's id to its actor's. Nodes count from 1, and actors from 0.
 pub(super) fn actor_id(node: NodeId) -> Id {
     Id::from(usize::from(node.0) - 1)
 }
@@ -181,7 +188,8 @@ pub(super) fn first_word(text: &str) -> Option<String> {
     word.map(str::to_owned)
 }
 
-/// A host has only kinds of lengths. Actors give a range where timers must not collide.
+/// Maps a timer's duration to a `Span`, because a host has only kinds of lengths. Actors give a
+/// range where timers must not collide, as in elections.
 fn span_of(length: Range<Duration>) -> Span {
     if length.start < length.end {
         return Span::Election;
@@ -211,7 +219,7 @@ impl<A: Actor> Clone for HostedActor<A> {
     }
 }
 
-/// The name of a timer stands for its meaning.
+/// Compares timers only by name, because a name determines its meaning.
 impl<A: Actor> PartialEq for HostedActor<A> {
     fn eq(&self, other: &Self) -> bool {
         self.state == other.state

@@ -1,6 +1,6 @@
 //! Actors that were written for stateright, as protocols.
 //!
-//! They get `check`, `simulate` and `run` without any change. Create a crate with
+//! Such actors get `check`, `simulate` and `run` without any change. Create a crate with
 //! `tribunal protocol new NAME`, add `stateright = "0.31"`, and register them in `main`:
 //!
 //! | macro | takes | is checked by |

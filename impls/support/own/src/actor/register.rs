@@ -1,4 +1,5 @@
-//! A register's actor as a protocol, with clients like those of stateright.
+//! Runs the stateright actor of a register as a protocol, with clients like those of stateright,
+//! for the macro `actor!`.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -27,15 +28,15 @@ settings! {
         "in a model, the clients that ask again and again; 0 for a new one for each request";
 }
 
-/// A model numbers the requests of its planned operations in steps of this many.
+/// The distance between the request ids of a model's consecutive planned operations.
 const IDS_PER_OPERATION: u64 = 64;
 
-/// The most planned operations of a model. Its other requests have higher ids.
+/// The maximum number of planned operations in a model. Its other requests have higher ids.
 const PLANNED_MAX: u64 = 256;
 
 /// An actor with a name and a constructor. The macro `tribunal::actor!` implements this for you.
 pub trait ActorSystem: 'static {
-    /// The name on the command line, in small letters.
+    /// The name on the command line, in lower case.
     const NAME: &'static str;
     /// A description in one sentence.
     const ABOUT: &'static str = "a register that was written as a stateright actor";
@@ -55,14 +56,14 @@ pub trait ActorSystem: 'static {
     /// Creates the actor with this id. `peers` are all other servers.
     fn new(id: Id, peers: Vec<Id>) -> Self::Actor;
 
-    /// What the actor takes for granted, such as [`Assumption::OrderedLinks`] for stateright's
+    /// The actor's assumptions, such as [`Assumption::OrderedLinks`] for stateright's
     /// `Network::new_ordered`.
     fn assumptions() -> Vec<Assumption> {
         Vec::new()
     }
 
-    /// Whether `core` of the `nodes` must serve by themselves once all faults have ended. Most actors
-    /// send no message again, so by default nothing is promised.
+    /// Returns whether `core` of the `nodes` must serve clients by themselves once all faults have
+    /// ended. Most actors never resend a message, so by default nothing is promised.
     fn must_progress(core: usize, nodes: usize) -> bool {
         let _ = (core, nodes);
         false
@@ -74,10 +75,10 @@ pub trait RegisterMessage: Clone + Serialize + DeserializeOwned + Send + Sync {
     /// The messages between servers.
     type Internal: Debug;
 
-    /// The message itself.
+    /// Returns the message as stateright's type.
     fn as_register(&self) -> &RegisterMsg<u64, char, Self::Internal>;
 
-    /// The same in the other direction.
+    /// Converts a message from stateright's type.
     fn from_register(message: RegisterMsg<u64, char, Self::Internal>) -> Self;
 }
 
@@ -179,7 +180,8 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
         S::must_progress(core.len(), cluster.size())
     }
 
-    /// An actor may keep something for each client, and each request has its own.
+    /// Allows any growth: an actor may keep something for each client, and each request has its own
+    /// client.
     fn growth(_: &Setup) -> Growth {
         Growth::Anything
     }
@@ -204,7 +206,8 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
         matches!(message, ActorMessage::Repeat(..))
     }
 
-    /// An actor that promises no progress may serve only once, as single-decree Paxos does.
+    /// True if the actor promises no progress: it may then serve only once, as single-decree Paxos
+    /// does.
     fn is_short_lived() -> bool {
         !S::must_progress(3, 3)
     }
@@ -217,6 +220,8 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
 
 impl<S: ActorSystem> ActorProtocol<S::Actor> for ActorNode<S> {
     fn send(to: Id, message: MessageOf<S>, host: &mut Host<'_, Self>) {
+        // An id below 256 is a server's. Any other is a client's, and its lowest byte is the node
+        // that has the request (see `client_id`).
         let [node, higher_bytes @ ..] = usize::from(to).to_le_bytes();
         if higher_bytes.iter().all(|byte| *byte == 0) {
             let peer = NodeId(node.saturating_add(1));
@@ -228,7 +233,7 @@ impl<S: ActorSystem> ActorProtocol<S::Actor> for ActorNode<S> {
             RegisterMsg::GetOk(request, letter) => {
                 (RequestId(request), to_number(swap_first_value::<S>(letter)))
             }
-            // stateright's clients ignore all others too.
+            // stateright's clients ignore all other messages too.
             RegisterMsg::Internal(_) | RegisterMsg::Put(..) | RegisterMsg::Get(_) => return,
         };
         match NodeId(node) {
@@ -246,8 +251,9 @@ fn new_actor<S: ActorSystem>(host: &Host<'_, ActorNode<S>>) -> S::Actor {
     S::new(actor_id(host.id()), host.peers().map(actor_id).collect())
 }
 
-/// An id above those of servers, whose lowest byte is the node that has the request. So a client that asks
-/// again keeps its id for as long as it asks the same node.
+/// Returns the actor id of a request's client. It is above those of servers, and its lowest byte is
+/// the node that has the request. So a client that asks again keeps its id for as long as it asks
+/// the same node.
 fn client_id<S: ActorSystem>(RequestId(request): RequestId, host: &Host<'_, ActorNode<S>>) -> Id {
     let operation = request / IDS_PER_OPERATION;
     let shared = ActorNode::<S>::shared_clients(host.setup()).filter(|_| operation < PLANNED_MAX);
@@ -264,10 +270,11 @@ fn swap_first_value<S: ActorSystem>(letter: char) -> char {
     }
 }
 
-/// The code points that are no characters.
+/// The code points that are not characters.
 const SURROGATES: Range<u32> = 0xD800..0xE000;
 
-/// stateright's clients write letters from `'A'` on.
+/// Converts a number from 1 on to a letter from `'A'` on, as stateright's clients write them. It
+/// skips the surrogates.
 fn to_letter(number: i64) -> Option<char> {
     let point = u32::try_from(number.checked_sub(1)?)
         .ok()?
@@ -278,6 +285,7 @@ fn to_letter(number: i64) -> Option<char> {
     char::from_u32(point.checked_add(SURROGATES.len() as u32)?)
 }
 
+/// The inverse of `to_letter`; `None` for `'\0'`, which stands for nil.
 fn to_number(letter: char) -> Option<i64> {
     let mut point = u32::from(letter);
     if point >= SURROGATES.end {

@@ -1,4 +1,5 @@
-//! An actor's messages, timers and data, with the order and the size that a protocol's need.
+//! Wrappers that give an actor's messages, timers and data the traits that a protocol's types need:
+//! an order and, for timers, a fixed size.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Debug};
@@ -51,7 +52,7 @@ impl<T: Debug> Debug for ByHash<T> {
 pub enum ActorMessage<M> {
     /// A message of the actor.
     Peer(ByHash<M>),
-    /// An answer for a client of the receiver.
+    /// A response for a client of the receiver.
     Answer(RequestId, Option<i64>),
     /// A client's copy of a request, which a node of a model sends to itself.
     Repeat(RequestId, ByHash<M>),
@@ -78,13 +79,13 @@ impl<M: Debug> Debug for ActorMessage<M> {
     }
 }
 
-/// The bytes of a timer's text that counterexamples show.
+/// The number of bytes of a timer's text that counterexamples show.
 const LABEL_BYTES: usize = 32;
 
-/// The name of an actor's timer or choice, which can be copied whatever its type.
+/// The name of an actor's timer or choice. It is `Copy`, whatever the timer's own type.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActorTimer {
-    /// The beginning of its text, filled up with zeros.
+    /// The beginning of the timer's `Debug` text, padded with zeros.
     label: [u8; LABEL_BYTES],
     hash: u64,
 }

@@ -1,12 +1,13 @@
-//! One fresh instance of a protocol after the other, in the same processes.
+//! Runs one fresh instance of a protocol after another, in the same processes.
 //!
 //! An election ends after a moment, and a consensus after its first decision. A run would then test
-//! nothing for the rest of its time. So the key of a request names an *instance*: a cluster of its own,
-//! with its own nodes, messages, timers and disks. The first request for a key starts its instance, and
-//! the nodes tell each other the highest one. Only the latest [`LIVE_INSTANCES`] instances run.
+//! nothing for the rest of its time. So the key of a request names an *instance*: a cluster of its
+//! own, with its own nodes, messages, timers and disks. The first request for a key starts its
+//! instance, and the nodes tell each other the highest instance. Only the latest [`LIVE_INSTANCES`]
+//! instances run.
 //!
-//! The protocol cannot tell an instance from a whole cluster. A node that starts an instance late is
-//! slow there, and so is one that has ended it.
+//! The protocol cannot tell an instance from a whole cluster. Within an instance, a node that
+//! starts it late merely seems slow, and so does a node that has ended it.
 
 mod server;
 
@@ -29,12 +30,13 @@ pub const LIVE_INSTANCES: u64 = 24;
 /// The number of an instance, from 1.
 pub(crate) type Instance = u64;
 
-/// One node in each live instance.
+/// The state machine of one process: it wraps a node of each live instance.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Instances<P> {
     highest: Instance,
     live: BTreeMap<Instance, Node<P>>,
-    /// The instance of each persist that is not durable yet, oldest first; `None` for our own.
+    /// The instance of each persist that is not durable yet, oldest first; `None` for a persist of
+    /// this wrapper.
     saving: VecDeque<Option<Instance>>,
     /// The instance of each request without an answer.
     waiting: BTreeMap<RequestId, Instance>,
@@ -42,7 +44,7 @@ pub(crate) struct Instances<P> {
     sessions: BTreeSet<NodeId>,
 }
 
-/// A message or a record.
+/// A message or a record, tagged with its instance.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Tagged<T> {
     Of(Instance, T),
@@ -57,43 +59,44 @@ pub(crate) enum InstanceTimer<T> {
     Announce,
 }
 
-/// Without a call, it only starts the instance. Instance 0 starts none.
+/// A request to an instance. Without a call, it only starts the instance. Instance 0 starts none.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct InstanceRequest<C> {
     instance: Instance,
     call: Option<C>,
 }
 
+/// The durable data: the highest instance, and the disk of each live instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct InstanceDisks<D> {
     highest: Instance,
     disks: BTreeMap<Instance, D>,
 }
 
-/// Sees the calls of the protocol's handlers, for the check of its properties on a run.
+/// Observes the calls of the protocol's handlers, for the check of its properties on a run.
 pub(crate) trait InstanceWatcher<P: Protocol> {
-    /// The node is about to start from this disk.
+    /// Called when the node is about to start from this disk.
     fn before_start(&mut self, instance: Instance, disk: &P::Disk);
 
     fn before_step(&mut self, instance: Instance, node: &Node<P>, input: &Input<Node<P>>);
 
-    /// A start or a step has given these outputs.
+    /// Called with the outputs of a start or a step.
     fn after_call(&mut self, instance: Instance, node: &Node<P>, outputs: &[Output<Node<P>>]);
 
-    /// The node takes no further step.
+    /// Called when the instance ends, so that the node takes no further step.
     fn on_end(&mut self, instance: Instance, node: &Node<P>);
 }
 
 type Watcher<'a, P> = Option<&'a mut dyn InstanceWatcher<P>>;
 
-/// All that one step of the outer machine works with.
+/// The context, the outputs and the watcher of one step of `Instances`.
 struct InstanceHost<'a, 'w, P: Protocol> {
     context: Context<'a, Node<P>>,
     outputs: &'a mut Outputs<Instances<P>>,
     watcher: Watcher<'w, P>,
 }
 
-/// The oldest instance that runs next to this one.
+/// Returns the oldest instance that is live while `highest` is the latest.
 fn oldest_live(highest: Instance) -> Instance {
     highest.saturating_sub(LIVE_INSTANCES) + 1
 }
@@ -151,6 +154,7 @@ impl<P: Protocol> Instances<P> {
             Input::Message { from, message } => match message {
                 Tagged::Highest(instance) => self.advance_to(instance, host),
                 Tagged::Of(instance, message) => {
+                    // The message may be this node's first news of the instance.
                     self.advance_to(instance, host);
                     self.call(instance, Input::Message { from, message }, host);
                 }
@@ -202,6 +206,7 @@ impl<P: Protocol> Instances<P> {
         }
     }
 
+    /// Tells each instance how many of its own persists are durable.
     fn on_saved(&mut self, count: usize, host: &mut InstanceHost<'_, '_, P>) {
         let mut counts: BTreeMap<Instance, usize> = BTreeMap::new();
         for instance in self.saving.drain(..count).flatten() {
@@ -212,6 +217,7 @@ impl<P: Protocol> Instances<P> {
         }
     }
 
+    /// Tells all peers the highest instance.
     fn announce(&self, host: &mut InstanceHost<'_, '_, P>) {
         let setup = host.context.config;
         for peer in setup.nodes.iter().filter(|node| **node != setup.id) {
@@ -219,7 +225,7 @@ impl<P: Protocol> Instances<P> {
         }
     }
 
-    /// Starts the instances up to this one, and ends those that are then too old.
+    /// Starts the instances up to `highest`, and ends those that are then too old.
     fn advance_to(&mut self, highest: Instance, host: &mut InstanceHost<'_, '_, P>) {
         if highest <= self.highest {
             return;
@@ -232,13 +238,15 @@ impl<P: Protocol> Instances<P> {
 
         for instance in first_new..=highest {
             self.start(instance, &P::Disk::default(), host);
+            // A new instance has missed the start of the sessions that are up.
             for peer in self.sessions.clone() {
                 self.call(instance, Input::Link { peer, up: true }, host);
             }
         }
     }
 
-    /// Their timers are left to expire.
+    /// Drops the instances that are too old, and answers their open requests. Their timers are left
+    /// to expire.
     fn end_old_instances(&mut self, host: &mut InstanceHost<'_, '_, P>) {
         let oldest = self.oldest();
         for (instance, node) in self.live.extract_if(..oldest, |_, _| true) {
@@ -271,7 +279,7 @@ impl<P: Protocol> Instances<P> {
         self.forward(instance, outputs, host);
     }
 
-    /// Gives an input to the node of an instance, unless that has ended.
+    /// Gives an input to the node of an instance, unless the instance has ended.
     fn call(
         &mut self,
         instance: Instance,
@@ -289,6 +297,7 @@ impl<P: Protocol> Instances<P> {
         self.forward(instance, outputs.take(), host);
     }
 
+    /// Tags the outputs of an instance, and passes them to the real host.
     fn forward(
         &mut self,
         instance: Instance,
@@ -384,7 +393,7 @@ impl<P: Protocol> Machine for Instances<P> {
         self.live.values().any(|node| node.repairs(setup))
     }
 
-    /// Each instance has its own leader and its own position.
+    /// Returns an empty view, because each instance has its own leader and its own position.
     fn view(&self, _: &Setup) -> View {
         View::default()
     }

@@ -1,4 +1,5 @@
-//! The instances of a protocol as a server process.
+//! Serves `Instances`, a series of fresh instances of one protocol, as a server process. The key of
+//! a request names its instance.
 
 use serde_json::Value as Json;
 use tribunal_machine::later_bugs::LaterBug;
@@ -12,14 +13,15 @@ use crate::machine::Node;
 use crate::object::{EncodedCall, Object};
 use crate::protocol::{Protocol, Setup};
 
-/// The operation that only starts the instance of its key. With the key 0, it shows that a node serves.
+/// Returns the operation that only starts the instance of its key. With the key 0, it starts none,
+/// and only shows that a node serves.
 pub(crate) fn start_call() -> EncodedCall {
     <()>::say(&<()>::change(0))
 }
 
 impl<P: Protocol> Service for Instances<P> {
     fn request(kind: &str, body: &Body) -> Result<Self::Request, Refusal> {
-        // A client that knows nothing of instances gets the first.
+        // A client that knows nothing of instances sends no key, and gets the first instance.
         let key = body.get("key").filter(|key| !key.is_null());
         let instance = key.map_or(Some(1), Json::as_u64);
         let instance = instance.ok_or_else(|| Refusal::malformed("a whole number", "key"))?;

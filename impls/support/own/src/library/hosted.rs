@@ -1,4 +1,6 @@
-//! A library as a protocol.
+//! Wraps a consensus library as a `Protocol`. A library's node usually cannot be cloned or
+//! compared, so a state holds a digest and the inputs that led to it. The real node is kept in a
+//! pool, and rebuilt from the inputs if it is no longer there.
 
 use std::fmt::{self, Debug};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,35 +20,38 @@ use crate::model::{Cluster, Model, Property, padded};
 use crate::protocol::{CallOf, Protocol, Setup};
 
 settings! {
-    /// Whether nodes count ticks.
+    /// The setting that makes nodes count ticks.
     pub HEARTBEATS = "heartbeats", 1 in 0..=1:
         "whether nodes count ticks; if not, each timeout is an election or a leader's heartbeat";
-    /// Whether a check uses the library's fingerprint.
+    /// The setting that makes a check use the library's fingerprint.
     pub FINGERPRINT = "fingerprint", 0 in 0..=1:
         "whether states with the same fingerprint are equal; if not, those with the same inputs";
 }
 
-/// A node of a library.
+/// A node of a library, as a state that a search can clone, hash and compare.
 pub struct HostedNode<L: Library> {
     /// Identifies the state: a hash of the fingerprint, or of all inputs.
     digest: u128,
     start: Arc<StartState<L>>,
+    /// All inputs since the start, from which the node can be rebuilt. A server keeps none.
     history: Option<Arc<InputChain<Call<L>>>>,
     input_count: u64,
     leads: bool,
     decided: u64,
     voters: Option<Arc<[NodeId]>>,
     object: Arc<ObjectState<L>>,
-    /// Where the node is, if it is still at hand.
+    /// The place of the real node, which the pool may have evicted.
     ticket: Ticket,
     pub(super) samples: Arc<InputSamples<L>>,
 }
 
+/// The disk and the configuration that a node started with.
 struct StartState<L: Library> {
     disk: LibraryDisk<L::Disk>,
     setup: Setup,
 }
 
+/// Returns a 128-bit hash, made of two salted 64-bit hashes.
 fn digest(of: impl Hash) -> u128 {
     let half = |salt: u8| {
         let mut hasher = DefaultHasher::new();
@@ -59,6 +64,8 @@ fn digest(of: impl Hash) -> u128 {
 impl<L: Library> HostedNode<L> {
     /// All settings: those of the library, then [`HEARTBEATS`] and [`FINGERPRINT`].
     const ALL_SETTINGS: &'static [Setting] = {
+        // A constant array needs a fixed length: room for nine settings of the library, and these
+        // two.
         let all: &'static [Setting; 11] = &const {
             let mut all = padded(L::SETTINGS, FINGERPRINT);
             all[L::SETTINGS.len()] = HEARTBEATS;
@@ -67,7 +74,8 @@ impl<L: Library> HostedNode<L> {
         all.split_at(L::SETTINGS.len() + 2).0
     };
 
-    /// Bounds for a search: each timeout is an election, and states are compared by fingerprint.
+    /// Returns bounds for a search in which each timeout is an election, and states are compared by
+    /// fingerprint.
     pub fn within(bounds: Bounds) -> Bounds {
         let bounds = bounds.with_setting(Self::ALL_SETTINGS, HEARTBEATS.name, 0);
         bounds.with_setting(Self::ALL_SETTINGS, FINGERPRINT.name, 1)
@@ -77,7 +85,7 @@ impl<L: Library> HostedNode<L> {
         &self.start.setup
     }
 
-    /// Makes the node again, from its inputs.
+    /// Rebuilds the real node by replaying all its inputs.
     pub(super) fn rebuild(&self) -> LiveNode<L> {
         let setup = self.setup();
         assert!(!setup.is_process, "a process has one node, and keeps it");
@@ -91,6 +99,7 @@ impl<L: Library> HostedNode<L> {
         live
     }
 
+    /// Gives an input to the real node, performs its actions, and updates this state.
     fn handle_input(&mut self, input: NodeInput<Call<L>>, host: &mut Host<'_, Self>) {
         let mut live: LiveNode<L> = self.ticket.take().unwrap_or_else(|| self.rebuild());
         if uses_fingerprint(host.setup()) {
@@ -99,6 +108,7 @@ impl<L: Library> HostedNode<L> {
         let actions = live.handle_input(&input, host.setup());
         let is_refused = matches!(input, NodeInput::Request(..)) && are_refusals(&actions);
         actions.into_iter().for_each(|act| act.perform(host));
+        // A refused request leaves the library unchanged, so it need not be recorded.
         if is_refused {
             return self.ticket.give_back(live);
         }
@@ -106,7 +116,8 @@ impl<L: Library> HostedNode<L> {
         let is_tickless = host.setting(HEARTBEATS.name) == 0;
         let resets_timer = match &input {
             NodeInput::Tick | NodeInput::Timeout => true,
-            // Without ticks, the library does not wait anew after a message from its leader.
+            // Without ticks, the library does not restart its timeout after a message from its
+            // leader, so restart the timer here.
             NodeInput::Message(from, _) => is_tickless && leader == Some(*from),
             NodeInput::Request(..) | NodeInput::Link(..) => false,
         };
@@ -119,13 +130,16 @@ impl<L: Library> HostedNode<L> {
         }
         let digest = node_digest(&live, host.setup(), (self.digest, &input));
         let before = self.clone();
-        // A process never returns to an earlier state, and may run for weeks.
+        // Only a model records the input: a process never returns to an earlier state, and may run
+        // for weeks.
         if !host.setup().is_process {
             self.history = Some(Arc::new(InputChain {
                 last: input,
                 before: self.history.take(),
             }));
         }
+        // An unchanged digest means that the input had no effect. Keep the earlier state, with its
+        // shorter history.
         if digest == self.digest {
             if uses_fingerprint(host.setup()) {
                 compare_nodes(&before, self);
@@ -139,6 +153,8 @@ impl<L: Library> HostedNode<L> {
         self.cache_node(live);
     }
 
+    /// Copies the fields that properties read from the real node, and stores the node for the next
+    /// input.
     fn cache_node(&mut self, live: LiveNode<L>) {
         self.leads = live.library.leader() == Some(self.setup().id);
         self.decided = live.decided;
@@ -150,7 +166,7 @@ impl<L: Library> HostedNode<L> {
     }
 }
 
-/// The digest of a node: of its fingerprint, or else of its `inputs`.
+/// Returns the digest of a node: a hash of its fingerprint, or else of its `inputs`.
 fn node_digest<L: Library>(live: &LiveNode<L>, setup: &Setup, inputs: impl Hash) -> u128 {
     match uses_fingerprint(setup).then(|| live.fingerprint()) {
         Some(Some(print)) => digest((setup.id, print)),
@@ -173,7 +189,8 @@ impl<L: Library> Protocol for HostedNode<L> {
     const SETTINGS: &'static [Setting] = Self::ALL_SETTINGS;
     const BUGS: &'static [Bug] = L::BUGS;
     const HAS_LEADERS: bool = true;
-    /// A node is often made again from all its inputs, so a state takes ten times as long as usual.
+    /// A smaller budget than usual: a node is often rebuilt from all its inputs, so a state takes
+    /// ten times as long.
     const GENERATED_STATES: Option<u64> = Some(2_000_000);
 
     fn start(disk: &LibraryDisk<L::Disk>, host: &mut Host<'_, Self>) -> Self {
@@ -230,14 +247,15 @@ impl<L: Library> Protocol for HostedNode<L> {
         L::profiles()
     }
 
-    /// Fails sooner than a client could receive a wrong answer.
+    /// *Copies Agree* fails sooner than a client could receive a wrong response.
     fn properties() -> Vec<Property<Self>> {
         let about = "nodes that have applied the same number of entries have the same object";
         vec![Property::always("Copies Agree", about, copies_agree)]
     }
 
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        // Changed members may be known to some nodes only, and another change may be under way.
+        // If the voters can change, require more than half of them, rounded up, in every node's
+        // view. A change may be known only to some nodes, and another change may be under way.
         let mut nodes = cluster.nodes();
         nodes.all(|node| match &cluster.believed(node).voters {
             None => core.len() > cluster.size() / 2,
@@ -248,12 +266,12 @@ impl<L: Library> Protocol for HostedNode<L> {
         })
     }
 
-    /// Libraries drop a proposal silently if a message is lost or the leader changes.
+    /// Always false: libraries drop a proposal silently if a message is lost or the leader changes.
     fn must_answer(_: &Cluster<Self>, _: &[NodeId]) -> bool {
         false
     }
 
-    /// The state of a library cannot be measured.
+    /// Allows any growth, because the state of a library cannot be measured.
     fn growth(_: &Setup) -> Growth {
         Growth::Anything
     }
@@ -303,6 +321,7 @@ impl<L: Library> Clone for HostedNode<L> {
 impl<L: Library> PartialEq for HostedNode<L> {
     fn eq(&self, other: &Self) -> bool {
         let is_same = self.digest == other.digest;
+        // Two different nodes with the same digest are a chance to test the fingerprint.
         if is_same && !self.ticket.is_same(&other.ticket) && uses_fingerprint(self.setup()) {
             compare_nodes(self, other);
         }

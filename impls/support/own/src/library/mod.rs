@@ -1,8 +1,8 @@
-//! Consensus libraries that others wrote, put on trial without a server.
+//! Tests consensus libraries that others wrote, without a server.
 //!
 //! Such a library does no I/O: it takes messages and ticks, and returns messages and writes. Its
-//! node usually cannot be cloned or compared. So [`HostedNode`] identifies a state by the inputs that
-//! led to it, and repeats them when the node itself is no longer at hand.
+//! node usually cannot be cloned or compared. So [`HostedNode`] identifies a state by the inputs
+//! that led to it, and replays them when the node itself is no longer in memory.
 //!
 //! | file | content |
 //! |---|---|
@@ -37,16 +37,16 @@ pub use self::hosted::{HEARTBEATS, HostedNode};
 /// The calls of clients.
 pub type Call<L> = <<L as Library>::Object as Object>::Call;
 
-/// A replicated log from a library: one node of it, and how to pass things on to it.
+/// One node of a library that replicates a log, with the methods that pass inputs to it.
 ///
 /// Many consensus libraries, such as TiKV's `raft` and `omnipaxos`, do no I/O. They take messages and
 /// ticks, and return messages and writes. This trait tests such a library as it was published,
 /// without a server around it.
 ///
 /// Clients use the log as an [`Object`], such as a register. Each of their calls is a [`Command`]
-/// that the library replicates. Tribunal performs it once the library reports it as decided, and
-/// checks the responses for linearizability. It does not check for missing responses or for memory
-/// leaks.
+/// that the library replicates. Tribunal performs a command once the library reports it as decided,
+/// and checks the responses for linearizability. It does not check for missing responses or for
+/// memory leaks.
 ///
 /// # Start here
 ///
@@ -80,7 +80,7 @@ pub type Call<L> = <<L as Library>::Object as Object>::Call;
 /// To debug, write the events of one seed with `simulate quorum-log --seed 7 --events events.txt`.
 /// Print statements would repeat, because Tribunal often rebuilds a node from its inputs.
 pub trait Library: Sized + Send + 'static {
-    /// The name on the command line, in small letters.
+    /// The name on the command line, in lower case.
     const NAME: &'static str;
     /// A description in one sentence.
     const ABOUT: &'static str;
@@ -100,14 +100,15 @@ pub trait Library: Sized + Send + 'static {
     /// Seeded bugs, such as a version without a fix. [`Setup::bug`] is the name of the chosen one.
     const BUGS: &'static [Bug] = &[];
 
-    /// Starts a node with the data on its disk, and reports again all that it knows to be decided. If
-    /// the library cannot be started from its old state, save all its inputs, and repeat them here.
+    /// Starts a node with the data on its disk, and reports again all commands that it knows to be
+    /// decided. If the library cannot be started from its old state, save all its inputs, and
+    /// repeat them here.
     fn start(disk: &Self::Disk, setup: &Setup, out: &mut Output<Self>) -> Self;
 
-    /// One tick of the library's clock.
+    /// Handles one tick of the library's clock.
     fn on_tick(&mut self, out: &mut Output<Self>);
 
-    /// The node has waited too long. A leader sends heartbeats, any other node begins an election.
+    /// Handles a timeout: a leader sends heartbeats, and any other node begins an election.
     ///
     /// `check` calls this instead of [`Library::on_tick`], because no leader is elected in the few
     /// ticks for which a search has room. `simulate` uses either, depending on the seed, and `run`
@@ -148,8 +149,8 @@ pub trait Library: Sized + Send + 'static {
         None
     }
 
-    /// Everything that decides how the node will react, as a text. `check` then treats states as
-    /// equal that were reached in different ways, and can visit far more of them.
+    /// Returns everything that decides how the node will react, as text. `check` then treats states
+    /// that were reached in different ways as equal, and can visit far more of them.
     ///
     /// Without a fingerprint, `check` distinguishes states by all inputs since the start, and so
     /// visits the same situation many times. The example `tikv-raft` returns the `Debug` output of
@@ -161,7 +162,7 @@ pub trait Library: Sized + Send + 'static {
         None
     }
 
-    /// The small searches that make a check.
+    /// The small predefined searches of a check.
     fn profiles() -> Vec<Profile> {
         let base = |nodes| {
             let bounds = Bounds::of(nodes).with(Limit::Operations, 1);
@@ -201,9 +202,9 @@ pub fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> T {
 /// A call of a client, distinguishable from all others.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Command<C> {
-    /// The node that received it.
+    /// The node that received the call.
     pub by: NodeId,
-    /// The number of that node's start.
+    /// The number of that node's start, which tells the call from those before a crash.
     pub start: u64,
     /// The request, for [`Output::redirect`] and [`Output::refuse`].
     pub request: RequestId,
@@ -211,7 +212,7 @@ pub struct Command<C> {
     pub call: C,
 }
 
-/// What a library does, in order. Whatever follows something saved waits for the disk.
+/// The outputs of a library, in order. Any output after a save waits for the disk.
 pub struct Output<L: Library>(Vec<OutputEvent<L>>);
 
 enum OutputEvent<L: Library> {
@@ -236,8 +237,8 @@ impl<L: Library> Output<L> {
         self.0.push(OutputEvent::Decided(index, command));
     }
 
-    /// Reports that a snapshot has replaced the log up to `index`. `commands` lead from a new object
-    /// to the one in the snapshot.
+    /// Reports that a snapshot has replaced the log up to `index`. Applying `commands` to a new
+    /// object must give the object in the snapshot.
     pub fn restored(&mut self, index: u64, commands: Vec<Command<Call<L>>>) {
         self.0.push(OutputEvent::Restored(index, commands));
     }

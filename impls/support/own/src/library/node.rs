@@ -1,4 +1,5 @@
-//! A node of a library, the object that follows its log, and the clients that wait for it.
+//! A running node of a library, together with the object that applies its log and the client
+//! requests that wait for it.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
@@ -15,7 +16,7 @@ use crate::protocol::{Disk, Setup};
 
 pub(super) type ObjectState<L> = <<L as Library>::Object as Object>::State;
 
-/// Something that happened to a node since its start.
+/// An input that a node has received since its start.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum NodeInput<C> {
     Tick,
@@ -25,13 +26,14 @@ pub(super) enum NodeInput<C> {
     Link(NodeId, bool),
 }
 
-/// All inputs so far, the last first. States share those that they have in common.
+/// All inputs so far, as a linked list with the last input first. States share the inputs that they
+/// have in common.
 pub(super) struct InputChain<C> {
     pub(super) last: NodeInput<C>,
     pub(super) before: Option<Arc<InputChain<C>>>,
 }
 
-/// Drops one input after the other: thousands inside each other would overflow the stack.
+/// Drops the inputs in a loop: a recursive drop of thousands would overflow the stack.
 impl<C> Drop for InputChain<C> {
     fn drop(&mut self) {
         let mut next = self.before.take();
@@ -77,19 +79,22 @@ impl<L: Library> Action<L> {
     }
 }
 
-/// Whether a request had no effect, so that its client asks another node.
+/// Returns whether the actions only refuse or redirect a request, so that its client asks another
+/// node.
 pub(super) fn are_refusals<L: Library>(actions: &[Action<L>]) -> bool {
     let refuses = |act: &Action<L>| matches!(act, Action::Redirect(..) | Action::Refuse(..));
     !actions.is_empty() && actions.iter().all(refuses)
 }
 
+/// The real node: the library's own state, and the object that applies its decisions.
 pub(super) struct LiveNode<L: Library> {
     pub(super) library: L,
     pub(super) object: ObjectState<L>,
+    /// The log index of the last decided command.
     pub(super) decided: u64,
     waiting: BTreeSet<RequestId>,
-    /// The number of this start, and whether it is saved. It tells requests from those before a
-    /// crash, so it matters only once there is a request.
+    /// The number of this start; `is_start_saved` says whether it is saved. It tells requests from
+    /// those before a crash, so it matters only once there is a request.
     start: u64,
     is_start_saved: bool,
 }
@@ -109,7 +114,8 @@ impl<L: Library> LiveNode<L> {
         (live, actions)
     }
 
-    /// Everything that determines how the node will react, if the library knows its part.
+    /// Returns everything that determines how the node will react, if the library has a
+    /// fingerprint.
     pub(super) fn fingerprint(&self) -> Option<impl Hash + Debug + '_> {
         let own = (&self.object, self.decided, &self.waiting);
         let start = (self.start, self.is_start_saved);
@@ -142,6 +148,7 @@ impl<L: Library> LiveNode<L> {
         }
         let mut actions = self.apply_output(out, setup);
         let is_request = matches!(input, NodeInput::Request(..));
+        // Save the number of this start with the first accepted request, before any other action.
         if is_request && !self.is_start_saved && !are_refusals(&actions) {
             self.is_start_saved = true;
             actions.insert(0, Action::Save(LibraryRecord::Start(self.start)));
@@ -149,7 +156,7 @@ impl<L: Library> LiveNode<L> {
         actions
     }
 
-    /// Performs what was decided, and turns the rest into actions.
+    /// Applies the decided commands to the object, and turns the other outputs into actions.
     fn apply_output(&mut self, out: Output<L>, setup: &Setup) -> Vec<Action<L>> {
         let mut actions = Vec::new();
         for event in out.0 {
@@ -163,6 +170,7 @@ impl<L: Library> LiveNode<L> {
                 OutputEvent::Decided(index, command) => {
                     let returned = L::Object::perform_at(&mut self.object, &command.call, setup);
                     self.decided = index;
+                    // Only the node that received the request answers it, and not after a restart.
                     let is_own = (command.by, command.start) == (setup.id, self.start);
                     if is_own && self.waiting.remove(&command.request) {
                         actions.push(Action::Answer(command.request, returned));
@@ -173,7 +181,8 @@ impl<L: Library> LiveNode<L> {
                     for command in commands {
                         L::Object::perform_at(&mut self.object, &command.call, setup);
                     }
-                    // The snapshot does not tell which of these took effect, or what they returned.
+                    // The snapshot does not show which waiting requests took effect, or what they
+                    // returned.
                     let waiting = std::mem::take(&mut self.waiting);
                     actions.extend(waiting.into_iter().map(Action::Doubt));
                 }

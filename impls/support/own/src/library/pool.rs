@@ -1,13 +1,16 @@
-//! The nodes that are at hand. A search has millions of states, and a node takes kilobytes.
+//! A cache of the real nodes of a library. A search has millions of states and a node takes
+//! kilobytes, so only the latest nodes are kept. A state holds a `Ticket` for its node.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// A depth-first search returns to its latest states.
+/// The number of nodes in the pool. A depth-first search returns to its latest states, so those are
+/// enough.
 const CAPACITY: usize = 1 << 12;
 
 type BoxedNode = Box<dyn Any + Send>;
 
+/// A ring of slots. A ticket's slot is its number modulo `CAPACITY`.
 struct NodePool {
     next: u64,
     slots: Vec<Option<(u64, BoxedNode)>>,
@@ -18,12 +21,12 @@ static POOL: Mutex<NodePool> = Mutex::new(NodePool {
     slots: Vec::new(),
 });
 
-/// The place of a node.
+/// A handle for finding a node again.
 #[derive(Clone)]
 pub(super) enum Ticket {
-    /// In the pool, until it has to make room.
+    /// The node is in the pool, until a newer one evicts it.
     Pooled(u64),
-    /// The node of a process cannot be made again, so it has a place of its own.
+    /// The node of a process cannot be rebuilt, so it is kept outside the pool.
     Own(Arc<Mutex<Option<BoxedNode>>>),
 }
 
@@ -35,7 +38,7 @@ impl Ticket {
         }
     }
 
-    /// Returns the node, unless it was taken before or had to make room.
+    /// Takes the node out, unless it was already taken or evicted.
     pub(super) fn take<T: 'static>(&self) -> Option<T> {
         let node = match self {
             Ticket::Pooled(ticket) => take(*ticket)?,
@@ -55,7 +58,7 @@ impl Ticket {
         }
     }
 
-    /// Gives a node back that was taken and did not change.
+    /// Puts back a node that was taken and did not change.
     pub(super) fn give_back<T: Send + 'static>(&self, node: T) {
         match self {
             Ticket::Pooled(ticket) => give_back(*ticket, node),
@@ -66,7 +69,7 @@ impl Ticket {
     }
 }
 
-/// Keeps a node for a while, and returns its ticket.
+/// Adds a node to the pool, which may evict the oldest one. Returns the node's ticket.
 fn put<T: Send + 'static>(node: T) -> u64 {
     let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
     let ticket = pool.next;
@@ -76,6 +79,7 @@ fn put<T: Send + 'static>(node: T) -> u64 {
         pool.slots.push(None);
     }
     let before = pool.slots[slot].replace((ticket, Box::new(node)));
+    // Release the lock before the evicted node is dropped.
     drop(pool);
     drop(before);
     ticket
@@ -84,6 +88,7 @@ fn put<T: Send + 'static>(node: T) -> u64 {
 fn take(ticket: u64) -> Option<BoxedNode> {
     let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
     let slot = pool.slots.get_mut(ticket as usize % CAPACITY)?;
+    // The slot may hold a newer node by now.
     let (_, node) = slot.take_if(|(of, _)| *of == ticket)?;
     Some(node)
 }

@@ -3,13 +3,13 @@ use tribunal_checker::specification::Effect;
 
 use crate::Object;
 
-/// Decides on the first proposed number, and returns it to every client (Herlihy 1991, "Wait-free
-/// synchronization"). After that, nothing more happens, so a run starts one fresh instance of the
-/// protocol after the other.
+/// An object that decides on the first proposed number, and returns it to every client (Herlihy
+/// 1991, "Wait-free synchronization"). After that, nothing more happens, so a run starts one fresh
+/// instance of the protocol after another.
 #[derive(Clone, Copy, Debug)]
 pub enum Consensus {}
 
-/// The calls of [`Consensus`]. The answer is the decided number.
+/// The calls of [`Consensus`]. The response is the decided number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ConsensusCall {
     /// Propose this number.
@@ -33,6 +33,7 @@ impl Object for Consensus {
     fn effect(call: &ConsensusCall, returned: Option<&i64>) -> Effect<Option<i64>> {
         let ConsensusCall::Propose(value) = call;
         match returned {
+            // A proposal that lost has changed nothing, and has only read the decision.
             Some(decided) if decided != value => Effect::Observe(Some(Some(*decided))),
             _ => Effect::Other,
         }

@@ -8,7 +8,7 @@ use crate::Object;
 #[derive(Clone, Copy, Debug)]
 pub enum Counter {}
 
-/// The calls of a [`Counter`]. The answer is the number after the call.
+/// The calls of a [`Counter`]. The response is the number after the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CounterCall {
     /// Add one.

@@ -26,6 +26,7 @@ pub struct KeyedCall<C> {
     pub call: C,
 }
 
+/// Runs `perform` on the object of `key`. Objects in their default state are not stored.
 fn at_key<S: Default + PartialEq, R>(
     state: &mut BTreeMap<u64, S>,
     key: u64,
@@ -40,7 +41,7 @@ fn at_key<S: Default + PartialEq, R>(
     answer
 }
 
-/// The change that uses another key.
+/// The number of the first change that uses the second key.
 pub(crate) const OTHER_KEY: u8 = 15;
 
 impl<O: Object> Object for Keyed<O>
@@ -67,7 +68,8 @@ where
         })
     }
 
-    /// Other effects name the state of one key, and not of all.
+    /// Passes on only `Effect::Total`. The other effects name the state of one key, and not of all
+    /// keys.
     fn effect(call: &KeyedCall<O::Call>, returned: Option<&O::Return>) -> Effect<Self::State> {
         match O::effect(&call.call, returned) {
             Effect::Total => Effect::Total,
@@ -92,8 +94,8 @@ where
         }
     }
 
-    /// All changes use the same key, so that they conflict. One in sixteen uses another, which
-    /// reads of the first must not see.
+    /// Most changes use key 0, so that they conflict. One in sixteen uses key 1, which reads of key
+    /// 0 must not see.
     fn change(number: u64) -> KeyedCall<O::Call> {
         let call = O::change(number);
         let key = u64::from(number % 16 == u64::from(OTHER_KEY));
