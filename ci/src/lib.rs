@@ -1,8 +1,8 @@
 //! The `tribunal` program as a library, for programs with their own protocols: [`protocol`] has
 //! what a protocol needs, and [`main_with`] is the whole command line. See `docs/own-protocol.md`.
 //!
-//! This crate is the command line: flags in, a report out. All else is in the crates next to it, which
-//! `ARCHITECTURE.md` lists.
+//! This crate is the command line: it parses the flags and prints a report. Everything else is in
+//! the crates next to it, which `ARCHITECTURE.md` lists.
 //!
 //! # Start here
 //!
@@ -50,18 +50,18 @@ use tribunal_own::{HostedNode, Library, Protocol};
 pub use tribunal_terminal::oom::OomAllocator;
 use tribunal_terminal::{exit, output, program};
 
-/// Your own protocol, for [`main_with`].
+/// Registers your own protocol, for [`main_with`].
 pub fn system<P: Protocol>() -> Registration {
     Registration::new::<P>()
 }
 
-/// A consensus library, for [`main_with`].
+/// Registers a consensus library, for [`main_with`].
 pub fn library<L: Library>() -> Registration {
     Registration::new::<HostedNode<L>>()
 }
 
-/// A register that was written as a stateright `Actor`, for [`main_with`]. Takes its name on the
-/// command line, its type, and a function from its id and its peers to the actor.
+/// Registers a register that is written as a stateright `Actor`, for [`main_with`]. Takes its name
+/// on the command line, its type, and a function that builds the actor from its id and its peers.
 ///
 /// ```ignore
 /// tribunal::main_with([tribunal::actor!("abd", AbdActor, |_, peers| AbdActor { peers })])
@@ -102,14 +102,15 @@ macro_rules! actor {
     }};
 }
 
-/// Any actors of stateright, for [`main_with`]. Takes their name on the command line, their type, and a
-/// function from a number of nodes to your `ActorModel`, with its network and its properties.
+/// Registers any system of stateright actors, for [`main_with`]. Takes its name on the command
+/// line, the actors' type, and a function from a number of nodes to your `ActorModel`, with its
+/// network and its properties.
 ///
 /// ```ignore
 /// tribunal::main_with([tribunal::actors!("ring", RingActor, |nodes| ring_model(nodes))])
 /// ```
 ///
-/// [`protocol::actor`] says what becomes of each part of the model.
+/// [`protocol::actor`] says how each part of the model is used.
 #[macro_export]
 macro_rules! actors {
     ($name:expr, $actor:ty, $model:expr $(,)?) => {{
@@ -130,8 +131,8 @@ macro_rules! actors {
     }};
 }
 
-/// Any `stateright::Model`, for [`main_with`]. It gets `check`, `explore` and a place in suites. Takes its
-/// name on the command line, and the model.
+/// Registers any `stateright::Model`, for [`main_with`]. The model works with `check`, `explore`
+/// and suites. Takes its name on the command line, and the model.
 ///
 /// ```ignore
 /// tribunal::model!("counter", Counter::default())
@@ -139,8 +140,9 @@ macro_rules! actors {
 /// tribunal::model!("pingers", pingers_model(), depth = 12)
 /// ```
 ///
-/// With `nodes`, the second argument is a function from `--nodes` to the model, and the number is its
-/// default. `depth` is the most steps of a path, for a model without an end; `--set depth=N` changes it.
+/// With `nodes`, the second argument is a function from `--nodes` to the model, and the number is
+/// the default of `--nodes`. `depth` limits the steps of a path, for a model with endless paths;
+/// `--set depth=N` changes it.
 #[macro_export]
 macro_rules! model {
     (@register $name:expr, $build:expr, $nodes:expr, $depth:expr) => {{
@@ -184,6 +186,7 @@ pub fn main_with_only(systems: impl IntoIterator<Item = Registration>) -> ExitCo
     run_main(systems, true)
 }
 
+/// Registers `systems` and runs the command line. `is_alone` hides the built-in systems.
 fn run_main(systems: impl IntoIterator<Item = Registration>, is_alone: bool) -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
     let typed = words.first().map(Path::new);
@@ -212,6 +215,7 @@ pub fn typed(systems: impl IntoIterator<Item = Registration>, words: &str) -> u8
     registered::run_with(&systems, || exit_code(words.map(OsString::from).collect()))
 }
 
+/// Runs the command in `words`, which begin with the program's name, and returns its exit code.
 fn exit_code(words: Vec<OsString>) -> u8 {
     // A panic of the harness must not look like a verdict on the system.
     panic::catch_unwind(|| commands::main(&words)).unwrap_or_else(|_| {

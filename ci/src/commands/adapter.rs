@@ -1,4 +1,5 @@
-//! `tribunal adapter`: the user's own systems.
+//! `tribunal adapter new` and `tribunal adapter check`: create and test the manifest and the driver
+//! of a user's own system.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -71,6 +72,7 @@ enum AdapterCommand {
     },
 }
 
+/// The folder and the files that `adapter new` wrote, for its JSON output.
 #[derive(Serialize)]
 struct NewAdapter {
     folder: PathBuf,
@@ -97,12 +99,14 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
             set,
             without,
         } => {
-            // As for `run`, a manifest in a folder of that name comes before a shipped one.
+            // As in `run`, a manifest in a folder of that name takes precedence over a shipped
+            // manifest.
             let is_shipped = shipped::MANIFESTS
                 .iter()
                 .any(|(name, _)| file.as_os_str() == *name)
                 && !file.is_file()
                 && compose_file_in(&file).is_none();
+            // A folder means the manifest inside it, unless it holds a Compose file.
             let file = match file.is_dir() && !is_shipped && compose_file_in(&file).is_none() {
                 true => file.join(tribunal_adapter::manifest::FILE),
                 false => file,
@@ -128,6 +132,7 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     }
 }
 
+/// Writes a small example system, with a driver in `language`, to a new folder.
 fn create(
     folder: &Path,
     language: Language,
@@ -146,10 +151,11 @@ fn create(
     output::print_done("adapter", began, written, format, || shown)
 }
 
+/// Copies the adapter of the shipped system `original` to a new folder.
 fn copy(folder: &Path, original: &str, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let mut known = Vec::from_iter(shipped::MANIFESTS.iter().map(|(name, _)| *name));
-    // Its settings come from Maelstrom's flags.
+    // The Maelstrom adapter cannot be copied: its settings come from Maelstrom's flags.
     known.retain(|name| *name != maelstrom::NAME);
     lookup::find(
         NameKind::Other("third-party system"),
@@ -171,7 +177,8 @@ fn copy(folder: &Path, original: &str, format: OutputFormat) -> anyhow::Result<C
     output::print_done("adapter", began, written, format, || shown)
 }
 
-/// Lets `write` create the folder. It gets the name of the system, and returns the files.
+/// Calls `write` to create the folder. `write` takes the system's name, which is the folder's, and
+/// returns the names of the files.
 fn write_folder(
     folder: &Path,
     write: impl FnOnce(&str) -> std::io::Result<Vec<&'static str>>,

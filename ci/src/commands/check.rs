@@ -1,4 +1,7 @@
-//! `tribunal check`: every state of a bounded cluster.
+//! `tribunal check`: explores every state of a bounded cluster.
+//!
+//! A check runs in stages: simulated *seeds*, the *written* searches that a system predefines, and
+//! *generated* searches with ever wider bounds.
 //!
 //! | module | holds |
 //! |---|---|
@@ -68,6 +71,7 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     watchdog.run(move |findings| check(&args, format, detail, findings))
 }
 
+/// Runs the check and prints its report. `findings` is shared with the watchdog.
 fn check(
     args: &CheckArgs,
     format: OutputFormat,
@@ -94,6 +98,7 @@ fn check(
         began,
     };
     let results = plan.run()?;
+    // The watchdog has already printed a report.
     if !findings.claim_report() {
         return Ok(show::to_conclusion(&results.verdict()));
     }
@@ -140,7 +145,8 @@ fn print_results(
     if let (Conclusion::Valid, Some(name)) = (answer.verdict, &model.bug) {
         let bug = lookup::bug(system.name(), system.bugs(), name)?;
         let host = model.host.name();
-        // Nobody has tried whether a command finds a user's bug, unless its arguments say so.
+        // Nobody has tested which command finds a user's bug, so give a hint only if the bug lists
+        // its arguments.
         if !registered::is_own(system.name()) || !bug.check_args.is_empty() {
             lookup::print_bug_hint("check", system.name(), bug, host, bug.check_args);
         }
@@ -148,7 +154,7 @@ fn print_results(
     Ok(answer.verdict)
 }
 
-/// The rest of a shared time limit, in tenths of a second.
+/// Returns the rest of a shared time limit, rounded up to a tenth of a second.
 fn time_left(all: Duration, began: Instant) -> Duration {
     let left = all.saturating_sub(began.elapsed()).as_millis();
     Duration::from_millis(u64::try_from(left.next_multiple_of(100)).unwrap_or(u64::MAX))
@@ -161,6 +167,8 @@ pub(crate) fn check_error(error: CheckError) -> anyhow::Error {
     }
 }
 
+/// Formats the elapsed and the remaining time for a progress line, as in " in 40 s, about 3 min
+/// left".
 pub(crate) fn time_and_left(time: Duration, left: Option<Duration>) -> String {
     let whole = |time: Duration| match time.as_secs() {
         seconds if seconds < 120 => format!("{seconds} s"),

@@ -18,12 +18,12 @@ use tribunal_terminal::exit::first_lines;
 
 use self::system::{ask_to_end, end_with_parent, named_alike};
 
-/// The answer of a child.
+/// The result of a child process.
 #[derive(Clone, Debug)]
 pub struct ChildOutput {
-    /// Empty if it gave no answer.
+    /// The child's JSON report. Empty if it printed none.
     pub report: SavedReport,
-    /// The reason why it gave none.
+    /// The reason why there is no report.
     pub failure: Option<String>,
 }
 
@@ -34,13 +34,13 @@ impl ChildOutput {
     }
 }
 
-/// How long a child may clean up after it was asked to end.
+/// The time that a child has to clean up after it is asked to end.
 const EXIT_GRACE: Duration = Duration::from_secs(60);
 
-/// The lines at the end of its errors that explain a missing answer: a panic has three.
+/// The number of lines from the end of stderr that explain a missing report. A panic prints three.
 const ERROR_LINES: usize = 3;
 
-/// The words of a command line before the user's test, which follows `--`.
+/// Returns the words of a command line before `--`, after which the user's test follows.
 pub fn own_words(words: &[String]) -> &[String] {
     words.split(|word| word == "--").next().unwrap_or_default()
 }
@@ -51,9 +51,9 @@ pub fn add_flags(words: &mut Vec<String>, flags: impl IntoIterator<Item = String
     words.splice(end..end, flags);
 }
 
-/// Runs a command line, without the program's name. Asks it to end after `limit`, when `stop`
-/// returns, or with this process. An inherited `stderr` shows the child's progress; a piped one
-/// explains a missing answer.
+/// Runs this program with `words`, which do not include its name. The child is asked to end after
+/// `limit`, when `stop` returns, or when this process ends. An inherited `stderr` shows the child's
+/// progress; a piped one explains a missing report.
 pub async fn run(
     words: &[String],
     limit: Duration,
@@ -79,13 +79,14 @@ pub async fn run(
     let stop = async {
         is_late = timeout(limit, stop).await.is_err();
     };
+    // `done` ends up as `None` if the child ignored the request to end. Dropping it kills it.
     let ended = timeout(limit.saturating_add(EXIT_GRACE), read_output(child, stop)).await;
     let done = ended.map(|done| done.context("wait for this program"));
     let done = done.ok().transpose()?;
     let stdout = done.as_ref().map_or(&[][..], |done| &done.stdout);
     let report: Option<SavedReport> = serde_json::from_slice(stdout).ok();
 
-    // A late answer does not count, but its folder must be cleaned up.
+    // A late report does not count, but the caller needs its folder to clean up.
     let Some(done) = done.filter(|_| !is_late) else {
         let mut only_folder = SavedReport::default();
         only_folder.run = report.and_then(|report| report.run);
@@ -114,7 +115,7 @@ fn last_lines(stderr: &[u8]) -> String {
     first_lines(&last.join("\n"), ERROR_LINES)
 }
 
-/// Reads the output until the child exits. Asks it to end when `stop` returns.
+/// Reads the child's output until it exits. Asks the child to end when `stop` returns.
 async fn read_output(mut child: Child, stop: impl Future<Output = ()>) -> io::Result<Output> {
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
     let answer = child.stdout.take();
@@ -134,6 +135,7 @@ async fn read_output(mut child: Child, stop: impl Future<Output = ()>) -> io::Re
         ask_to_end(&mut child);
         child.wait().await
     };
+    // Read both pipes while waiting, so that a full pipe cannot block the child.
     let (status, _, _) = tokio::try_join!(ended, answer.read_to_end(&mut stdout), errors)?;
     Ok(Output {
         status,

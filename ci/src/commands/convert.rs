@@ -1,4 +1,4 @@
-//! `tribunal convert`: a history in another format.
+//! `tribunal convert`: converts a history to another format.
 
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
@@ -66,6 +66,7 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     let mut reading = args.meanings.read_options();
     reading.meanings.keep_numbers();
     let (history, from) = input::read(&path, args.from, reading, &again)?;
+    // Warn about everything that the new format loses or has to assume.
     input::print_notes(&history, &path);
     for warning in &history.warnings {
         eprintln!("warning: {}: {warning}", path.display());
@@ -107,7 +108,7 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     let Some(out) = args.out else {
         eprintln!("read as {from}");
         match history.write_as(args.to, BufWriter::new(io::stdout().lock())) {
-            // The reader has seen enough.
+            // The reader closed the pipe, as `head` does.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
             other => other.context("write to stdout")?,
         }
@@ -129,6 +130,7 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     output::print_done("convert", begun, converted, format, || shown)
 }
 
+/// Writes the history to a new file. Refuses to overwrite one.
 fn write(history: &History, to: WriteFormat, out: &PathBuf) -> anyhow::Result<()> {
     let file = OpenOptions::new().write(true).create_new(true).open(out);
     let file = file.map_err(|error| {

@@ -1,4 +1,4 @@
-//! `tribunal doctor`: which features of a campaign this machine supports.
+//! `tribunal doctor`: reports which features of a run this host supports.
 
 use std::time::Instant;
 
@@ -10,6 +10,7 @@ use tribunal_nemesis::netns::{self, Kind};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, ItemList, OutputFormat, joined};
 
+/// The size of the cluster for which local addresses are checked.
 const NODES: u8 = 5;
 const PROXY: &str = "--net proxy: nodes reach each other through proxies";
 const CLOCK: &str = "--faults clock: every node gets a clock of its own";
@@ -17,6 +18,7 @@ const DISK: &str =
     "--faults power-loss,disk-error,slow-disk,full-disk: syncs and writes fail or take long";
 const COMPOSE: &str = "run compose.yaml: the services of a Compose file run as nodes";
 
+/// One feature, and whether this host supports it.
 #[derive(Serialize)]
 struct Diagnostic {
     name: &'static str,
@@ -61,7 +63,7 @@ fn probe_switch() -> Diagnostic {
     }
 }
 
-/// All that is missing, each with its remedy.
+/// Lists everything that Compose files need and this host lacks, each with its remedy.
 fn lacking_for_compose() -> Option<String> {
     let missing = [
         tools::check_docker().err(),
@@ -85,7 +87,7 @@ fn diagnostic(name: &'static str, what: &str, lacking: Option<String>) -> Diagno
     }
 }
 
-/// Only mentioned if there are too few.
+/// Checks the local addresses. Returns a diagnostic only if there are too few.
 fn probe_addresses() -> Option<Diagnostic> {
     let mend = lacking_addresses(NODES)?;
     Some(Diagnostic {
@@ -96,7 +98,8 @@ fn probe_addresses() -> Option<Diagnostic> {
     })
 }
 
-/// Only mentioned if it is missing, because most servers run as any user.
+/// Checks that nodes can run as another user. Returns a diagnostic only if they cannot, because
+/// most servers run as any user.
 fn probe_user() -> Option<Diagnostic> {
     let what = "`user` under [node] in a system.toml, for servers that refuse to run as root";
     Some(Diagnostic {

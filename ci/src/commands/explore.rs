@@ -1,4 +1,4 @@
-//! `tribunal explore`: stepping through a protocol in the browser.
+//! `tribunal explore`: lets the user step through a protocol in the browser.
 //!
 //! | file | holds |
 //! |---|---|
@@ -83,7 +83,7 @@ pub fn run(args: &ExploreArgs, format: OutputFormat) -> anyhow::Result<Conclusio
     output::print_done("explore", began, document, format, text)
 }
 
-/// `check --explore`.
+/// Serves the explorer for `check --explore`.
 pub fn serve_check(
     model: ModelChoice,
     address: &str,
@@ -93,6 +93,7 @@ pub fn serve_check(
 }
 
 impl ExploreArgs {
+    /// Returns the path to explore: a new one for a system, or the saved one in a file.
     fn walk(&self) -> anyhow::Result<ExploredPath> {
         let model = ModelChoice {
             system: self.system.clone(),
@@ -113,6 +114,7 @@ impl ExploreArgs {
             return ExploredPath::new(ModelChoice { property, ..model });
         }
         if !model.flags("").is_empty() {
+            // The saved file already fixes the model.
             let file = &self.system;
             refuse!(
                 "{file} determines the version, the bounds and the start; leave out those flags"

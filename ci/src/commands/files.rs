@@ -23,10 +23,10 @@ use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::output::{self, OutputFormat};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// A read returns the whole file at once.
+/// The size limit of a file, because a read returns the whole file at once.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The tree for users; runs use others.
+/// The key of the tree for users. Runs use other keys.
 const KEY: u64 = 0;
 
 /// `tribunal files`.
@@ -117,7 +117,7 @@ struct FilesClient {
 
 impl FilesClient {
     async fn connect(at: SocketAddr) -> anyhow::Result<Self> {
-        // Nodes only answer requests with their own number.
+        // A node responds only to requests that carry its own number, so ask for that first.
         let asking = async { Connection::open(at).await?.ask_node_number().await };
         let Ok(Ok(number)) = timeout(TIMEOUT, asking).await else {
             refuse!("no response from {at}; try another node");
@@ -142,6 +142,7 @@ impl FilesClient {
             Completion::Fail(why) | Completion::Refused(why) => {
                 refuse!("{} refused: {why}", self.at)
             }
+            // The outcome is unknown, which matters only for a call that changes something.
             Completion::Info(why) => match again {
                 TreeCall::Read(_) | TreeCall::List(_) => refuse!("{}: {why}", self.at),
                 _ => refuse!("{}: {why}; it may or may not have been done", self.at),
@@ -149,6 +150,7 @@ impl FilesClient {
         }
     }
 
+    /// Sends a call that changes the tree, and turns a refusal into an error about `path`.
     async fn change(&mut self, call: TreeCall, path: &str) -> anyhow::Result<()> {
         let taken = match &call {
             TreeCall::Delete(_) => "the folder is not empty; delete its contents first",
@@ -229,6 +231,7 @@ impl FilesClient {
         written.map(|()| bytes.len())
     }
 
+    /// Appends `bytes` to the temporary file `part`, and then renames it to `remote`.
     async fn write(&mut self, bytes: &[u8], part: &str, remote: &str) -> anyhow::Result<()> {
         let mut length = 0;
         for bytes in bytes.chunks(CHUNK_BYTES) {
@@ -237,7 +240,8 @@ impl FilesClient {
             let (path, behind) = (part.to_owned(), length);
             length += text.len() as u64;
 
-            // An append creates a file that is missing, which would then lack its beginning.
+            // An append creates a missing file, which would then lack its beginning. So check that
+            // each chunk lands at the expected offset.
             match self.call(TreeCall::Append { path, text }).await? {
                 TreeReturn::Behind(found) if found != behind => {
                     refuse!(
@@ -264,7 +268,7 @@ impl FilesClient {
     }
 }
 
-/// Removes slashes at both ends.
+/// Removes slashes at both ends of a path, and refuses empty names inside it.
 fn clean_path(typed: &str) -> anyhow::Result<String> {
     let path = typed.trim_matches('/');
     match path.split('/').any(str::is_empty) && !path.is_empty() {

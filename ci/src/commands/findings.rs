@@ -1,5 +1,5 @@
-//! `tribunal findings`: published findings about third-party systems, each with a control that
-//! must be valid.
+//! `tribunal findings`: reproduces published findings about third-party systems. Each finding has a
+//! *control*: a similar run that must be valid.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ pub struct FindingsArgs {
 
 const RUN_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// A bug that appears under faults may not appear with every seed.
+/// The seeds to try for a finding. A bug that needs faults may not appear with every seed.
 const SEEDS: [&str; 3] = ["1", "2", "3"];
 
 /// The result of an attempt to reproduce a finding.
@@ -115,7 +115,8 @@ pub fn run(args: &FindingsArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     answer.print(format, |all| show(&all.items))
 }
 
-/// Invalid if a result differs from the expected one. Systems that are not installed do not count.
+/// Returns invalid if a result differs from the expected one. Systems that are not installed do not
+/// count.
 fn overall_verdict(items: &[FindingResult]) -> Conclusion {
     let one = |item: &FindingResult| match item.observed {
         Observed::Verdict(verdict) if verdict == item.expected => Conclusion::Valid,
@@ -126,7 +127,8 @@ fn overall_verdict(items: &[FindingResult]) -> Conclusion {
     items.iter().map(one).max().unwrap_or(Conclusion::Valid)
 }
 
-/// Explains each finding that lacks its expected verdict. A suite shows only this, and not the items.
+/// Explains each finding that lacks its expected verdict. A suite shows only this text, and not the
+/// items.
 fn explain_surprises(items: &[FindingResult]) -> String {
     let lines = items.iter().filter_map(|item| {
         let why = item.reason.as_deref().unwrap_or("its run gave no reason");
@@ -157,8 +159,10 @@ impl Finding {
         }
     }
 
+    /// Runs the finding in a child process, with seed after seed until the result is settled.
     fn reproduce(&self, args: &FindingsArgs) -> anyhow::Result<FindingResult> {
         let system = tribunal_catalog::find(self.run.split(' ').next().unwrap_or_default())?;
+        // A usage error here means that the system is not installed.
         if let Err(error) = system.start(None, Tuning::default()) {
             return Ok(FindingResult {
                 reason: Some(error.downcast::<UsageError>()?.0),
@@ -181,7 +185,8 @@ impl Finding {
             item.run = answered.report.run;
             item.observed = Observed::Verdict(verdict);
 
-            // A finding may need several seeds. A control must be valid with the first one.
+            // A finding may need several seeds. A control must be valid in its first run that has a
+            // verdict.
             let is_settled = self.expected == Conclusion::Valid && verdict != Conclusion::Unknown;
             if verdict == self.expected || is_settled {
                 break;

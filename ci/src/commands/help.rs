@@ -12,7 +12,7 @@ Start with:
   tribunal run mine          the same run for it; see docs/tutorial.md
   tribunal check raft        every state of small clusters; takes a minute";
 
-/// The commands by what the user wants to do, in the order in which they are needed.
+/// The commands, grouped by the user's task, in the order in which they are needed.
 const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Test your system",
@@ -36,8 +36,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
 ];
 
-/// The commands that serve the project itself, and that the list leaves out. They still have their help, their
-/// completions and their place in the reference.
+/// The commands that serve the project itself, and that the list omits. They still have their help,
+/// their completions and their place in the reference.
 #[cfg(test)]
 const UPKEEP: [&str; 3] = ["findings", "files", "man"];
 
@@ -174,7 +174,7 @@ const SHORT_CRASHES_HELP: &str = "\
 
 `tribunal crashes --help` lists all options, with their defaults.";
 
-/// The commands with more options than fit on a screen, and what `-h` prints for them.
+/// The commands with more options than fit on a screen, each with the text that `-h` prints.
 const SHORT_HELPS: [(&str, &str); 6] = [
     ("verify", SHORT_VERIFY_HELP),
     ("explore", SHORT_EXPLORE_HELP),
@@ -184,12 +184,12 @@ const SHORT_HELPS: [(&str, &str); 6] = [
     ("soak", SHORT_SOAK_HELP),
 ];
 
-/// Adds our layouts to the command line that is about to parse `words`.
+/// Adds our help layouts to `cli`, which is about to parse `words`.
 pub fn lay_out(cli: Command, words: &[OsString]) -> Command {
     let template = main_template(&cli);
     let mut cli = cli.help_template(template);
 
-    // A template serves `-h` and `--help` alike, so the short one is set only for `-h`.
+    // Clap uses one template for both `-h` and `--help`, so set the short one only for `-h`.
     let asked = words.iter().find(|word| *word == "-h" || *word == "--help");
     if asked.is_some_and(|word| word == "-h") {
         for (name, help) in SHORT_HELPS {

@@ -1,4 +1,5 @@
-//! History files in all formats.
+//! Reads history files in all formats, for `verify`, `convert` and `report`. Also has the flags
+//! that say what the words in a file mean.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +19,7 @@ pub fn format_parser() -> impl TypedValueParser<Value = Format> {
         .try_map(|name| Format::named(&name).ok_or("no such format"))
 }
 
-/// The meaning of a word in a file: `aborted=fail`.
+/// The meaning that the user gives to a word in a file, as in `aborted=fail`.
 #[derive(Clone, Debug)]
 pub struct WordMeaning {
     word: String,
@@ -26,6 +27,8 @@ pub struct WordMeaning {
 }
 
 impl WordMeaning {
+    /// Parses `WORD=MEANING`. `fits` validates the two parts, and `wanted` describes them for the
+    /// error.
     fn parse(text: &str, fits: impl Fn(&str, &str) -> bool, wanted: &str) -> Result<Self, String> {
         let parts = text.rsplit_once('=');
         let parts = parts.filter(|(word, meaning)| fits(word, meaning));
@@ -86,7 +89,7 @@ pub struct MeaningArgs {
 }
 
 impl MeaningArgs {
-    /// All of them but `--as-written`.
+    /// Returns all flags except `--as-written` as an answer to the reader's questions.
     pub fn to_answer(&self) -> Answer {
         let outcomes = self.outcome.iter().map(|it| {
             let kind = parse_kind(&it.meaning).unwrap_or(Kind::Info);
@@ -129,7 +132,8 @@ impl MeaningArgs {
     }
 }
 
-/// The history file of a path, which can be the folder of a run. `command` is for errors.
+/// Returns the history file at a path, which may be the folder of a run. `command` is used in
+/// errors.
 pub fn history_path(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
     if let Some(run) = etcd_robustness::run_of(file) {
         refuse!(
@@ -140,13 +144,14 @@ pub fn history_path(file: &Path, command: &str) -> anyhow::Result<PathBuf> {
             shell_path(&run)
         );
     }
+    // The folder of an etcd robustness test is read as a whole.
     if !file.is_dir() || !etcd_robustness::clients(file).is_empty() {
         return Ok(file.to_owned());
     }
     history_in(file).ok_or_else(|| no_run_error(file, HISTORY, command))
 }
 
-/// The history in the folder of a run of Tribunal or Jepsen.
+/// Finds the history in the folder of a Tribunal or Jepsen run.
 pub fn history_in(folder: &Path) -> Option<PathBuf> {
     let names = [HISTORY, "history.jsonl.gz"].into_iter();
     let names = names.chain(JEPSEN_HISTORIES).chain([JEPSEN_LOG]);
@@ -155,10 +160,11 @@ pub fn history_in(folder: &Path) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
-/// An error this early may come from a wrong format.
+/// An error within this number of lines may mean that the format was guessed wrong.
 const FIRST_LINES: usize = 3;
 
-/// The names of the history in the folder of a Jepsen run. Its log repeats the operations.
+/// The possible names of the history in the folder of a Jepsen run. Jepsen's log repeats the
+/// operations.
 pub const JEPSEN_HISTORIES: [&str; 4] = [
     "history.edn",
     "history.edn.gz",
@@ -188,10 +194,12 @@ pub fn read(
     Ok((history, log.format()))
 }
 
-/// `guessed` is the format of the file, unless the user has named it.
+/// Turns a read error into a message for the user. `guessed` is the detected format, or `None` if
+/// the user named it.
 pub fn explain_error(error: HistoryError, guessed: Option<Format>) -> anyhow::Error {
     match (&error, guessed) {
-        // A valid header shows that the format is Tribunal's own.
+        // An error in the first lines may mean a wrong guess. After a valid header, the format is
+        // Tribunal's own.
         (HistoryError::Malformed { line, .. }, Some(format)) if *line <= FIRST_LINES => {
             usage(format!(
                 "{error}\nthe format {format} was a guess; choose another one with --from: {}",
@@ -207,7 +215,7 @@ pub fn print_notes(history: &History, path: &Path) {
     if let Some(truncated) = &history.truncated {
         eprintln!("warning: {}: {truncated}", path.display());
     }
-    // On one line, an important guess would get lost among the others.
+    // Give each note its own line, so that an important guess is not lost among the others.
     for note in &history.notes {
         eprintln!("note: {}: {note}", path.display());
     }

@@ -1,4 +1,4 @@
-//! `tribunal list`: the names that flags accept, from the same registries that resolve them.
+//! `tribunal list`: prints the names that flags accept, from the same registries that resolve them.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -77,19 +77,21 @@ pub enum ListKind {
 struct ListItem {
     kind: &'static str,
     name: String,
+    /// A one-line description.
     about: String,
+    /// Further fields for the JSON output.
     #[serde(flatten)]
     more: Value,
-    /// The system that it belongs to.
+    /// The system that the item belongs to.
     #[serde(skip)]
     system: Option<String>,
-    /// The commands or hosts that support it.
+    /// The commands or hosts that support the item.
     #[serde(skip)]
     hosts: Vec<&'static str>,
-    /// Lines that follow the description in text.
+    /// The lines that follow the description in the text output.
     #[serde(skip)]
     facts: Vec<String>,
-    /// Addresses that follow the facts with `--verbose`.
+    /// The URLs that follow the facts with `--verbose`.
     #[serde(skip)]
     links: Vec<String>,
 }
@@ -132,6 +134,7 @@ pub fn run(args: &ListArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     output::print_done("list", began, ItemList { items }, format, || human)
 }
 
+/// Keeps only the lists that depend on a system, and in them only the items of `system`.
 fn filter_system(system: &str, lists: &mut Vec<(ListKind, Vec<ListItem>)>) -> anyhow::Result<()> {
     lookup::find(
         NameKind::System,
@@ -186,7 +189,7 @@ impl ListKind {
 }
 
 fn item(kind: &'static str, name: &str, about: &str, more: Value) -> ListItem {
-    // The source wraps long sentences.
+    // Join the lines of a description that the source wraps.
     let about = joined(about.split_whitespace(), " ");
     let name = name.to_owned();
     ListItem {
@@ -214,7 +217,7 @@ fn system_item(SystemEntry { model, server }: &SystemEntry) -> ListItem {
         .with_hosts(server.is_some().then_some("run"))
 }
 
-/// Third-party systems, which must be installed.
+/// Returns the shipped manifests of third-party systems, which must be installed separately.
 fn shipped_manifests() -> impl Iterator<Item = Manifest> {
     let names = shipped::MANIFESTS.iter().map(|(name, _)| *name);
     names.filter_map(|name| Manifest::shipped(name)?.ok())
@@ -263,13 +266,13 @@ fn bug_item(model: &dyn System, bug: &Bug) -> ListItem {
     ListItem { links, ..listed }
 }
 
-/// The command that refutes a wrong version on real processes, if any does.
+/// Returns the command that exposes a seeded bug on real processes, if any does.
 fn command_on_processes(model: &dyn System, bug: &Bug) -> Option<&'static str> {
     if bug.hosts.contains(&"run") {
         return Some("run");
     }
 
-    // Mistakes that take seeds show after the faults, and a replay ends before that phase.
+    // A bug that only simulations find shows after the faults, and a replay ends before that phase.
     let has_path = bug.hosts.iter().any(|host| *host != "simulate");
     let config = model.config(&model.default_bounds(), None, NodeId(1));
     if has_path && config.is_some() {
@@ -279,7 +282,7 @@ fn command_on_processes(model: &dyn System, bug: &Bug) -> Option<&'static str> {
     }
 }
 
-/// The address of the issue that a word of a source names, such as `etcd-io/etcd#7331`.
+/// Returns the URL of the issue that a word of a bug's source names, such as `etcd-io/etcd#7331`.
 fn issue_address(word: &str) -> Option<String> {
     let name = word.trim_matches(['(', ')', ',', ';', ':']);
     let (project, number) = name.rsplit_once(['#', '-'])?;
@@ -314,7 +317,7 @@ fn checker_items(kind: &'static str, checkers: &[Checker]) -> Vec<ListItem> {
     checkers.iter().map(one).collect()
 }
 
-/// The settings of a model, then those of its servers.
+/// Lists the settings of a model, and then those of its servers.
 fn setting_items(SystemEntry { model, server }: &SystemEntry) -> Vec<ListItem> {
     let models = model.settings().iter();
     let models = models.map(|setting| check_setting_item(model.as_ref(), setting));
@@ -362,7 +365,7 @@ fn manifest_setting_items(Manifest { says, .. }: &Manifest) -> Vec<ListItem> {
     items
 }
 
-/// The searches of a check, each with its bounds and the mistake that it finds.
+/// Lists the predefined searches of a system, each with its bounds and the bug that it finds.
 fn profile_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
     let one = |profile: &Profile| {
         let bounds = profile.bounds.named(model.settings());
@@ -395,6 +398,7 @@ fn adapter_items() -> Vec<ListItem> {
     vec![built_in, item("adapter", "manifest", about, json!({}))]
 }
 
+/// Shows the systems in full, and only the size of each other list.
 fn overview(lists: &[(ListKind, Vec<ListItem>)]) -> String {
     let (systems, others) = lists.split_first().expect("there are lists");
     let line = |(what, items): &(ListKind, Vec<ListItem>)| {
@@ -410,6 +414,7 @@ fn table(items: &[ListItem], detail: Detail) -> String {
     }
     let names = items.iter().map(|item| item.name.chars().count());
     let name_width = names.max().unwrap_or(0).min(44);
+    // The width that is left for the description.
     let beside = output::width().saturating_sub(name_width + 3).max(30);
     let is_terminal = output::Screen::of_stdout().is_some();
 
@@ -423,7 +428,7 @@ fn table(items: &[ListItem], detail: Detail) -> String {
             vec![parts.join("; ")]
         };
 
-        // The name stands before the first line only.
+        // Only the first line has the name.
         let names = [&*item.name].into_iter().chain(std::iter::repeat(""));
         let lines = names.zip(texts);
         lines.map(move |(name, line)| format!(" {name:name_width$}  {line}"))
@@ -431,7 +436,7 @@ fn table(items: &[ListItem], detail: Detail) -> String {
     joined(lines, "\n")
 }
 
-/// The texts of an item, each of which begins a line in a terminal.
+/// Returns the texts of an item, each of which begins a new line in a terminal.
 fn parts(item: &ListItem, detail: Detail) -> Vec<String> {
     let mut parts = vec![about(item)];
     parts.extend_from_slice(&item.facts);

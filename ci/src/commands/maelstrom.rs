@@ -1,5 +1,5 @@
-//! The command line of Maelstrom: flags and workloads as people have them in their scripts, in
-//! terms of `run`.
+//! Translates Maelstrom's flags and workloads into those of `run`, so that people can keep the
+//! commands in their scripts.
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -7,7 +7,7 @@ use std::fs;
 
 use tribunal_catalog::maelstrom::{NAME, UNUSED_SWITCHES};
 
-/// Maelstrom's workloads, and those of `run` that record the same operations.
+/// Maelstrom's workloads, each with the workload of `run` that records the same operations.
 const WORKLOADS: [(&str, &str); 10] = [
     ("lin-kv", "register"),
     ("echo", "echo"),
@@ -21,7 +21,7 @@ const WORKLOADS: [(&str, &str); 10] = [
     ("txn-rw-register", "rw-register"),
 ];
 
-/// Flags that only have another name here.
+/// Maelstrom's flags that differ from those of `run` only in name.
 const RENAMED_FLAGS: [(&str, &str); 5] = [
     ("--consistency-models", "--level"),
     ("--max-txn-length", "--txn-keys"),
@@ -30,7 +30,7 @@ const RENAMED_FLAGS: [(&str, &str); 5] = [
     ("--max-writes-per-key", "--ops-per-key"),
 ];
 
-/// The beginnings of the flags of `run` that choose faults.
+/// The prefixes of the flags of `run` that choose faults.
 const FAULT_FLAGS: [&str; 6] = [
     "--fault",
     "--schedule",
@@ -40,7 +40,7 @@ const FAULT_FLAGS: [&str; 6] = [
     "--cuts",
 ];
 
-/// The defaults of Maelstrom, which a command with its flag `--bin` gets.
+/// Maelstrom's defaults, which apply to a command that has Maelstrom's flag `--bin`.
 const DEFAULT_WORKLOAD: &str = "lin-kv";
 const DEFAULT_RATE: &str = "5";
 
@@ -48,7 +48,7 @@ const DEFAULT_RATE: &str = "5";
 const DEFAULT_NODES: u32 = 5;
 const DEFAULT_SECONDS: f64 = 20.0;
 
-/// A word of the command line. A flag may have its value behind `=`.
+/// A word of the command line. A flag may have its value after `=`.
 struct Word {
     text: String,
     value: Option<String>,
@@ -62,15 +62,15 @@ struct Context {
     has_faults: bool,
     has_maelstrom_defaults: bool,
     has_rate: bool,
-    /// Whether `--nodes` has names, such as `n1,n2`, instead of a number.
+    /// True if `--nodes` has names, such as `n1,n2`, instead of a number.
     has_node_names: bool,
-    /// Whether it asks for partitions of a single node.
+    /// True if the command asks for partitions in a cluster of one node.
     has_futile_nemesis: bool,
-    /// Whether it asks for a rate of 0.
+    /// True if the command asks for a rate of 0.
     has_no_load: bool,
 }
 
-/// The words of `run`, as far as they are known.
+/// The arguments for `run` that have been translated so far.
 #[derive(Default)]
 struct Translation {
     words: Vec<String>,
@@ -78,8 +78,8 @@ struct Translation {
     unused: Vec<String>,
 }
 
-/// Translates the words behind `run maelstrom`, if these stand at `index`. Words of `run` itself
-/// stay as they are.
+/// Translates the words after `run maelstrom` or `soak maelstrom`, if the command at `index` is one
+/// of these. Flags of `run` itself stay as they are.
 pub fn translate(all: &mut Vec<OsString>, index: usize) {
     let Some([command, system]) = all.get(index..index + 2) else {
         return;
@@ -108,7 +108,7 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
 
 impl Word {
     fn parse(word: OsString) -> Word {
-        // One command at fly.io has a dash in place of a hyphen.
+        // One command at fly.io has an en dash in place of a hyphen.
         let text = word.to_string_lossy().replace("–-nemesis", "--nemesis");
         match text.split_once('=') {
             Some((flag, value)) if flag.starts_with("--") => Word {
@@ -172,7 +172,7 @@ impl Context {
         }
     }
 
-    /// Maelstrom has no faults by default, and `run` has some.
+    /// Returns whether the run has faults. By default Maelstrom has none, and `run` has some.
     fn injects_faults(&self) -> bool {
         self.has_faults || !self.has_maelstrom_defaults
     }
@@ -200,6 +200,7 @@ impl Translation {
         }
     }
 
+    /// Translates one of Maelstrom's flags, with its value.
     fn add_flag(&mut self, flag: &str, value: &str, context: &Context) {
         match flag {
             "--program" | "--bin" => self.add_program(value),
@@ -230,6 +231,7 @@ impl Translation {
             }
             "--nemesis-interval" => self.leave_out(flag, value),
             _ if is_unused(flag, &context.workload) => self.leave_out(flag, value),
+            // Any other flag is either renamed or becomes a setting of the adapter.
             _ => match new_name_of(flag) {
                 Some(new_name) => self.push(new_name, value),
                 None => self.set(flag.trim_start_matches('-'), value),
@@ -238,7 +240,7 @@ impl Translation {
     }
 
     fn add_program(&mut self, program: &str) {
-        // Nodes run in folders of their own.
+        // Nodes run in their own folders, so a relative path would not work.
         let full_path = fs::canonicalize(program).unwrap_or_else(|_| program.into());
         self.set("program", &full_path.to_string_lossy());
     }
@@ -249,7 +251,7 @@ impl Translation {
         self.set("workload", name);
     }
 
-    /// `2n` means two clients for each node.
+    /// Translates `--concurrency`, where `2n` means two clients for each node.
     fn add_concurrency(&mut self, clients: &str, nodes: u32) {
         match clients.strip_suffix('n').map(str::parse::<u32>) {
             Some(Ok(per_node)) => self.push("--concurrency", per_node.saturating_mul(nodes)),
@@ -257,10 +259,11 @@ impl Translation {
         }
     }
 
-    /// Maelstrom waits this long before it begins a partition, and before it ends one.
+    /// Translates `--nemesis-interval`: the time that Maelstrom waits before it begins a partition,
+    /// and before it ends one.
     fn add_nemesis_interval(&mut self, interval: &str, load_seconds: f64) {
         let Ok(seconds) = interval.parse::<f64>() else {
-            // The flag of `run` reports the mistake.
+            // Pass the value on, so that `run` reports the error.
             return self.push("--fault-interval", format!("{interval}s"));
         };
 
@@ -295,7 +298,7 @@ fn new_name_of(flag: &str) -> Option<&'static str> {
     renamed.map(|(_, ours)| *ours)
 }
 
-/// Whether a flag means nothing for a workload.
+/// Returns whether a flag has no effect on a workload.
 fn is_unused(flag: &str, workload: &str) -> bool {
     let has_txns = workload.starts_with("txn-");
     match flag {
@@ -307,7 +310,7 @@ fn is_unused(flag: &str, workload: &str) -> bool {
     }
 }
 
-/// The number of nodes, or of names such as `n1,n2`.
+/// Parses a number of nodes, or counts names such as `n1,n2`.
 fn count_nodes(text: &str) -> u32 {
     text.parse()
         .unwrap_or_else(|_| text.split(',').count() as u32)

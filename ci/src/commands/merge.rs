@@ -1,6 +1,8 @@
-//! `tribunal merge`: joins what several machines found into one table, one page and one JUnit file.
+//! `tribunal merge`: joins the results from several hosts into one table, one HTML page and one
+//! JUnit file.
 //!
-//! Each part of a suite, a soak or a check leaves a [`ShardResult`] in its folder.
+//! `--shard` splits a suite, a soak or a check into *parts*. Each part leaves a [`ShardResult`] in
+//! its folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -25,7 +27,7 @@ use tribunal_terminal::output::{self, CliOutput, OutputFormat, joined};
 use tribunal_terminal::program;
 use tribunal_terminal::units::{HumanTime, format_utc, plural, with_commas};
 
-/// Where GitHub reads the summary of a job.
+/// The environment variable that names the file from which GitHub reads a job's summary.
 const GITHUB_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 
 /// `tribunal merge`.
@@ -41,9 +43,9 @@ pub struct MergeArgs {
 
 #[derive(Serialize)]
 struct MergeReport {
-    /// What was split, with its parts.
+    /// The commands that were split, each with its parts.
     splits: Vec<SplitCommand>,
-    /// Missing and doubled parts.
+    /// Descriptions of missing, unfinished and duplicated parts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     problems: Vec<String>,
     #[serde(flatten)]
@@ -52,15 +54,17 @@ struct MergeReport {
     junit: PathBuf,
 }
 
+/// The totals of one command that was split into parts.
 #[derive(Default, Serialize)]
 struct SplitCommand {
+    /// The command, without the program's name.
     of: String,
     parts: Vec<String>,
     began_unix_ms: u64,
-    /// The time of all machines.
+    /// The sum of the times on all hosts.
     seconds: f64,
     verdicts: VerdictCounts,
-    /// Of a check.
+    /// The number of states, if the command is a check.
     #[serde(skip_serializing_if = "Option::is_none")]
     states: Option<u64>,
 }
@@ -99,7 +103,7 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     fs::create_dir_all(&args.out).map_err(|error| write_error(&args.out, &error))?;
     for mut memory in memories.into_values() {
         let file = MomentMemory::file_in(out, &memory.system);
-        // The folder may be the one that the next night begins with.
+        // Keep what the folder already holds: the next night's soak may start from it.
         if let Some(earlier) = MomentMemory::read(&file)? {
             memory.join(earlier);
         }
@@ -116,7 +120,8 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     written.map(|()| verdict)
 }
 
-/// Joins what the soaks in these folders have learnt about each system.
+/// Joins the files in which the soaks in these folders recorded what they learnt about each
+/// system's trigger points.
 fn join_memories(
     folders: BTreeSet<&Path>,
     problems: &mut Vec<String>,
@@ -142,7 +147,7 @@ fn join_memories(
     joined
 }
 
-/// Parts that are missing, doubled or not complete.
+/// Describes the parts of the command `of` that are missing, duplicated or incomplete.
 fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
     let mut problems = Vec::new();
     let counts: BTreeSet<usize> = parts.iter().map(|(_, part)| part.shard.1).collect();
@@ -181,6 +186,8 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
             }
         }
     }
+    // Together, the parts must have a row for every entry. A count of 0 means that not all are
+    // named.
     let named = parts.iter().flat_map(|(_, part)| part.summary.rows());
     let named = named.count();
     let all = parts.iter().map(|(_, part)| part.pieces).min();
@@ -192,7 +199,7 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
     problems
 }
 
-/// Adds the violations that the last start of a part has not found again.
+/// Adds the violations from earlier starts of a part that its last start did not find again.
 fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
     let file = output::shell_path(file);
     for mut group in std::mem::take(&mut part.earlier_violations) {
@@ -213,7 +220,8 @@ fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
     }
 }
 
-/// The command that writes this part next to the file of a part of the same plan.
+/// Returns the command that runs a missing part. It writes next to `file`, which holds another part
+/// of the same plan.
 fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> String {
     let folder = file.parent().filter(|it| *it != Path::new(""));
     let out = output::shell_path(folder.unwrap_or(Path::new(".")));
@@ -237,12 +245,14 @@ fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> St
 }
 
 impl MergeReport {
+    /// Adds the parts of one command. `is_whole` is true if there are no problems with them.
     fn add_split(&mut self, of: String, parts: Vec<ShardFile>, is_whole: bool) {
         let mut split = SplitCommand {
             of,
             began_unix_ms: u64::MAX,
             ..SplitCommand::default()
         };
+        // A goal or a kind of fault is missed only if every part missed it.
         let missed = parts.iter().map(|(_, part)| &part.missed).cloned();
         let missed = missed.reduce(|one, other| &one & &other);
         let has_requests = parts.iter().filter_map(|(_, part)| part.has_requests).max();
@@ -261,7 +271,8 @@ impl MergeReport {
             split.verdicts.add(part.summary.verdicts);
             self.summary.merge(part.summary);
         }
-        // A search or run that is missing might have reached it.
+        // Report what was missed only if all parts are present and valid. Otherwise a missing
+        // search or run might have reached it.
         let is_valid = is_whole && split.verdicts.total() == split.verdicts.valid;
         let lacks_requests = has_requests == Some(false);
         let missed = match lacks_requests {
@@ -361,7 +372,7 @@ impl MergeReport {
             let writing = || format!("write the summary of the job to {}", file.display());
             let opened = OpenOptions::new().append(true).create(true).open(&file);
             let mut file = opened.with_context(writing)?;
-            // Indented text is shown as it is, whatever it contains.
+            // Indent the text, so that Markdown shows it verbatim.
             let text = self.show(verdict).replace('\n', "\n    ");
             writeln!(file, "\n    {text}\n").with_context(writing)?;
         }
@@ -385,6 +396,7 @@ impl MergeReport {
         });
         let valid = self.summary.valid.iter();
         let valid = valid.map(|row| TestCase::valid(row.title(), row.seconds));
+        // Valid runs without a row of their own share one test case.
         let others = self.summary.verdicts.valid as usize - self.summary.valid.len();
         let others = (others > 0).then(|| TestCase::valid(format!("{others} other runs"), 0.0));
         problems.chain(failed).chain(valid).chain(others).collect()

@@ -1,11 +1,11 @@
-//! The command line.
+//! Parses the command line, and dispatches to the command.
 //!
 //! Each command is a module with a `clap::Args` struct and a function
 //! `run(args, format) -> anyhow::Result<Conclusion>`. It prints its result with
 //! [`output::emit`](tribunal_terminal::output::emit), and returns an [`exit::usage`] error for a mistake of the
 //! user. Any other error is a harness failure.
 //!
-//! A few modules are no commands:
+//! A few modules are not commands:
 //!
 //! | module | holds |
 //! |---|---|
@@ -160,7 +160,7 @@ enum CliCommand {
 
 /// Runs a command line, and returns the exit code.
 pub fn main(words: &[OsString]) -> u8 {
-    // Probes start this many times a second, so it comes before the parser of flags.
+    // Probes start this helper many times a second, so handle it before parsing any flags.
     if words
         .get(1)
         .is_some_and(|word| word == tribunal_containers::HELPER_COMMAND)
@@ -189,7 +189,7 @@ pub fn main(words: &[OsString]) -> u8 {
         return match tribunal_adapter::shipped::drive(system, arguments) {
             Ok(true) => 0,
             Ok(false) => 1,
-            // A node or a client says it to the user, in its log.
+            // The user sees this error in the log of the node or the client.
             Err(error) => exit::report_error(&exit::usage(error.to_string())),
         };
     }
@@ -206,7 +206,7 @@ pub fn main(words: &[OsString]) -> u8 {
     }
 }
 
-/// The position of the command, which may come after `--format` and `--verbose`.
+/// Returns the position of the command, which may come after `--format` and `--verbose`.
 fn command_index(words: &[OsString]) -> usize {
     let mut index = 1;
     while let Some(word) = words.get(index).and_then(|word| word.to_str())
@@ -217,13 +217,13 @@ fn command_index(words: &[OsString]) -> usize {
     index
 }
 
-/// Whether a command line asks for JSON, even if the rest of it is wrong.
+/// Returns whether a command line asks for JSON, even if the rest of it is wrong.
 fn asks_for_json(words: &[OsString]) -> bool {
     let is_asked = |pair: &[OsString]| pair[0] == "--format" && pair[1] == "json";
     words.iter().any(|word| word == "--format=json") || words.windows(2).any(is_asked)
 }
 
-/// Why the words behind `tribunal` would be refused, if they would.
+/// Returns the reason why the words after `tribunal` would be refused, if they would be.
 pub fn usage_error(words: &[String]) -> Option<String> {
     let words = words.iter().map(String::as_str);
     match Cli::read(std::iter::once("tribunal").chain(words)) {
@@ -232,6 +232,7 @@ pub fn usage_error(words: &[String]) -> Option<String> {
     }
 }
 
+/// The value names of flags that take a number, a time or a size.
 const QUANTITIES: [&str; 6] = ["N", "R", "S", "TIME", "SIZE", "MS"];
 
 impl Cli {
@@ -245,7 +246,8 @@ impl Cli {
         if words.get(index).is_some_and(runs) {
             tribunal_catalog::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
         }
-        // Without a negative number, a flag that lacks its value must not consume the next flag.
+        // Allow values that begin with a hyphen only if a negative number was typed. Otherwise a
+        // flag that lacks its value would consume the next flag.
         let negative = words.iter().any(|word| is_negative(word));
         let is_quantity = |arg: &clap::Arg| {
             let name = arg.get_value_names().and_then(|names| names.first());
@@ -261,7 +263,7 @@ impl Cli {
         Cli::from_arg_matches(&read.map_err(|error| with_suggestion(error, words.get(index)))?)
     }
 
-    /// Why a campaign would be refused before it starts.
+    /// Returns the reason why a `run` command would be refused before it starts, if it would be.
     pub fn campaign_error(&self) -> Option<String> {
         let CliCommand::Run(args) = &self.command else {
             return None;
@@ -312,7 +314,7 @@ impl Cli {
     }
 }
 
-/// Turns the former `soak --keep-all` into `--keep all`. An alias cannot bring a value.
+/// Turns the former `soak --keep-all` into `--keep all`. A clap alias cannot supply a value.
 fn respell_keep_all(words: &mut [OsString], command_index: usize) {
     let Some([command, rest @ ..]) = words.get_mut(command_index..) else {
         return;
@@ -340,6 +342,7 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
         ErrorKind::InvalidValue => (ContextKind::InvalidValue, ContextKind::SuggestedValue),
         _ => return error,
     };
+    // Collect the candidates: the flag's valid values, or else the command's subcommands and flags.
     let mut cli = Cli::command();
     cli.build();
     let command = command.and_then(|command| cli.find_subcommand(command));
@@ -373,7 +376,7 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
     error
 }
 
-/// Whether the error is about a word too many, for a command that takes a test after `--`.
+/// Returns whether the error is an unexpected word, in a command that takes a test after `--`.
 fn is_test_without_dashes(error: &clap::Error, command: &clap::Command) -> bool {
     let typed = error.get(ContextKind::InvalidArg);
     error.kind() == ErrorKind::UnknownArgument
@@ -381,8 +384,9 @@ fn is_test_without_dashes(error: &clap::Error, command: &clap::Command) -> bool 
         && command.get_arguments().any(clap::Arg::is_last_set)
 }
 
-/// Flags that users mix up, because another command or tool has them. The first one that a command
-/// has is the best guess: `soak` has `--for`, and also `--time` for each of its runs.
+/// Groups of flags that users mix up, because another command or tool has them. The first in its
+/// group that a command has is the best guess: `soak` has `--for`, and also `--time` for each of
+/// its runs.
 const RELATED_FLAGS: [&[&str]; 4] = [
     &[
         "--for",
@@ -397,7 +401,7 @@ const RELATED_FLAGS: [&[&str]; 4] = [
     &["--jobs", "--threads"],
 ];
 
-/// The command's own flag for what the user seems to mean.
+/// Returns the command's own flag for what the user seems to mean.
 fn flag_for_same_idea(typed: &str, known: &[&str]) -> Option<&'static str> {
     let related = RELATED_FLAGS.iter().find(|flags| flags.contains(&typed))?;
     related.iter().copied().find(|flag| known.contains(flag))
@@ -484,7 +488,7 @@ mod tests {
         );
     }
 
-    /// The words of a line as a shell has them, up to a comment, a pipe or a file.
+    /// Splits a line into words as a shell would, up to a comment, a pipe or a redirection.
     fn typed(line: &str) -> Vec<String> {
         let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
         for c in line.chars() {
@@ -512,7 +516,7 @@ mod tests {
         let mut pages: Vec<_> = files.map(|page| page.unwrap().path()).collect();
         pages.extend(["README.md", "checker/README.md"].map(|page| root.join(page)));
         pages.retain(|page| page.extension().is_some_and(|kind| kind == "md"));
-        // Its lines of usage are no examples.
+        // The usage lines on that page are not examples.
         pages.retain(|page| !page.ends_with("commands.md"));
         let mut count = 0;
         for page in pages {
@@ -521,16 +525,16 @@ mod tests {
             let text = text.replace("\n$ ", "\n");
             // A shell joins these lines too.
             let text = text.replace("\\\n", "");
-            // In blocks of lines, and in lines between backticks.
+            // Commands appear in code blocks, and inline between backticks.
             let lines = text.lines().filter(|line| line.starts_with("tribunal "));
             let inline = text.split('`').filter(|code| code.starts_with("tribunal "));
             for line in lines.chain(inline.filter(|code| !code.contains("\n\n"))) {
                 let words = typed(&line.replace('\n', " "));
-                // What stands for something else: `…`, `NET`, a system of one's own.
+                // Placeholders: `…`, `NET`, or the name of a user's own system.
                 let stands = |word: &String| {
                     word.contains('…') || word == "mykv" || word.chars().all(char::is_uppercase)
                 };
-                // A command alone is spoken of.
+                // A command without arguments is only being mentioned.
                 let named = words[1..]
                     .iter()
                     .all(|word| word.chars().all(char::is_lowercase))

@@ -1,6 +1,6 @@
-//! `tribunal node SYSTEM …`: one node of a built-in system, as a process. Runs start it for
-//! each node, and users can start it by hand. It is part of the system under test, and judges
-//! nothing; see [`tribunal_runtime::runtime`].
+//! `tribunal node SYSTEM …`: one node of a built-in system, as a process. Runs start it for each
+//! node, and users can start it by hand. It is part of the system under test, and checks nothing;
+//! see [`tribunal_runtime::runtime`].
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -159,6 +159,7 @@ fn start(options: &NodeOptions) -> anyhow::Result<u8> {
         system.name
     })?;
     let runtime_options = runtime_options(options)?;
+    // With `--led`, the node follows the script of a model's path.
     #[cfg(unix)]
     if let Some(led) = &options.led {
         let ScriptedModel { model, bounds } = serde_json::from_str(led)?;

@@ -1,4 +1,4 @@
-//! `tribunal protocol`: the user's own protocols.
+//! `tribunal protocol new`: writes a new Cargo project for a user's own protocol.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -45,6 +45,8 @@ pub fn run(args: ProtocolArgs, format: OutputFormat) -> anyhow::Result<Conclusio
     } = args.command;
     let began = Instant::now();
     check_name(&name)?;
+    // The new project depends on Tribunal from where this program was installed, or else on a
+    // checkout.
     let source = match installed_from().filter(|_| tribunal.is_none()) {
         Some(Origin::Git { url, revision }) => vec![("git", url), ("rev", revision)],
         Some(Origin::Registry) => vec![("version", format!("={}", env!("CARGO_PKG_VERSION")))],
@@ -101,8 +103,8 @@ fn check_name(name: &str) -> anyhow::Result<()> {
     }
 }
 
-/// What `cargo install` has built this program from. The sources themselves are in cargo's cache,
-/// which is emptied now and then.
+/// The source from which `cargo install` built this program. A new project refers to this, because
+/// cargo's cache of the sources is emptied now and then.
 #[derive(Debug, PartialEq)]
 enum Origin {
     Git { url: String, revision: String },
@@ -115,8 +117,8 @@ fn installed_from() -> Option<Origin> {
     parse_origin(&std::fs::read_to_string(list).ok()?)
 }
 
-/// Finds it in cargo's list of what is installed:
-/// `"tribunal 0.1.0 (git+URL?branch=main#REVISION)" = ["tribunal"]`.
+/// Finds this program's origin in cargo's list of installed packages: `"tribunal 0.1.0
+/// (git+URL?branch=main#REVISION)" = ["tribunal"]`.
 fn parse_origin(list: &str) -> Option<Origin> {
     let own = format!("\"{} ", env!("CARGO_PKG_NAME"));
     let line = list.lines().find(|line| line.starts_with(&own))?;
@@ -133,6 +135,8 @@ fn parse_origin(list: &str) -> Option<Origin> {
     })
 }
 
+/// Returns the folder of the crate `tribunal` in `checkout`, or else in the sources that this
+/// program was built from.
 fn library_path(checkout: Option<&Path>) -> anyhow::Result<PathBuf> {
     let Some(checkout) = checkout else {
         let own = Path::new(env!("CARGO_MANIFEST_DIR"));

@@ -22,7 +22,8 @@ Every command takes these flags:
 
 ";
 
-/// A command that has most flags of an earlier one lists only its own.
+/// Pairs of a command and an earlier one whose flags it mostly shares. The later command lists only
+/// its own flags.
 const RELATIVES: [(&str, &str); 2] = [("soak", "run"), ("explore", "check")];
 
 #[test]
@@ -94,10 +95,11 @@ fn row(arg: &Arg) -> String {
     format!("| {} |\n", cells.join(" | "))
 }
 
-/// The help of an argument as sentences, with its values, its default and its former spellings.
+/// Returns the help of an argument as sentences, with its values, its default and its former
+/// spellings.
 fn meaning(arg: &Arg) -> String {
     let help = arg.get_help().expect("an argument has help").to_string();
-    // Where a default is no plain value, the help describes it at its end.
+    // If a default is not a plain value, the help text describes it at its end.
     let (about, described_default) = match help.split_once(" [default: ") {
         Some((about, rest)) => (about, rest.strip_suffix(']')),
         None => (help.as_str(), None),
@@ -121,7 +123,8 @@ fn meaning(arg: &Arg) -> String {
     sentences.join(". ") + "."
 }
 
-/// `None` if the argument takes any text, or only `true` and `false`.
+/// Lists the values of an argument. Returns `None` if it takes any text, or only `true` and
+/// `false`.
 fn possible_values(arg: &Arg) -> Option<String> {
     let mut described = Vec::new();
     for value in arg.get_possible_values() {

@@ -1,4 +1,4 @@
-//! `tribunal report`: writes the page of a run again, or that of a history.
+//! `tribunal report`: writes the HTML report of a run again, or writes one for a history file.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -63,7 +63,7 @@ pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     let shown = format!("report: {}", page.display());
     let run = args.run.clone();
     let written = ReportJson { run, page };
-    // `report` shows the run's own verdict, and does not judge.
+    // `report` checks nothing. It shows the run's own verdict, and succeeds whatever that is.
     let verdict = picture.report.verdict.unwrap_or(Conclusion::Unknown);
     let reason = picture.report.reason;
     let answer = CliOutput::new("report", verdict, reason, began.elapsed(), written);
@@ -71,7 +71,7 @@ pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     Ok(Conclusion::Valid)
 }
 
-/// Reads a history without a run.
+/// Reads a history file that has no run folder.
 fn read_history(path: &Path) -> anyhow::Result<RunPage> {
     let (program, file) = (program::name(), shell_path(path));
     let again = format!("{program} convert {file} --to jsonl --out history.jsonl");

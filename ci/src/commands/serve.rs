@@ -1,4 +1,4 @@
-//! `tribunal serve`: the runs in a folder as a local web site.
+//! `tribunal serve`: serves the runs in a folder as a local website.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ pub fn run(args: &ServeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     finish("serve", began, served, format)
 }
 
-/// Ends a command that has served a page. Only JSON has something left to print.
+/// Ends a command that has served pages. Only the JSON format has anything left to print.
 pub fn finish(
     command: &'static str,
     began: Instant,
@@ -50,6 +50,7 @@ pub fn finish(
     }
 }
 
+/// Returns the absolute path of a readable folder of runs. Refuses the folder of a single run.
 fn check_folder(folder: &Path) -> anyhow::Result<PathBuf> {
     let shown = folder.display();
     if folder.join(VERDICT).is_file() {

@@ -53,7 +53,8 @@ fn fault_names() -> Vec<&'static str> {
     all.map(|info| info.fault.name()).chain(packages).collect()
 }
 
-/// Completes the last name of a comma-separated list. The generated code supports only one name.
+/// Patches a generated script so that it completes the last name of a comma-separated list. As
+/// generated, it supports only one name.
 fn complete_lists(shell: Shell, text: &str, names: &[&str]) -> String {
     let list = names.join(" ");
     let (one, several) = match shell {
@@ -71,7 +72,7 @@ fn complete_lists(shell: Shell, text: &str, names: &[&str]) -> String {
     text.replace(&one, &several)
 }
 
-/// Adds the known names as possible values of flags.
+/// Adds the known names as possible values of flags, so that the shell can complete them.
 fn with_names(command: Command) -> Command {
     let entries = tribunal_catalog::all();
     let of = |is_one: fn(&tribunal_catalog::SystemEntry) -> bool| -> Vec<&'static str> {

@@ -79,7 +79,7 @@ pub struct SimulateArgs {
 /// The values of `simulate --faults`.
 #[derive(Clone, Debug)]
 pub enum SimulatedFaults {
-    /// All that the system has.
+    /// All faults that the system supports.
     All,
     Only(List<Fault>),
 }
@@ -97,7 +97,8 @@ pub fn run(args: SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusio
     watchdog.run(move |findings| simulate(&args, format, findings))
 }
 
-/// The time that a command may take, if its limit ends the search for a violation.
+/// Returns the time that a command may take: its limit for finding a violation, plus the time for
+/// shortening it.
 pub fn with_shortening(limit: Option<Time>, shortening: Option<Time>) -> Option<Duration> {
     let shortening = shortening.map_or(Duration::ZERO, |Time(time)| time);
     limit.map(|Time(limit)| limit.saturating_add(shortening))
@@ -128,6 +129,7 @@ fn simulate(
     }
     let repeat = args.command_for(&report);
     let answer = show::to_json(&*system, &report, &repeat);
+    // The watchdog has already printed a report.
     if !findings.claim_report() {
         return Ok(answer.verdict);
     }
@@ -139,7 +141,7 @@ fn simulate(
     Ok(answer.verdict)
 }
 
-/// What all seeds of a check have in common.
+/// The options that all seeds of a check share.
 pub struct SeedSource<'a> {
     pub system: &'a str,
     pub bug: Option<&'a str>,
@@ -147,7 +149,7 @@ pub struct SeedSource<'a> {
     pub shorten: Option<Time>,
 }
 
-/// Runs these seeds for a check.
+/// Runs these seeds for a check. `stage` names their place in the check, for the progress line.
 pub fn for_check(
     source: &SeedSource<'_>,
     seeds: Seeds,
@@ -181,7 +183,7 @@ pub fn for_check(
     })
 }
 
-/// A simulation, and the command that repeats it, or its failing seed.
+/// A finished simulation, and the command that repeats it or its failing seed.
 pub struct SeedRun {
     pub report: Report,
     pub repeat: String,
@@ -193,14 +195,16 @@ impl SeedRun {
         self.report.verdict == Verdict::Invalid
     }
 
-    /// Whether Ctrl-C has ended it.
+    /// Returns whether Ctrl-C ended the simulation: it stopped early without a failure, and before
+    /// its time limit.
     pub fn is_interrupted(&self) -> bool {
         let are_all = self.report.seeds_run == self.report.seeds.count();
         !are_all && !self.has_failed() && self.report.time < self.limit
     }
 }
 
-/// `stage` says where in a check these seeds are: the time that is left is only theirs.
+/// Returns the progress line. `stage` names the place of these seeds in a check, because the time
+/// left applies only to them.
 fn progress_text(
     progress: &Progress,
     options: &SimulateOptions,
@@ -214,7 +218,8 @@ fn progress_text(
     let left = all.saturating_sub(progress.seeds) as f64 / progress.seeds_per_second;
     let left = Duration::try_from_secs_f64(left).ok();
 
-    // The number of seeds says nothing if the time ends long before them.
+    // Omit the total number of seeds if the time limit will end the simulation before they have all
+    // run.
     let until_limit = options.timeout.map(|limit| limit.saturating_sub(time));
     let (of_all, left) = match until_limit.filter(|it| left.is_none_or(|left| *it < left)) {
         Some(until_limit) => (String::new(), Some(until_limit)),
@@ -283,9 +288,10 @@ impl SimulateArgs {
         report.map_err(check_error)
     }
 
-    /// The model, whose clients perform the workloads of `run`.
+    /// Returns the model, with clients that perform the workloads of `run`.
     fn model(&self) -> anyhow::Result<Box<dyn System>> {
         let mut model = tribunal_catalog::model(&self.system)?;
+        // Such a setting needs the model's own operations, so use no workload.
         if let Some((name, _)) = self.set.iter().find(|(name, _)| self.shapes_plan(name)) {
             if self.workload.is_some() {
                 refuse!("--set {name} and --workload both choose the operations; leave one out");
@@ -314,7 +320,8 @@ impl SimulateArgs {
         Ok(model)
     }
 
-    /// Whether a setting chooses among the operations of `check`, which a workload would replace.
+    /// Returns whether a setting chooses among the operations of `check`, which a workload would
+    /// replace.
     fn shapes_plan(&self, setting: &str) -> bool {
         matches!(
             (&*self.system, setting),
@@ -322,7 +329,7 @@ impl SimulateArgs {
         )
     }
 
-    /// The faults that may strike, or `None` for all that the system has.
+    /// Returns the faults that may be injected, or `None` for all that the system supports.
     fn chosen_faults(&self) -> Option<&List<Fault>> {
         match &self.faults {
             Some(SimulatedFaults::Only(faults)) => Some(faults),
@@ -357,7 +364,7 @@ impl SimulateArgs {
         })
     }
 
-    /// The command that repeats the failing seed of a report, or else all of them.
+    /// Returns the command that repeats the failing seed of a report, or else all its seeds.
     fn command_for(&self, report: &Report) -> String {
         self.command_line(match &report.failing {
             Some(failing) => only_seed(failing.seed),

@@ -118,12 +118,12 @@ pub enum KeepRuns {
 #[derive(Serialize)]
 struct SuiteJson {
     items: Vec<EntryResult>,
-    /// The page with the table of bugs.
+    /// The HTML page with the table of bugs.
     #[serde(skip_serializing_if = "Option::is_none")]
     page: Option<PathBuf>,
 }
 
-/// Runs the entries of suites. `validate` says why a command line is wrong.
+/// Runs the entries of suites. `validate` returns the error in an entry's command line, if any.
 pub fn run(
     args: SuiteArgs,
     validate: file::Validator,
@@ -155,6 +155,7 @@ pub fn run(
     }
     tribunal_plan::folder::create_out(&args.out)
         .map_err(|error| create_error(&args.out, &error))?;
+    // Check that all output files can be written before any entry runs.
     let baselines = args.files.iter().map(|suite| baseline::path_for(suite));
     let baselines = baselines.filter(|_| args.save_baseline);
     let has_page = entries.iter().any(|entry| entry.every_seed);
@@ -222,7 +223,8 @@ fn save(
     junit.and(baseline).and(part.finish(items))
 }
 
-/// The results for `merge`, before there are any. `plan` is what all parts must have in common.
+/// Returns the result file for `merge`, still without results. `plan` is a text that all shards
+/// must have in common.
 fn empty_result(plan: String, pieces: usize, args: &SuiteArgs) -> ShardResult {
     let mut words = vec!["suite".to_owned()];
     words.extend(args.files.iter().map(|file| output::shell_path(file)));
@@ -236,7 +238,7 @@ fn empty_result(plan: String, pieces: usize, args: &SuiteArgs) -> ShardResult {
     }
 }
 
-/// Runs the entries, some at the same time, then shrinks failures if requested.
+/// Runs the entries, up to `--jobs` at a time, and then shrinks failures if requested.
 async fn run_all(
     entries: Vec<SuiteEntry>,
     left_out: usize,
@@ -247,6 +249,7 @@ async fn run_all(
 ) -> anyhow::Result<Vec<EntryResult>> {
     let interrupt = Interrupt::listen("stopping the running entries, and starting no more", "")?;
     eprintln!("{}", show::start_line(entries.len(), left_out));
+    // A restarted shard keeps the entries that it has already decided.
     let mut items = std::mem::take(&mut part.taken_over);
     for item in &items {
         show::print_result(item, format);
@@ -257,6 +260,7 @@ async fn run_all(
     waiting.retain(|(place, _)| items.iter().all(|it| it.place != *place));
     let shared = Arc::new(args.clone());
     let mut running = JoinSet::new();
+    // Start an entry whenever a job is free; otherwise wait for one to end.
     loop {
         let may_begin = !interrupt.is_set() && args.max_fail.is_none_or(|most| failed < most);
         if may_begin
@@ -281,6 +285,7 @@ async fn run_all(
         items.push(item);
         part.save_so_far(&items)?;
     }
+    // The entries that `--max-fail` or an interrupt kept from starting.
     items.extend(waiting.iter().map(|(index, entry)| EntryResult {
         place: *index,
         ..EntryResult::not_run(entry)

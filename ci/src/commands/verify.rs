@@ -1,7 +1,7 @@
 //! `tribunal verify`: checks recorded histories.
 //!
-//! A history is a file, several files, or the folder of a run, whose own verdict is shown too. If one cannot be
-//! read, the others are checked all the same, but there is no joint verdict.
+//! A history is a file, several files, or the folder of a run, whose own verdict is shown too. If
+//! one history cannot be read, the others are still checked, but there is no joint verdict.
 //!
 //! ```text
 //!   flags ── reading ──┬─> load ── check ──┬── resolution ── explain ── show
@@ -31,8 +31,9 @@
 //! | [`trace`] | the actions of nodes, compared with their machine |
 //! | [`progress`] | progress and Ctrl-C |
 //!
-//! This is one pipeline. The flags become a typed `Reading` once, and the answers to a file's questions are
-//! types too. One loop checks all candidate readings, and only one of them is diagnosed.
+//! A *reading* is one way to interpret a file. The flags become a typed `Reading` once. Where a
+//! file is ambiguous, it raises a *question*, and each answer gives another reading. One loop
+//! checks all these candidate readings, and only one of them is diagnosed.
 
 mod args;
 mod broken_keys;
@@ -83,7 +84,7 @@ use self::pipeline::FirstReading;
 use self::reading::Reading;
 use self::report::FileReport;
 
-/// Judges the histories and prints what was concluded.
+/// Checks the histories and prints their verdicts.
 pub fn run(
     args: &VerifyArgs,
     format: output::OutputFormat,
@@ -119,13 +120,15 @@ pub fn run(
 
 const UNJOINED: &str = "it may be one history with other files, but these could not be read together; `--files together` says why";
 
-/// One history at a time is in memory, since a store can have hundreds. `pages` has one for each, or none.
+/// Checks every history, and returns the reports and the files that failed. Only one history is in
+/// memory at a time, since a store can have hundreds. `pages` has a target for each history, or is
+/// empty.
 fn judge_all(
     groups: &[FileGroup],
     reading: &Reading,
     pages: Vec<PageTarget>,
 ) -> (Vec<FileReport>, FileErrors) {
-    // The first is read before Ctrl-C is caught, because it may be a pipe that never ends.
+    // Read the first history before catching Ctrl-C, because it may be a pipe that never ends.
     let mut begun = Instant::now();
     let mut first = Some(FirstReading::of(&groups[0].histories[0], reading));
     let mut judge = |files: &[PathBuf], page: Option<PageTarget>| {
@@ -152,9 +155,11 @@ fn judge_all(
         for files in &group.histories {
             reports.extend(unread.catch_panic(&files[0], || judge(files, pages.next())));
         }
+        // Files that may be one history are also checked together.
         if group.needs_joint_check(&reports) {
             match judge(&group.files(), None) {
-                // A part of a rotated log may end a call that another part has begun.
+                // A part of a rotated log may end a call that another part began, and so be
+                // readable only with it.
                 Ok(together) if unread.first_unreadable().is_some() => {
                     (reports, unread) = (vec![together], FileErrors::default());
                 }
@@ -170,6 +175,7 @@ fn judge_all(
         all.push(reports);
     });
 
+    // An unreadable file may hold the writes that seem to be missing.
     if let Some(unread) = set_aside.first_unreadable() {
         for (group, reports) in groups.iter().zip(&mut all) {
             group.doubt_violations(reports, unread);
@@ -178,7 +184,8 @@ fn judge_all(
     (all.into_iter().flatten().collect(), set_aside)
 }
 
-/// Some formats say what everything means. Among other files, these need not obey what is said about those.
+/// Refuses flags about a log's fields and words if the format of every file already fixes those.
+/// Among other files, a file in such a format just ignores the flags.
 fn refuse_unused_words(files: &[PathBuf], reading: &Reading) -> anyhow::Result<()> {
     let changes_something = |choice: &&Choice| match choice {
         Choice::Field(name, _) => name != "*",
@@ -188,7 +195,7 @@ fn refuse_unused_words(files: &[PathBuf], reading: &Reading) -> anyhow::Result<(
         return Ok(());
     };
 
-    // Opening a pipe would take its beginning away.
+    // Skip pipes: opening one would consume its beginning.
     let is_fixed = |file: &PathBuf| {
         let open = || Subject::open(std::slice::from_ref(file), reading).ok();
         let subject = (file.is_file() || file.is_dir()).then(open).flatten();
@@ -205,7 +212,7 @@ fn refuse_unused_words(files: &[PathBuf], reading: &Reading) -> anyhow::Result<(
     Ok(())
 }
 
-/// The runs of a store, or else the path itself.
+/// Returns the runs in a Jepsen store, or else the path itself.
 fn histories_in(path: &Path) -> Vec<PathBuf> {
     let runs = jepsen_store::runs_in(path);
     let Some(last) = runs.last() else {

@@ -1,8 +1,8 @@
-//! Ends a check or a simulation that cannot end by itself, with what it has found.
+//! Ends a check or a simulation that cannot end by itself, and reports what it has found.
 //!
-//! Limits are looked at between two states. A protocol's code that never returns, or one state that
-//! fills the memory, gets past them all. So the work runs on a thread of its own, which is left
-//! behind in such a case.
+//! The work checks its limits only between two states. A protocol's handler that never returns, or
+//! one state that fills the memory, escapes them all. So the work runs on its own thread, which is
+//! abandoned in such a case.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -22,27 +22,30 @@ use tribunal_terminal::progress;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A handler takes microseconds, so this leaves room for a very busy host.
+/// The number of polls for which one handler may run. A handler takes microseconds, so this leaves
+/// room for a very busy host.
 const HANDLER_POLLS_MAX: u32 = 100;
 
-/// The same once the user's time is up.
+/// The number of polls for which one handler may run once the user's time is up.
 const LATE_HANDLER_POLLS_MAX: u32 = 10;
 
-/// After its time limit, the work has this long to shorten a counterexample and to end.
+/// The number of polls that the work gets after its time limit, to shorten a counterexample and to
+/// end.
 const LATE_POLLS_MAX: u32 = 300;
 
-/// A search ends by itself soon after its limit on memory, but may double a table first.
+/// The memory limit is raised by itself divided by this number: a search stops soon after the
+/// limit, but may double a table first.
 const MEMORY_SLACK_DIVISOR: u64 = 8;
 const MEMORY_SLACK_MIN: u64 = 512 << 20;
 
-/// Once a violation is known, further work only looks for a shorter counterexample. That takes at
-/// most half of this.
+/// The further memory that is allowed once a violation is known. The work then only looks for a
+/// shorter counterexample, which takes at most half of this.
 const MEMORY_AFTER_VIOLATION: u64 = 4 << 30;
 
-/// As on the main thread.
+/// The stack size of the worker, which equals that of the main thread.
 const STACK_BYTES: usize = 8 << 20;
 
-/// The limits of a command, and what its report needs.
+/// The limits of a command, and the facts that its report needs.
 pub struct Watchdog {
     pub command: &'static str,
     pub system: String,
@@ -52,11 +55,11 @@ pub struct Watchdog {
     pub time_limit: Option<Duration>,
     /// The user's limit on memory.
     pub memory: Option<u64>,
-    /// Whether the work saves states in files, which takes time and memory beyond its limits.
+    /// True if the work saves states in files, which takes time and memory beyond its limits.
     pub uses_files: bool,
 }
 
-/// What the work tells its watchdog. All clones are the same.
+/// The state that the work shares with its watchdog. All clones refer to the same state.
 #[derive(Clone, Default)]
 pub struct Findings(Arc<SharedFindings>);
 
@@ -69,17 +72,19 @@ struct SharedFindings {
 /// A violation whose counterexample may not be ready.
 #[derive(Clone)]
 struct KnownViolation {
-    /// Its property and its reason, if they are known yet.
+    /// The property and the reason, if they are known yet.
     named: Option<(&'static str, String)>,
     repeat: String,
     memory_max: Option<u64>,
 }
 
 impl Findings {
-    /// Makes the verdict invalid, however the work ends. `repeat` is the command that shows it.
+    /// Makes the verdict invalid, however the work ends. `repeat` is the command that shows the
+    /// violation.
     pub fn keep_violation(&self, named: Option<(&'static str, &str)>, repeat: String) {
         oom::keep_violation();
         let mut known = self.0.violation.lock();
+        // Keep the first violation that has a name.
         if known.as_ref().is_none_or(|known| known.named.is_none()) {
             *known = Some(KnownViolation {
                 named: named.map(|(property, why)| (property, why.to_owned())),
@@ -99,7 +104,7 @@ impl Findings {
     }
 }
 
-/// The JSON of work that was left behind.
+/// The JSON output for work that was abandoned.
 #[derive(Serialize)]
 struct AbandonedJson<'a> {
     system: &'a str,
@@ -111,7 +116,8 @@ struct AbandonedJson<'a> {
 }
 
 impl Watchdog {
-    /// Returns the conclusion of the work, or prints one in its place.
+    /// Runs `work` on a thread and returns its conclusion. If the work overruns a limit, prints a
+    /// report in its place.
     pub fn run(
         &self,
         work: impl FnOnce(&Findings) -> anyhow::Result<Conclusion> + Send + 'static,

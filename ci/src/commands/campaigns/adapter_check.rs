@@ -1,4 +1,4 @@
-//! `tribunal adapter check`: tests the description of a system and its driver, step by step.
+//! `tribunal adapter check`: tests a system's manifest and its driver, step by step.
 
 use std::path::Path;
 use std::time::Instant;
@@ -36,7 +36,8 @@ pub fn run(options: &UserOptions, format: OutputFormat) -> anyhow::Result<Conclu
     let program = program::name();
     let mut next = format!("\nnext: {program} run {file}");
     if can_crash {
-        // The few kills of a run easily miss a write that is lost only at one moment.
+        // Suggest `crashes` too: a run kills only a few times, so it easily misses a write that is
+        // lost only at one crash point.
         next += &format!("\n      {program} crashes {file}   # if its nodes keep data on a disk");
     }
     let report = AdapterReport { system, steps };

@@ -185,13 +185,13 @@ pub struct ShrinkArgs {
 }
 
 impl CampaignArgs {
-    /// Returns the flags, over the campaign file if there is one.
+    /// Returns the options: the flags, which override the campaign file if there is one.
     pub fn options(&self) -> anyhow::Result<UserOptions> {
         let mut flags = UserOptions {
             system: self.system.clone(),
             ..self.options.clone()
         };
-        // `run -- raft` names no test.
+        // In `run -- raft`, the word after `--` is the system and not a test command.
         if self.system.is_none() && self.campaign.is_none() && flags.test.len() == 1 {
             flags.system = flags.test.pop();
         }
@@ -200,13 +200,14 @@ impl CampaignArgs {
             return Ok(flags);
         };
         if self.campaign.is_none() {
-            // The file stands in the place of the system.
+            // The argument names the campaign file, so the system comes from that file.
             flags.system = None;
         }
         Ok(flags.override_file(UserOptions::read(file)?))
     }
 
-    /// The file after `--campaign`, or the one that stands in the place of the system.
+    /// Returns the campaign file: the value of `--campaign`, or else a file given in place of the
+    /// system.
     pub fn campaign_file(&self) -> Option<&Path> {
         let named = self.system.as_deref().map(Path::new);
         self.campaign
@@ -214,6 +215,7 @@ impl CampaignArgs {
             .or_else(|| named.filter(|path| is_campaign_file(path)))
     }
 
+    /// Resolves the flags and the campaign file into the plan of a run.
     pub fn campaign(&self) -> anyhow::Result<Plan> {
         let options = self.options()?;
 
@@ -229,8 +231,9 @@ impl CampaignArgs {
     }
 }
 
-/// Manifests are TOML files too, but have neither of these keys. Any other file is read as a manifest,
-/// which reports its mistakes.
+/// Returns whether `path` is a TOML file with a `system` or `scenario` key. Manifests are TOML
+/// files too, but have neither key. Any other file is read as a manifest, and that reader reports
+/// its errors.
 fn is_campaign_file(path: &Path) -> bool {
     if path.extension().is_none_or(|ending| ending != "toml") {
         return false;

@@ -1,4 +1,5 @@
-//! `tribunal fault`, `heal`, `port` and `down`: the commands that act on a system that is up.
+//! `tribunal fault`, `heal`, `port` and `down`: the commands that send requests to a system that
+//! `tribunal up` keeps running.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -37,6 +38,7 @@ pub fn heal(args: HealArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
 }
 
 pub fn port(args: PortArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    // With port 0, the operating system chooses a free port.
     let local = args.local.unwrap_or(0);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, local)).map_err(|error| {
         usage(format!(
@@ -56,7 +58,8 @@ pub fn down(args: DownArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
     let run = choose_run(args.system.run)?;
     ask(&run, &Request::Down(args.failed), None)?;
 
-    // `up` has the folder locked until it has written the verdict and the page.
+    // Wait for the folder's lock, which `up` holds until it has written the verdict and the HTML
+    // report.
     RunFolder::open(&run).with_context(|| format!("wait for {}", run.display()))?;
     let saved = SavedReport::of_run(&run).unwrap_or_default();
     let Some(verdict) = saved.verdict else {
@@ -78,6 +81,8 @@ fn show_verdict(verdict: Conclusion, saved: &SavedReport, run: &Path) -> String 
     lines.join("\n")
 }
 
+/// Sends a request to a running system and prints the reply. A reply with a doubt counts as
+/// unknown.
 fn ask_and_print(
     command: &'static str,
     run: Option<PathBuf>,
@@ -96,8 +101,8 @@ fn ask_and_print(
     output.print(format, |_| reply.text)
 }
 
-/// The run that the user has named, or else the only one that is up. No link leads to it, because
-/// another run may become the latest one.
+/// Returns the run that the user named, or else the only run that is up. Links are resolved,
+/// because `latest` may later point to another run.
 fn choose_run(named: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     if let Some(run) = named {
         return Ok(resolve_link(&run));
@@ -115,6 +120,6 @@ fn choose_run(named: Option<PathBuf>) -> anyhow::Result<PathBuf> {
         );
         refuse!("several systems are up; choose one:\n  {flags}");
     }
-    // The error for the latest run says what has become of it.
+    // If no run is up, use the latest run: the error for it says what happened to it.
     Ok(runs.pop().unwrap_or_else(|| Path::new(OUT).join(LATEST)))
 }

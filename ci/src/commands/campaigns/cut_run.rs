@@ -1,4 +1,5 @@
-//! Recognizes the run of a soak that `--for` has cut short, and estimates the time that it needs.
+//! Recognises a run that a soak's time limit (`--for`) cut short, and estimates how long the run
+//! would have needed.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use tribunal_terminal::exit::Conclusion;
 /// The usual time after the load: the heal, the last fault, the final reads and the checks.
 const AFTER_LOAD: Duration = Duration::from_secs(15);
 
-/// Whether a run has no verdict of its own, because it or its checkers were ended early.
+/// Returns whether a run is unknown only because it or its checkers were stopped early.
 pub fn is_cut(report: &RunReport) -> bool {
     let mut kinds = report.checks.iter().filter_map(|check| check.kind.as_ref());
     report.verdict == Conclusion::Unknown
@@ -23,7 +24,7 @@ pub fn is_cut(report: &RunReport) -> bool {
         && !kinds.any(outlasts_more_time)
 }
 
-/// Whether the run has seen something that would leave it unknown however long it went on.
+/// Returns whether this failure would leave a run unknown however long it went on.
 fn outlasts_more_time(kind: &FailureKind) -> bool {
     matches!(
         kind,
@@ -35,7 +36,8 @@ fn outlasts_more_time(kind: &FailureKind) -> bool {
     )
 }
 
-/// Describes a run that was cut after `spent`. It has no report if its nodes were never started.
+/// Describes a run that was cut short after `spent`. `report` is `None` if its nodes were never
+/// started.
 pub fn describe(plan: &Plan, report: Option<&RunReport>, spent: Duration) -> CutRun {
     let needed = match report {
         Some(report) if report.load_phase().is_some() => time_after_start(plan, report, spent),
@@ -48,9 +50,9 @@ pub fn describe(plan: &Plan, report: Option<&RunReport>, spent: Duration) -> Cut
     }
 }
 
-/// The time of a run whose start is known.
+/// Estimates the total time of a run whose nodes have started.
 fn time_after_start(plan: &Plan, report: &RunReport, spent: Duration) -> Duration {
-    // A slow start extends the load, which only the run's folder shows.
+    // A slow start extends the load. Only the plan saved in the run's folder shows the longer time.
     let recorded = read_plan(&report.run, "soak").ok();
     let plan = recorded
         .as_ref()
@@ -62,20 +64,22 @@ fn time_after_start(plan: &Plan, report: &RunReport, spent: Duration) -> Duratio
     let start = Duration::from_secs_f64((report.seconds - after_start).max(0.0));
     let planned = time_of_run(plan, start).max(spent + AFTER_LOAD);
 
+    // The checkers did not finish, so allow for their whole timeout.
     if are_checkers_stopped() {
         return planned.saturating_add(plan.checks.timeout.0);
     }
     planned
 }
 
-/// After the load, nodes start twice more: in the heal, and after the last fault.
+/// Estimates the time of a run whose nodes take `start` to start. They start three times: at first,
+/// in the heal, and after the last fault.
 fn time_of_run(plan: &Plan, start: Duration) -> Duration {
     let load = plan.load.pressure.0.saturating_add(plan.time.length.0);
     load.saturating_add(start.saturating_mul(3))
         .saturating_add(AFTER_LOAD)
 }
 
-/// Stands for the time of a start that has not ended.
+/// Returns the system's start timeout, as an estimate for a start that did not finish.
 fn start_limit(plan: &Plan) -> Duration {
     let system = open_adapter(plan);
     system.map_or(Duration::ZERO, |system| system.patience().start)

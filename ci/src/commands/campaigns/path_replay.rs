@@ -1,8 +1,8 @@
-//! A path of the model checker or the simulator, step by step on real processes.
+//! Replays a path of the model checker or the simulator, step by step, on real processes.
 //!
-//! Every node is a process with its own journal. It takes its inputs from here ([`ScriptedCluster`]), and its
-//! messages come back and wait for the step in which they arrive. After every step, the node must
-//! be in the state of the path.
+//! Every node is a process with its own journal. [`ScriptedCluster`] feeds each node its inputs,
+//! and holds the node's messages until the step that delivers them. After every step, the node must
+//! be in the state that the path records.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, CliOutput, OutputFormat, pretty, shell_path};
 use tribunal_terminal::program;
 
-/// The fields that only this command has in its JSON.
+/// The JSON fields that are specific to the replay of a path.
 #[derive(Serialize)]
 struct PathReplay {
     system: String,
@@ -26,17 +26,17 @@ struct PathReplay {
     property: String,
     why: Option<String>,
     processes: u8,
-    /// The steps of the path, and those that the processes took as well.
+    /// The number of steps in the path. `followed` counts those that the processes repeated.
     steps: usize,
     followed: usize,
-    /// The messages that nodes sent, by kind.
+    /// The number of messages that nodes sent, by kind.
     messages: BTreeMap<String, usize>,
     delivered: usize,
     run: PathBuf,
     replay: String,
 }
 
-/// Follows the path in a file: the JSON of a check, or the page that it has drawn.
+/// Replays the path in a file, which is the JSON output of a check or its HTML page.
 pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let (refuted, mut document) = path_page::read(path)?;
@@ -49,6 +49,7 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
     let mut cluster = ScriptedCluster::new(&*system, refuted.bug.clone(), folder.absolute())?;
     let started = cluster.restart(&script);
     started.map_err(|_| refuted.other_version())?;
+    // `differs` says why the processes departed from the path, if they did.
     let mut differs = cluster.follow(&script).err().map(|why| format!("{why:#}"));
     // The last step of a simulation may stand for a whole phase in which nothing happens.
     if differs.is_none() && cluster.taken.len() < property.path.len() {
@@ -56,6 +57,7 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
                     simulation heals the cluster and waits; processes do not repeat that";
         differs = Some(left.to_owned());
     }
+    // A property without a `why` was not violated on this path.
     let verdict = match differs {
         None if property.why.is_none() => Conclusion::Valid,
         None => Conclusion::Invalid,
@@ -76,6 +78,7 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
         run: folder.shown().to_owned(),
         replay: format!("{} replay {run}", program::name()),
     };
+    // Save the messages, the HTML report and the verdict in the run's folder.
     let lines = cluster.sent.iter().map(serde_json::to_string);
     let lines = lines.collect::<Result<Vec<_>, _>>()?.join("\n");
     write(&folder.absolute().join(JOURNAL), &(lines + "\n"))?;

@@ -18,7 +18,7 @@ use tribunal_terminal::units::plural;
 
 use super::single;
 
-/// The report of the run that decides the answer.
+/// The result of a replay: the report of the run with the worst verdict, and the answer.
 #[derive(Serialize)]
 pub struct ReplayReport {
     #[serde(flatten)]
@@ -26,15 +26,17 @@ pub struct ReplayReport {
     pub replayed: ReplayAnswer,
 }
 
+/// The answer to whether the failure is gone.
 #[derive(Serialize)]
 pub struct ReplayAnswer {
     pub says: String,
-    /// The round that failed, or else the number of those that count, in all runs together.
+    /// The number of the round that failed, or else the number of rounds that count. Both span all
+    /// runs.
     rounds: usize,
     used_to_fail: Option<RoundRate>,
 }
 
-/// Runs these plans until one fails.
+/// Runs the plans in order until one fails.
 pub async fn run_until_failure(
     plans: &[Plan],
     out: &Path,
@@ -51,6 +53,7 @@ pub async fn run_until_failure(
 
         rounds += report.earlier_rounds.met as usize + count_rounds(plan, &report);
         let verdict = report.verdict;
+        // Keep the first report with the worst verdict.
         if deciding.as_ref().is_none_or(|it| it.verdict < verdict) {
             deciding = Some(report);
         }
@@ -73,6 +76,7 @@ pub async fn run_until_failure(
     Ok(ReplayReport { report, replayed })
 }
 
+/// Describes the scenarios of a plan in a few words, for the progress line.
 fn summary(plan: &Plan) -> String {
     match plan.faults.playlist.as_ref().map(|it| &it.scripts) {
         None => "the whole schedule, as one round".to_owned(),
@@ -84,6 +88,8 @@ fn summary(plan: &Plan) -> String {
     }
 }
 
+/// Counts the rounds of one run: up to the suspected round if the run failed, or else the rounds
+/// that met their waits.
 fn count_rounds(plan: &Plan, report: &RunReport) -> usize {
     match (&plan.faults.playlist, &report.failed_in) {
         (None, _) => 1,
@@ -92,6 +98,7 @@ fn count_rounds(plan: &Plan, report: &RunReport) -> usize {
     }
 }
 
+/// Returns the sentence that says whether the failure came back.
 fn answer(report: &RunReport, rounds: usize, used_to_fail: Option<RoundRate>) -> String {
     let all = plural(rounds as u64, "round");
     match (report.verdict, used_to_fail) {

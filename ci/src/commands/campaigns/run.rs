@@ -69,6 +69,7 @@ pub fn replay(
     detail: Detail,
 ) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
+    // A counterexample from the model checker or the simulator.
     if args.run.is_file() || args.run.join(PATH).is_file() {
         if args.times > 1 {
             refuse!(
@@ -81,9 +82,11 @@ pub fn replay(
         };
         return path_replay::run(&args.run, &out, format);
     }
+    // A disk that `crashes` kept.
     if args.run.join(KEPT).is_file() {
         return crashes::replay(&args, format);
     }
+    // Any other folder is a run with faults.
     let plan = prepare_machine(read_plan(&args.run, "replay")?, false)?;
     single::print_system_folder(&plan);
     note_changed_images(&plan, &args.run);
@@ -92,6 +95,7 @@ pub fn replay(
     let failure =
         SavedReport::of_run(&args.run).filter(|it| it.verdict == Some(Conclusion::Invalid));
     let plans = failure.map(|it| plan_runs(&plan, &it)).transpose()?;
+    // `plans` is `None` unless the original run failed. A series with step 0 repeats one seed.
     match (plans, args.times) {
         (None, 1) => run_and_show(&plan, &out, false, format, detail, began),
         (None, times) => run_series(&plan, &out, (times, 0), format),
@@ -116,7 +120,7 @@ fn show_replay(replay: &ReplayReport, detail: Detail) -> String {
     lines.join("\n")
 }
 
-/// Says which images are not those of the original run.
+/// Prints a note for each container image that has changed since the original run.
 fn note_changed_images(plan: &Plan, run: &Path) {
     let (Some(containers), Some(original)) =
         (&plan.system.info.containers, SavedReport::of_run(run))
@@ -173,6 +177,7 @@ fn show(report: &RunReport, detail: Detail) -> String {
     text
 }
 
+/// Runs a series and prints its summary. `times` is the number of runs and the step between seeds.
 fn run_series(
     plan: &Plan,
     out: &Path,

@@ -1,5 +1,8 @@
-//! Several runs of one campaign with different seeds: a fixed number, or until the time is up. The
-//! summary on disk is always current, even after an interruption.
+//! Runs one campaign with seed after seed: a fixed number of times (`run --seed-count`), or until
+//! the time is up (`soak`). The summary on disk is always current, even after an interruption.
+//!
+//! A soak can be split into *shards* or *parts*, which `merge` combines. With a *swarm*, each run
+//! gets randomly chosen options, and `Steering` picks the next run from the results so far.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,28 +30,30 @@ use tribunal_terminal::units::{HumanTime, Time};
 use super::soak_part::SoakPart;
 use super::{SoakArgs, cut_run, single};
 
-/// How many runs with the same failure are kept completely. Later ones only allow a `replay`.
+/// The number of runs with the same failure that keep all their files. Later runs keep only the
+/// files for `replay`.
 const FULL_RUNS_MAX: usize = 5;
 
-/// How often `soak` prints a sign of life without a terminal.
+/// The interval at which `soak` prints a status line without a terminal.
 const STATUS_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How many consecutive harness failures end the series.
+/// The number of consecutive harness failures that end the series.
 const FAILURES_MAX: u32 = 3;
 
+/// The results of a series of runs, and the files that they are saved in.
 #[derive(Default, Serialize)]
 pub struct RunSeries {
-    /// Empty for `soak`, which has too many runs.
+    /// The report of each run. Empty for `soak`, which has too many runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     runs: Vec<RunReport>,
     #[serde(flatten)]
     what: Summary,
-    /// The files with the summary, as text and as a page.
+    /// The summary as a text file. `page` is its HTML version.
     summary: PathBuf,
     page: PathBuf,
 }
 
-/// Runs the campaign `count` times with increasing seeds. The worst verdict counts.
+/// Runs the campaign `count` times, with seeds that increase by `step`. The worst verdict counts.
 pub async fn run(
     plan: &Plan,
     out: &Path,
@@ -94,8 +99,8 @@ pub async fn run(
     Ok(series.into_output("run"))
 }
 
-/// Runs the campaign with increasing seeds until the time is up, whatever the verdicts. The run
-/// that is under way then is cut short.
+/// Runs the campaign with increasing seeds until the time is up, whatever the verdicts. A run that
+/// is still going at the limit is cut short.
 pub async fn soak(
     plan: &Plan,
     args: &SoakArgs,
@@ -116,10 +121,11 @@ pub async fn soak(
         steering = Some(Steering::new(swarm, out, (part, parts), limit.0)?);
     }
     let swarm = steering.as_ref().map(Steering::swarm);
+    // List every choice with a count of 0, so that the summary also shows those that no run made.
     for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {
         series.what.covered.add(choice, 0);
     }
-    // A kind of fault that is drawn is needed only from then on.
+    // If the swarm chooses the kinds of fault, a kind is required only once it has been chosen.
     if !swarm.is_some_and(Swarm::draws_faults) {
         series.what.missed = needed_faults(plan)?;
     }
@@ -127,12 +133,13 @@ pub async fn soak(
         series.what.go_on_from(earlier);
     }
     let time_before = series.what.time;
-    // Another part may meet them: `merge` knows.
+    // A shard need not meet all assertions: another shard may meet them, and `merge` checks that.
     series.what.needs_assertions = args.shard.is_none();
     let keeps = match args.keeps_all() {
         false => "; folders of valid runs are removed (--keep all keeps them)",
         true => "",
     };
+    // Shards take turns at the seeds. A restarted shard skips the seeds that it has already run.
     let nth = |number| plan.in_series((part - 1 + (saved.runs_before + number) * parts) as u64);
     let (first, second) = (nth(0).seed, nth(1).seed);
     eprintln!("seeds {first}, {second}, … for {limit}{keeps}");
@@ -159,6 +166,7 @@ pub async fn soak(
         let ended = single::run(plan, faults, out, false, interrupt.clone(), progress).await;
 
         let has_begun = matches!(&ended, Ok((report, _)) if report.load_phase().is_some());
+        // A run that never reached its load does not count if steering has an excuse for it.
         if let Some(steering) = &mut steering
             && !has_begun
             && !interrupt.is_set()
@@ -169,7 +177,7 @@ pub async fn soak(
         }
 
         match ended {
-            // Such a run proves nothing, and would make the result unknown.
+            // A run that a signal interrupted proves nothing, and would make the result unknown.
             Ok((report, _))
                 if interrupt.is_signalled() && report.verdict != Conclusion::Invalid =>
             {
@@ -195,6 +203,8 @@ pub async fn soak(
                 let cut = cut_run::describe(plan, None, run_began.elapsed());
                 series.what.add_cut_run(cut, total_time());
             }
+            // An error in the first run ends the soak at once. Later errors are tolerated up to a
+            // limit.
             Err(error) if number == 1 => return Err(error),
             Err(error) => {
                 failures += 1;
@@ -226,9 +236,10 @@ pub async fn soak(
     series.save()?;
     save(&series, number, !interrupt.is_signalled())?;
     if args.shard.is_some() {
-        // Another part may have them: `merge` knows.
+        // Another shard may have injected the missing faults; `merge` checks that.
         series.what.missed.clear();
     }
+    // If `latest` leads to no folder, point it at a run with the worst kind of failure.
     let worst = series.what.kinds.first();
     if let Some(kind) = worst.filter(|_| !out.join(LATEST).exists()) {
         folder::point_latest(out, &kind.runs[0].run);
@@ -236,7 +247,7 @@ pub async fn soak(
     Ok(series.into_output("soak"))
 }
 
-/// The kinds of fault of which all runs together need an effect.
+/// Returns the kinds of fault that must take effect at least once in the series.
 fn needed_faults(plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
     if plan.series.is_steered() {
         return Ok(BTreeSet::new());
@@ -248,7 +259,7 @@ fn needed_faults(plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
     Ok(needed.map(|kind| kind.to_string()).collect())
 }
 
-/// Without a swarm, every run of a soak has the usual plan.
+/// Chooses the next run of a soak. Without a swarm, every run has the usual plan.
 fn choose_run(steering: Option<&mut Steering>, plan: Plan) -> ChosenRun {
     match steering {
         Some(steering) => steering.choose(plan.seed),
@@ -265,7 +276,7 @@ impl RunSeries {
         CliOutput::new(command, verdict, reason, self.what.time, self)
     }
 
-    /// Counts what a run of `soak` has drawn.
+    /// Adds the random choices of one soak run to the coverage.
     fn add_choices(
         &mut self,
         choices: &[Choice],
@@ -275,6 +286,7 @@ impl RunSeries {
         let (needed, summary) = (needed_faults(plan)?, &mut self.what);
         for choice in choices {
             let mut effective = report.faults.iter().filter(|fault| fault.effective);
+            // A chosen kind of fault counts as covered only if it took effect.
             let is_covered = choice.option != DrawnOption::Faults
                 || effective.any(|fault| fault.fault.name() == choice.value);
             summary.covered.add(choice.clone(), is_covered.into());
@@ -284,7 +296,7 @@ impl RunSeries {
             }
         }
 
-        // Each command has succeeded once before the load.
+        // Each maintenance command succeeded once before the load, so only a second success counts.
         for counts in &report.maintenance {
             let choice = DrawnOption::Maintenance.with(&counts.name);
             summary.covered.add(choice, (counts.ok > 1).into());
@@ -300,6 +312,7 @@ impl RunSeries {
         passed: Duration,
         args: &SoakArgs,
     ) {
+        // `alike` is the number of runs with this failure so far, or `None` for a valid run.
         let alike = self.what.add_run(report, passed);
         if alike.is_some() {
             let (verdict, seed, replay) = (report.verdict, report.seed, &report.replay);
@@ -321,11 +334,13 @@ impl RunSeries {
         }
     }
 
-    /// Estimates the time for more runs, and whether the disk has room for them.
+    /// Returns the end of a progress line: the time and space that `runs` more runs need, and a
+    /// warning if the disk has no room for them.
     fn forecast(&self, out: &Path, last: &RunReport, runs: u32) -> String {
         if runs == 0 {
             return String::new();
         }
+        // The last run is not in `self.runs` yet.
         let each = self.what.time / (self.runs.len() + 1) as u32;
         let time = HumanTime(each.saturating_mul(runs));
         let bytes = folder_size(&last.run).max(1);

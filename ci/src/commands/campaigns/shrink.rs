@@ -1,5 +1,5 @@
 //! `tribunal shrink`: reduces the campaign of a failed run. [`search`] chooses the next plan, and
-//! this module runs it. Only the folder of the smallest failing run stays.
+//! this module runs it. Only the folder of the smallest failing run is kept.
 
 mod report;
 mod target;
@@ -37,7 +37,7 @@ use self::report::{
 use self::target::Target;
 use super::{ShrinkArgs, single};
 
-/// The estimated time of a run besides its rounds, until one was measured.
+/// The estimated time that a run spends outside its rounds, until a run has been measured.
 const RUN_OVERHEAD: Duration = Duration::from_secs(2);
 
 pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
@@ -47,10 +47,12 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     let mut whole = prepare_machine(recorded, false)?;
     single::print_system_folder(&whole);
     if is_inside() && !whole.system.info.shares_ports() {
-        // Without the fault that needs the switch, nodes would be connected in another way.
+        // Keep the virtual network. Otherwise, dropping the fault that needs it would change how
+        // the nodes are connected.
         whole.system.net = NetKind::Switch;
     }
-    // The first wrong read does not show its kind. Later reads and probes do.
+    // Run on after a violation: the first wrong read does not show the kind of anomaly, but later
+    // reads and probes do.
     whole.checks.stop_on_invalid = false;
 
     let load = original.load_time().unwrap_or(whole.time.length.0);
@@ -93,9 +95,11 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         return Ok(Conclusion::Invalid);
     }
 
+    // The failure did not come back. Point `latest` where it pointed before.
     if let Some(latest) = latest {
         folder::point_latest(&runs.out, &latest);
     }
+    // If no plan could run at all, report the error and not a verdict.
     if let Some(error) = runs.refused
         && runs.count == 0
     {
@@ -114,7 +118,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     CliOutput::new("shrink", verdict, Some(reason), time, not_again).print(format, |_| shown)
 }
 
-/// The first checker that refuted a run, and its report.
+/// Returns the first failed check of a saved run, as the target to reproduce, and the run's report.
 fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, SavedReport)> {
     let (shown, program) = (shell_path(run), program::name());
     let file = run.join(VERDICT);
@@ -145,22 +149,25 @@ struct ShrinkRunner {
     interrupt: Interrupt,
     began: Instant,
     limit: Duration,
-    /// The time of the last run besides its rounds.
+    /// The time that the last run spent outside its rounds.
     overhead: Duration,
     /// The time of the last failing run, which may have ended early.
     failing: Option<Duration>,
+    /// The name of the current step of the search, for progress lines.
     step: &'static str,
     /// The numbers of runs and of kept plans when the step began.
     before_step: (u32, usize),
+    /// The number of runs that have finished.
     count: u32,
-    /// A failing run of the current plan, if possible with the original kind.
+    /// A failing run of the current plan, if possible with the original kind of anomaly.
     failed: Option<RunReport>,
-    /// A run of each kept plan.
+    /// A failing run of each plan that the search kept.
     kept: Vec<RunReport>,
     /// A run for each other checker that reported a violation.
     others: Vec<RunReport>,
+    /// The error of the last run that could not be finished.
     refused: Option<anyhow::Error>,
-    /// Whether a plan was left out because of the time limit.
+    /// True if the time limit skipped a plan or cut it short.
     is_time_up: bool,
 }
 
@@ -173,6 +180,7 @@ impl PlanRunner for ShrinkRunner {
         let report = match self.execute(plan, time) {
             Ok(report) => report,
             Err(error) => {
+                // A usage error only means that this plan is not allowed, so it needs no message.
                 if error.downcast_ref::<UsageError>().is_none() {
                     eprintln!("a run could not be finished, and does not count: {error:#}");
                 }
@@ -201,6 +209,8 @@ impl PlanRunner for ShrinkRunner {
             tally.early_fails = report.rounds.is_empty().into();
             self.failing = Some(took);
 
+            // Keep one failing run of this plan, and prefer a run with the original kind of
+            // anomaly.
             let unneeded = if has_kind || self.failed.is_none() {
                 self.failed.replace(report)
             } else {
@@ -227,6 +237,7 @@ impl PlanRunner for ShrinkRunner {
 
     fn begin_step(&mut self, name: &'static str) {
         let (runs, kept) = self.before_step;
+        // Report the previous step if it ran plans and kept none.
         if self.count > runs && self.kept.len() == kept {
             let runs = self.count - runs;
             self.print_step(&format!("nothing smaller fails as soon; runs: {runs}"));
@@ -260,8 +271,9 @@ impl PlanRunner for ShrinkRunner {
 }
 
 impl ShrinkRunner {
-    /// The load that a plan can have if `spare` failing runs must follow. These get at most a third of
-    /// the limit. `None` if the rest is too short for a failure.
+    /// Returns the load time that a plan can have if `spare` failing runs must still follow. At
+    /// most a third of the limit is reserved for those runs. Returns `None` if the time left is too
+    /// short for a failure.
     fn time_for(&self, plan: &Plan, spare: u32) -> Option<Duration> {
         let failing = self.failing.unwrap_or(self.overhead);
         let reserve = failing.saturating_mul(spare).min(self.limit / 3);
@@ -272,6 +284,7 @@ impl ShrinkRunner {
         Some(plan.time.length.0.min(whole_millis(left - self.overhead)))
     }
 
+    /// Keeps the run if it is the first to fail some other check, and otherwise removes its folder.
     fn keep_other_finding(&mut self, report: RunReport) {
         match report.first_check(Conclusion::Invalid).map(|it| it.checker) {
             Some(other) if !self.others.iter().any(|known| has_failed(known, other)) => {
@@ -285,7 +298,7 @@ impl ShrinkRunner {
         }
     }
 
-    /// Prints the result of a step, and the elapsed share of the time.
+    /// Prints the result of a step, with the elapsed time and the limit.
     fn print_step(&self, what: &str) {
         let passed = HumanTime(self.began.elapsed()).to_string();
         eprintln!("{passed:>8} of {}  {}: {what}", Time(self.limit), self.step);
@@ -305,7 +318,8 @@ impl ShrinkRunner {
         Ok(block_on(run)??.0)
     }
 
-    /// Keeps only the folder of the smallest run, and makes its campaign file a test.
+    /// Removes the folders of all but the smallest run, and rewrites that run's campaign file as a
+    /// regression test.
     fn finish(
         mut self,
         from: PathBuf,
@@ -368,7 +382,7 @@ impl ShrinkRunner {
     }
 }
 
-/// The tally of one run, without its verdict.
+/// Counts the rounds of one run. The caller adds the failures.
 fn tally_rounds(report: &RunReport) -> RunTally {
     let rounds = &report.rounds;
     let from_ms = rounds.first().map_or(0, |it| it.from_ms);

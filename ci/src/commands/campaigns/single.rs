@@ -1,4 +1,5 @@
-//! One run, with its verdict and its pages in its folder.
+//! Executes one run, and writes its verdict and its HTML pages to its folder. `run`, `soak`,
+//! `replay` and `shrink` all use it.
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ use tribunal_report::{run_screen, run_text};
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::Detail;
 
-/// Conducts a run. Returns the cluster too if it keeps running.
+/// Executes a run and returns its report. Also returns the cluster if it is left running.
 pub async fn run(
     plan: &Plan,
     faults: FaultSource<'_>,
@@ -33,12 +34,12 @@ pub async fn run(
         running,
     } = run::run(plan, faults, out, leave_running, interrupt, progress).await?;
 
-    // The verdict does not depend on the pages.
+    // The verdict does not depend on the HTML pages, so a page that cannot be written is no error.
     if let Some(refutation) = refutation {
         add_history_page(&mut report, refutation, plan, &folder);
     }
 
-    // The page of the run is drawn from the saved verdict.
+    // Save the verdict first, because the HTML report is built from it.
     report.page = Some(folder.shown().join(REPORT));
     folder.save_verdict(&mut report);
     match write_run_page(folder.absolute()) {
@@ -55,14 +56,15 @@ pub async fn run(
     Ok((report, running))
 }
 
-/// Says which checkout a campaign file has led to.
+/// Prints the folder of the system under test, so that the user sees which checkout a campaign file
+/// chose.
 pub fn print_system_folder(plan: &Plan) {
     if let Some(folder) = plan.system.folder() {
         eprintln!("testing {} in {}", plan.system.name(), folder.display());
     }
 }
 
-/// The report of a run for the terminal.
+/// Formats the report of a run for the terminal.
 pub fn show(report: &RunReport, detail: Detail) -> String {
     match detail {
         Detail::Summary => run_screen::show(report),
@@ -70,6 +72,7 @@ pub fn show(report: &RunReport, detail: Detail) -> String {
     }
 }
 
+/// Writes the HTML page of a violation in the history, and records its path in the failed check.
 fn add_history_page(
     report: &mut RunReport,
     refutation: Refutation,

@@ -1,5 +1,8 @@
-//! The file of a soak for `merge`. A shard that is started again keeps its results, and takes its next seeds:
-//! for the rest of its time, or for all of it if it had come to its end.
+//! The result file that a soak writes for `merge`. A soak can be split into shards, also called
+//! parts.
+//!
+//! A shard that is restarted keeps its results and continues with its next seeds. It runs for the
+//! rest of its time, or for the full time again if it had finished.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,19 +17,22 @@ use tribunal_terminal::units::format_utc;
 
 use super::SoakArgs;
 
-/// The flags in which the parts of one soak differ, or that only concern its output. Each has a value.
+/// The flags that differ between the shards of one soak, or that only concern its output. Each
+/// takes a value.
 const OWN_FLAGS: [&str; 4] = ["--shard", "--out", "-o", "--format"];
 
+/// The state of one shard, from which its result file is written.
 pub struct SoakPart {
-    /// All but the results.
+    /// The fields of the result file, without the results.
     head: ShardResult<()>,
     folder: PathBuf,
-    /// The number of runs that earlier starts have had.
+    /// The number of runs before the shard was restarted.
     pub runs_before: usize,
-    /// The time of this start.
+    /// The time limit of this invocation.
     pub limit: Duration,
 }
 
+/// The position from which a restarted shard continues.
 #[derive(Serialize, Deserialize)]
 struct SoakProgress {
     runs: usize,
@@ -34,16 +40,18 @@ struct SoakProgress {
 }
 
 impl SoakPart {
-    /// Returns the results of its earlier starts, too.
+    /// Begins a shard. If it is being restarted, also returns its earlier results.
     pub fn begin(plan: &Plan, args: &SoakArgs) -> anyhow::Result<(SoakPart, Option<Summary>)> {
         let bug = plan.system.bug.iter().map(|bug| format!(" --bug {bug}"));
         let (system, seed) = (&plan.system.info.name, plan.seed);
         let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
 
-        // The options as typed, since a machine may lack a network that another has.
+        // Use the options as typed, not the plan: one host may lack a kind of network that another
+        // has.
         let typed = args.common.options()?;
         let mut words =
             shared_words(std::env::args_os().map(|it| it.to_string_lossy().into_owned()));
+        // Add the seed that was chosen, so that the words repeat this soak.
         if typed.seed.is_none() {
             words.insert(1, format!("--seed={seed}"));
         }
@@ -70,6 +78,7 @@ impl SoakPart {
         Ok((part, results))
     }
 
+    /// Resumes from the shard's earlier result file, and returns the summary in it.
     fn go_on_from(&mut self, earlier: ShardResult) -> Summary {
         self.head.began_unix_ms = earlier.began_unix_ms;
         self.runs_before = earlier.summary.verdicts.total() as usize;
@@ -93,7 +102,8 @@ impl SoakPart {
         }
     }
 
-    /// Saves the results after so many runs of all starts, and so much time of this one.
+    /// Saves the results. `runs` counts the runs of all invocations, and `passed` is the time of
+    /// this one.
     pub fn save(
         &self,
         results: &Summary,
@@ -116,16 +126,18 @@ impl SoakPart {
     }
 }
 
-/// The words of a command line that all its parts have, from `soak` on.
+/// Returns the words that all shards' command lines share, from `soak` on.
 fn shared_words(typed: impl Iterator<Item = String>) -> Vec<String> {
     let mut typed = typed.skip(1).skip_while(|word| word != "soak");
     let mut words = Vec::new();
     while let Some(word) = typed.next() {
         let flag = word.split('=').next().unwrap_or_default();
         if word == "--" {
+            // The words after `--` are not flags of `soak`, so keep them all.
             words.push(word);
             words.extend(typed.by_ref());
         } else if OWN_FLAGS.contains(&&*word) {
+            // Skip the flag's value too.
             typed.next();
         } else if !OWN_FLAGS.contains(&flag) && !word.starts_with("-o") {
             words.push(word);

@@ -4,12 +4,12 @@ use tribunal_campaign::check_platform;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{Detail, OutputFormat};
 
-/// Stands for every command that starts nodes, whatever its arguments are.
+/// Replaces every command that starts nodes, whatever its arguments are.
 pub fn soak<A>(_: A, _: OutputFormat) -> anyhow::Result<Conclusion> {
     check_platform().map(|()| Conclusion::Unknown)
 }
 
-/// Stands for those that also take `--verbose`.
+/// Replaces the commands that also take `--verbose`.
 pub fn run<A>(args: A, format: OutputFormat, _: Detail) -> anyhow::Result<Conclusion> {
     soak(args, format)
 }

@@ -1,4 +1,5 @@
-//! `tribunal up`.
+//! `tribunal up`: starts a system and keeps it running, so that the user can inject faults with
+//! `tribunal fault`. When the run ends, it is checked like any other.
 
 use std::io::{self, IsTerminal};
 use std::path::Path;
@@ -22,7 +23,7 @@ use tribunal_terminal::program;
 
 use super::{UpArgs, single};
 
-/// The first line of the JSON. It has no verdict yet.
+/// The first line of the JSON output, printed once the system is up. It has no verdict yet.
 #[derive(Serialize)]
 struct SystemIsUp<'a> {
     command: &'static str,
@@ -59,19 +60,23 @@ pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     })?
 }
 
-/// A signal ends every phase of a run in an orderly way, also its start.
+/// Waits until standard input closes, and then sends SIGTERM to this process. A signal ends every
+/// phase of a run cleanly, even the start.
 fn terminate_at_eof(interrupt: &Interrupt) {
-    // An error means as well that nobody is there any more.
+    // A read error also means that the caller is gone.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
 
-    // A caller often closes the pipe after its own signal. A second one would quit without a verdict.
+    // A caller often sends its own signal and then closes the pipe. A second signal would quit
+    // without a verdict.
     if !interrupt.is_signalled() {
         let _ = kill(Pid::this(), Signal::SIGTERM);
     }
 }
 
+/// Returns the message that the system is up, with example commands to try.
 fn show(outline: &SystemOutline, out: &Path) -> String {
     let mut run_flag = String::new();
+    // The other commands look for the run only in the default folder.
     if out != Path::new(OUT) {
         run_flag = format!(" --run {}", shell_path(&outline.run));
     }

@@ -67,7 +67,7 @@ impl UpArgs {
             net: self.net,
             workload: self.workload.clone(),
             seed: self.seed,
-            // Nothing happens that the user has not asked for.
+            // No contention or maintenance happens unless the user asks for it.
             pressure: Some(Time(Duration::ZERO)),
             maintenance: Some(false),
             ..UserOptions::default()

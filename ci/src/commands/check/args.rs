@@ -1,4 +1,7 @@
-//! The flags of `check`, and the request that they make.
+//! The flags of `check`, and how they resolve into a `CheckRequest`, which lists the stages to run.
+//!
+//! A *written* search is one that the system predefines (a `Profile`). *Generated* searches widen
+//! their bounds automatically.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,10 +26,11 @@ use super::model_choice::ModelChoice;
 use super::request::{CheckCommand, CheckRequest, Shard, Stage};
 use super::searches::checkpoint_path;
 
-/// The seeds with which a check ends, unless the user asks for another number.
+/// The number of seeds that a check simulates at its end, unless the user asks for another number.
 const LAST_SEEDS: u64 = 10_000;
 
-/// The same for a system with bases of its own. Its generated searches find more in that time.
+/// The number of final seeds for a system that declares its own bases for generated searches. Those
+/// searches find more in the same time.
 const LAST_SEEDS_WITH_BASES: u64 = 2_500;
 
 /// A check begins with a fifth as many seeds as it ends with, which take two seconds at most.
@@ -145,6 +149,7 @@ impl CheckArgs {
 
         // Only written searches can be saved or spilled, and every part of a check needs some.
         let only_widens =
+            // In this case, generated searches replace all the written ones.
             model.needs_no_profiles(system) && !self.uses_files() && self.shard.is_none();
         let mut profiles = match only_widens {
             true => Vec::new(),
@@ -176,7 +181,8 @@ impl CheckArgs {
         })
     }
 
-    /// `is_whole` says that no flag restricts the check. Seeds could not keep to such a flag.
+    /// Lists the stages of the check in order. `is_whole` is true if no flag restricts the check;
+    /// seeds cannot obey such a flag. `only_widens` is true if there are no written searches.
     fn stages(&self, system: &dyn System, is_whole: bool, only_widens: bool) -> Vec<Stage> {
         let has_seeds = is_whole && system.simulates();
         let widens = (is_whole || only_widens) && system.ingredients().is_some();
@@ -218,8 +224,9 @@ impl CheckArgs {
         stages
     }
 
-    /// A wrong version that the searches are known to find needs no seeds before them: it is there to
-    /// show its listed property, on the shortest path. That is known only of built-in systems.
+    /// Returns whether `--bug` names a seeded bug that the searches are known to find, which is
+    /// known only for built-in systems. Such a check skips the first seeds, because its purpose is
+    /// to show the bug's listed property on the shortest path.
     fn has_known_bug(&self, system: &dyn System) -> bool {
         let mut bugs = system.bugs().iter();
         let bug = bugs.find(|bug| Some(bug.name) == self.bug.as_deref());
@@ -239,6 +246,7 @@ impl CheckArgs {
         }
     }
 
+    /// Collects the flags that are needed to repeat this check.
     fn command(&self) -> CheckCommand {
         let mut search_flags = Vec::new();
         if let Some(engine) = self.engine.filter(|engine| *engine != Engine::default()) {
@@ -258,7 +266,8 @@ impl CheckArgs {
         }
     }
 
-    /// The folder for checkpoints: empty for `--checkpoint`, with saved searches for `--resume`.
+    /// Returns the folder for checkpoints. It must hold none of these searches for `--checkpoint`,
+    /// and at least one for `--resume`.
     fn checkpoint_folder(&self, profiles: &[Profile]) -> anyhow::Result<Option<&Path>> {
         let is_there = |folder: &Path| {
             let mut files = profiles.iter().map(|it| checkpoint_path(folder, it));
@@ -285,7 +294,7 @@ impl CheckArgs {
         self.engine.unwrap_or(self.implied_engine())
     }
 
-    /// The engine without `--engine`. Only `compact` can keep a search in files.
+    /// Returns the engine to use without `--engine`. Only `compact` can keep a search in files.
     fn implied_engine(&self) -> Engine {
         if self.uses_files() {
             return Engine::Compact;
@@ -297,7 +306,7 @@ impl CheckArgs {
         self.checkpoint.is_some() || self.resume.is_some() || self.spill.is_some()
     }
 
-    /// One part of the searches, which is the same on every machine.
+    /// Selects the searches of one shard. Every host selects the same ones.
     fn shard_of(
         &self,
         all: Vec<Profile>,
@@ -310,6 +319,7 @@ impl CheckArgs {
             refuse!("this check of {system} has {searches} searches, too few for {parts} parts");
         }
         create_folder(&self.out)?;
+        // Divide the searches by their shipped times, which are the same on every host.
         let shipped = EtaCache::read(false);
         let known = |profile: &Profile| {
             let seconds = shipped.shipped_seconds(&command.line(profile.name));
@@ -322,7 +332,7 @@ impl CheckArgs {
     fn validate(&self, is_whole: bool) -> anyhow::Result<()> {
         path_page::check_target(self.html.as_deref())?;
         self.spill.as_deref().map(create_folder).transpose()?;
-        // The first search would say so too, but only after the first seeds.
+        // The first search would report this too, but only after the first seeds have run.
         if self.uses_files() && self.engine() != Engine::Compact {
             return Err(check_error(CheckError::NeedsCompact));
         }

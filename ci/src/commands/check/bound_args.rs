@@ -1,4 +1,4 @@
-//! The flags that choose bounds and settings, which `check` and `explore` have in common.
+//! The flags that choose bounds and settings, which `check` and `explore` share.
 
 use std::collections::BTreeMap;
 
@@ -43,10 +43,10 @@ pub enum BoundSet {
     Wide,
 }
 
-/// The value of a flag for [`ANY`].
+/// The word that stands for [`ANY`] in a flag's value.
 pub const ANY_WORD: &str = "any";
 
-/// A bound as it is typed.
+/// Formats a bound as the user would type it.
 fn amount_text(limit: Limit, amount: u8) -> String {
     match limit.is_unlimited(amount) {
         true => ANY_WORD.to_owned(),
@@ -54,7 +54,7 @@ fn amount_text(limit: Limit, amount: u8) -> String {
     }
 }
 
-/// The bounds given as flags, by name.
+/// The limits that were given as flags. Each `Limit` has its own flag.
 #[derive(Clone, Debug)]
 pub struct LimitArgs(BTreeMap<Limit, u8>);
 
@@ -98,7 +98,7 @@ impl FromArgMatches for LimitArgs {
 }
 
 impl BoundArgs {
-    /// No flags at all.
+    /// The bounds when no flag is given.
     pub const USUAL: BoundArgs = BoundArgs {
         base: BoundSet::Usual,
         nodes: None,
@@ -107,7 +107,7 @@ impl BoundArgs {
         set: Vec::new(),
     };
 
-    /// The flags that turn the system's default bounds into these.
+    /// Returns the flags that turn the system's default bounds into `bounds`.
     pub fn of(system: &dyn System, bounds: &Bounds) -> BoundArgs {
         let (usual, settings) = (system.default_bounds(), system.settings());
         let differs = |it: &Limit| bounds.get(*it) != usual.get(*it) && system.lacks(*it).is_none();
@@ -128,6 +128,7 @@ impl BoundArgs {
         self.limits.0.keys().copied().collect()
     }
 
+    /// Returns whether any flag other than `--bounds` was given.
     pub fn are_given(&self) -> bool {
         !self.limits.0.is_empty()
             || self.nodes.is_some()
@@ -135,8 +136,8 @@ impl BoundArgs {
             || !self.set.is_empty()
     }
 
-    /// Whether they say how large a search is. A limit of 0, a setting or a number of nodes only
-    /// describes the system.
+    /// Returns whether the flags set the size of a search. A limit of 0, a setting or a number of
+    /// nodes only describes the system.
     pub fn choose_size(&self) -> bool {
         self.base == BoundSet::Wide || self.limits.0.values().any(|count| *count > 0)
     }
@@ -149,6 +150,8 @@ impl BoundArgs {
         self.apply_to(proposed, system)
     }
 
+    /// Overrides `bounds` with these flags. Refuses a limit above 0 on an event that the system
+    /// lacks.
     pub fn apply_to(&self, mut bounds: Bounds, system: &dyn System) -> anyhow::Result<Bounds> {
         bounds.nodes = self.nodes.unwrap_or(bounds.nodes);
         bounds.drift = self.drift.or(bounds.drift);
@@ -165,7 +168,8 @@ impl BoundArgs {
         Ok(bounds)
     }
 
-    /// The flags as the user typed them: a default of one search may be a change for another.
+    /// Returns the flags as the user typed them. Defaults are kept, because the default of one
+    /// search may be a change for another.
     pub fn to_flags(&self) -> Vec<String> {
         let flag = |name: &str, value: String| format!("--{} {value}", name.replace('_', "-"));
         let mut words = Vec::new();
@@ -184,7 +188,8 @@ impl BoundArgs {
     }
 }
 
-/// The chosen settings; an error if the system has no such setting.
+/// Returns the chosen settings. Fails if the system has no such setting, or if a value is out of
+/// range.
 pub fn check_settings(
     system: &dyn System,
     set: &[(String, u8)],
@@ -205,7 +210,7 @@ pub fn check_settings(
     chosen.collect()
 }
 
-/// Flags that repeat these settings. The last value of each name wins.
+/// Returns the flags that repeat these settings. The last value of each name wins.
 pub fn setting_flags(set: &[(String, u8)]) -> impl Iterator<Item = String> {
     let last: BTreeMap<String, u8> = set.iter().cloned().collect();
     let words = last.into_iter();

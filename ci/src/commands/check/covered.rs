@@ -1,4 +1,4 @@
-//! The rows of a report that say what its verdict covers, and what it leaves out.
+//! The rows of a `check` report that say what the verdict covers, and what it leaves out.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -15,29 +15,32 @@ use super::results::CheckResults;
 use super::show::{bounds_reached, bounds_text, own_bound_text};
 use crate::commands::simulate::show::judged_line;
 
-/// The pairs that a summary names, about three lines of them.
+/// The number of feature pairs that a summary names, which fill about three lines.
 const PAIRS_SHOWN_MAX: usize = 8;
 
-/// What no search of a cluster checks; `docs/reference/model-checking.md` says why.
+/// The cases that no search of a cluster checks; `docs/reference/model-checking.md` says why.
 const ALWAYS_EXEMPT: &str = "a node that waits for its disk, in properties that read `shown`; livelocks, which only simulations find";
 
 /// A heading and its text.
 pub type Row = (&'static str, String);
 
-/// A property that was judged in only some of the states.
+/// A property that was checked in only some of the states.
 #[derive(Serialize)]
 pub struct Exemption {
     property: &'static str,
+    /// The number of states in which the property was checked.
     judged: u64,
     states: u64,
     /// The cases that the property itself leaves out.
     reason: Option<String>,
 }
 
+/// Returns the rows on coverage, in the order in which they are printed.
 pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     let report = &results.report;
     let generated = results.further_searches().map(generated_text);
     let mut rows = Vec::from_iter(generated.map(|text| ("generated", text)));
+    // A violation makes the remaining rows irrelevant.
     if results.verdict() == Verdict::Invalid {
         return rows;
     }
@@ -76,7 +79,7 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     let mut exempt = [exempt_texts(results), exempt_seeds(results, detail)].concat();
     // Only the models of clusters have reductions.
     if !omissions.reductions.is_empty() {
-        // They lose no behaviour, so a summary can do without them.
+        // Reductions lose no behaviour, so the summary omits them.
         if detail == Detail::Full {
             rows.push(("reductions", joined(omissions.reductions.iter(), ", ")));
         }
@@ -91,13 +94,13 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     rows
 }
 
-/// Rows of which only the first has the heading.
+/// Turns `texts` into rows, of which only the first has the heading.
 fn under_heading(heading: &'static str, texts: Vec<String>) -> impl Iterator<Item = Row> {
     let headings = [heading].into_iter().chain(std::iter::repeat(""));
     headings.zip(texts)
 }
 
-/// The numbers of generated searches that were complete, and that were cut.
+/// Says how many generated searches were complete, and how many were too large to finish.
 pub fn generated_counts(run: &GeneratedRun) -> String {
     let mut text = format!("{} complete", with_commas(run.whole));
     if run.atomic > 0 {
@@ -121,6 +124,8 @@ fn generated_text(run: &GeneratedRun) -> String {
     )
 }
 
+/// Says how many pairs of features (events and settings) occurred together, and names those that
+/// did not.
 fn pairs_text(pairs: &PairCoverage, detail: Detail) -> String {
     let (met, features) = (pairs.met, pairs.features.len());
     let all = met + pairs.never_met.len();
@@ -133,6 +138,7 @@ fn pairs_text(pairs: &PairCoverage, detail: Detail) -> String {
         text += &format!("; never occurred: {}", pairs.never_occurred.join(", "));
     }
 
+    // A feature that never occurred is named above, so leave out its pairs.
     let has_occurred = |name: &String| !pairs.never_occurred.contains(name);
     let apart = pairs
         .never_met
@@ -149,6 +155,7 @@ fn pairs_text(pairs: &PairCoverage, detail: Detail) -> String {
     text
 }
 
+/// Says how many searches began after a prefix.
 fn scripted_text(results: &CheckResults<'_>) -> String {
     let searches = results.report.profiles.iter();
     let written = searches.filter(|search| search.from.is_some()).count();
@@ -161,6 +168,7 @@ fn scripted_text(results: &CheckResults<'_>) -> String {
     }
 }
 
+/// Describes the written search with the most states.
 fn widest_text(results: &CheckResults<'_>) -> Option<String> {
     let report = &results.report;
     let widest = report
@@ -177,13 +185,13 @@ fn widest_text(results: &CheckResults<'_>) -> Option<String> {
     Some(text)
 }
 
-/// The states of all complete searches.
+/// Returns the number of states of all complete searches.
 pub fn state_count(results: &CheckResults<'_>) -> u64 {
     let generated = results.further_searches().map_or(0, |run| run.whole_states);
     results.report.states_unique + generated
 }
 
-/// The properties that hold, but were not judged everywhere.
+/// Returns the properties that hold, but were not checked in every state.
 pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
     let states = state_count(results);
     let properties = results.report.properties.iter();
@@ -193,7 +201,8 @@ pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
     let mut exemptions = Vec::new();
     for property in holding {
         let reason = results.system.exemption(property.name);
-        // An invariant is asked in every state, but may have a reason to leave out a part of it.
+        // An invariant has no count, because it is evaluated in every state. It may still exempt
+        // some cases.
         if property
             .count
             .map_or(reason.is_some(), |judged| judged < states)
@@ -209,6 +218,7 @@ pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
     exemptions
 }
 
+/// Returns one line for each way in which the searches skipped properties.
 fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
     let mut texts = Vec::new();
     let quoted = |names: &[&str]| joined(names.iter().map(|name| format!("`{name}`")), ", ");
@@ -227,6 +237,7 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
 
     let is_explained = !texts.is_empty();
     let mut exemptions = exemptions(results);
+    // Properties with the same count and reason share a line.
     exemptions.sort_by_key(|exemption| Reverse(exemption.judged));
     for alike in
         exemptions.chunk_by(|one, other| (one.judged, &one.reason) == (other.judged, &other.reason))
@@ -251,6 +262,7 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
     texts
 }
 
+/// Returns the lines on progress properties that some simulations did not check.
 fn exempt_seeds(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
     let mut counts = results.seeds.judged();
     if detail == Detail::Full {
@@ -274,7 +286,7 @@ fn exempt_seeds(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
     texts
 }
 
-/// For each undecided recovery property, a state whose judgement was cut.
+/// Shows, for each undecided recovery property, a state from which not all paths could be tried.
 pub fn undecided_text(report: &Report) -> String {
     let mut text = String::new();
     for property in &report.properties {

@@ -1,5 +1,6 @@
-//! Forecasts the remaining time of a search from earlier ones. `searches.json` has the default
-//! searches of every system. The user's cache adds others that ran at a terminal.
+//! Estimates the remaining time of a check from earlier runs of its searches. `searches.json` ships
+//! the costs of every system's default searches. The user's cache adds other searches that ran at a
+//! terminal.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -11,12 +12,13 @@ use tribunal_catalog::registered;
 use tribunal_terminal::output::write_atomic;
 use tribunal_terminal::program;
 
+/// The cache is written only once the searches have taken this long.
 const CACHE_TIME_MIN: Duration = Duration::from_secs(5);
 
-/// The number of states, and the time in seconds on some machine.
+/// The cost of a search: its number of states, and its time in seconds on some host.
 type SearchCost = (u64, f64);
 
-/// Searches by their command.
+/// The known costs of searches, by their command lines.
 pub struct EtaCache {
     path: Option<PathBuf>,
     shipped: BTreeMap<String, SearchCost>,
@@ -25,7 +27,8 @@ pub struct EtaCache {
 }
 
 impl EtaCache {
-    /// Reads the cache if the user watches the check.
+    /// Reads the shipped costs, and also the user's cache if `is_watched` says that a terminal
+    /// shows the progress.
     pub fn read(is_watched: bool) -> EtaCache {
         let set = |name| env::var_os(name).filter(|value| !value.is_empty());
         let cache = set("XDG_CACHE_HOME").map(PathBuf::from);
@@ -45,14 +48,15 @@ impl EtaCache {
         }
     }
 
-    /// The seconds that a default search took on some machine. All machines know the same ones.
+    /// Returns the seconds that a default search took on some host, or 0 for another search. Every
+    /// host returns the same value.
     pub fn shipped_seconds(&self, command: &str) -> f64 {
         let program = program::name();
         let search = command.strip_prefix(&program).unwrap_or(command);
         self.shipped.get(search.trim_start()).map_or(0.0, |it| it.1)
     }
 
-    /// The number of states that a default search of a built-in system has.
+    /// Returns the number of states of a built-in system's default search.
     pub fn shipped_states(&self, system: &str, profile: &str) -> Option<u64> {
         let known = self
             .shipped
@@ -60,8 +64,9 @@ impl EtaCache {
         known.map(|it| it.0).filter(|_| !registered::is_own(system))
     }
 
-    /// The time until the last of these searches ends, if all of them are known. The searches up to
-    /// `index` have taken `time` seconds, and the current one has visited `states`.
+    /// Estimates the time until the last of these searches ends, if the costs of all are known. The
+    /// searches up to `index` have taken `time` seconds, and the current one has visited `states`
+    /// states.
     pub fn time_left(
         &self,
         commands: &[String],
@@ -80,7 +85,7 @@ impl EtaCache {
         let (all, took) = searches[index];
         let share = (states as f64 / *all as f64).min(1.0);
         let done = seconds(&searches[..index]) + took * share;
-        // Scale to the speed of this machine.
+        // Scale to the speed of this host.
         let left = (seconds(&searches) - done) * time / done;
         Duration::try_from_secs_f64(left.round()).ok()
     }
@@ -126,7 +131,7 @@ mod tests {
         assert!(EtaCache::read(false).cached.is_empty());
     }
 
-    /// The small searches stand for all: a change of a protocol changes them, too.
+    /// Only the small searches are run. A change to a protocol changes their states too.
     #[test]
     fn the_states_that_are_shipped_are_those_of_the_usual_searches() {
         let shipped = EtaCache::with_cache(None).shipped;

@@ -1,4 +1,5 @@
-//! The widest searches that a check has completed, in words.
+//! The frontier of a check: the widest searches that it has completed, and their description in the
+//! report.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -28,7 +29,7 @@ const EVENTS: [Limit; 14] = [
     Limit::Transfers,
 ];
 
-/// The events of which the last line names the first number that no search had.
+/// The events for which the report's last line names the lowest count that no search reached.
 const USUAL_EVENTS: [Limit; 8] = [
     Limit::Operations,
     Limit::Reads,
@@ -40,17 +41,18 @@ const USUAL_EVENTS: [Limit; 8] = [
     Limit::Breaks,
 ];
 
-/// The searches that one line names: about two lines of text, or a screen for `--verbose`.
+/// The number of searches that one sentence of the summary names: about two lines of text.
 const NAMED_IN_SUMMARY: usize = 2;
+/// The number of searches that one sentence names with `--verbose`: about a screen.
 const NAMED_IN_FULL: usize = 12;
 
-/// A search that has visited all its states. In a frontier, its bounds are lowered to the events that
-/// have happened together on one of its paths.
+/// A search that has visited all its states. In a frontier, its bounds are lowered to the events
+/// that happened together on one of its paths.
 #[derive(Clone, Copy, Debug)]
 pub struct CompleteSearch {
     pub bounds: Bounds,
     pub host: Granularity,
-    /// The prefix, if it has one.
+    /// The prefix, if the search has one.
     pub from: Option<&'static str>,
     pub states: u64,
 }
@@ -73,6 +75,7 @@ impl Frontier {
         }
     }
 
+    /// Adds a search unless another already contains it, and drops the searches that it contains.
     pub fn add(&mut self, search: CompleteSearch) {
         let settings = self.settings;
         let is_within = |other: &CompleteSearch| other.contains(&search, settings);
@@ -83,7 +86,7 @@ impl Frontier {
         }
     }
 
-    /// Whether any complete search had an event of this kind.
+    /// Returns whether any complete search had an event of this kind.
     fn has_any(&self, limit: Limit) -> bool {
         self.searches.iter().any(|it| it.bounds.get(limit) > 0)
     }
@@ -93,7 +96,7 @@ impl Frontier {
         self.searches.iter().max_by_key(|search| search.states)
     }
 
-    /// Each search with its bounds, without those that are 0 or have their default.
+    /// Returns each search with its bounds, omitting limits of 0 and settings at their defaults.
     pub fn to_json(&self) -> Vec<Value> {
         let to_json = |search: &CompleteSearch| {
             let bounds = search.bounds;
@@ -110,13 +113,14 @@ impl Frontier {
         self.searches.iter().map(to_json).collect()
     }
 
-    /// The events of the largest search of the usual cluster, for the line of progress.
+    /// Returns the events of the best-ranked search of the usual cluster, for the progress line.
     pub fn headline(&self) -> Option<String> {
         let usual = self.choose(1, |it| self.is_usual(it) && !it.has_few_messages());
         Some(self.events_text(usual.first()?))
     }
 
-    /// One sentence for each kind of search. `limits_hit` are those that more events would exceed.
+    /// Returns one sentence for each kind of search. `limits_hit` are the limits that further
+    /// events would exceed.
     pub fn lines(&self, limits_hit: &[Limit], detail: Detail) -> Vec<String> {
         let count = match detail {
             Detail::Summary => NAMED_IN_SUMMARY,
@@ -147,7 +151,8 @@ impl Frontier {
         search.bounds.nodes == self.usual_nodes
     }
 
-    /// Up to `count` searches from the start, each of which exceeds the earlier ones the most.
+    /// Chooses up to `count` searches without a prefix among those that `is_meant` accepts. Each
+    /// adds the most to the searches chosen before it.
     fn choose(
         &self,
         count: usize,
@@ -169,8 +174,9 @@ impl Frontier {
         chosen
     }
 
-    /// Higher ranks tell a reader more. Nothing that clients see is judged without a write, and a
-    /// second one can conflict with it.
+    /// Ranks a search by how much it tells a reader, given those already `chosen`. Writes rank
+    /// first: nothing that clients see is checked without a write, and a second write can conflict
+    /// with the first.
     fn rank(&self, search: &CompleteSearch, chosen: &[CompleteSearch]) -> impl Ord + use<> {
         let writes = search.bounds.get(Limit::Operations);
         let settings = search.chosen_settings(self.settings).count();
@@ -180,7 +186,7 @@ impl Frontier {
                 .map(|it| it.bounds.get(*limit))
                 .max()
                 .unwrap_or(0);
-            // A third event of a kind says less than the first of another.
+            // Count at most two events of a kind: a third says less than the first of another kind.
             search.bounds.get(*limit).min(2).saturating_sub(most)
         };
         let further: u8 = USUAL_EVENTS.iter().map(beyond_chosen).sum();
@@ -194,7 +200,8 @@ impl Frontier {
         )
     }
 
-    /// What all searches of a group have in common is said once.
+    /// Describes a group of searches in one sentence. Conditions that all of them share are named
+    /// once.
     fn sentence(&self, group: &[CompleteSearch]) -> Option<String> {
         let conditions: Vec<Vec<String>> = group.iter().map(|it| self.conditions(it)).collect();
         let is_common = |text: &String| conditions.iter().all(|own| own.contains(text));
@@ -216,7 +223,7 @@ impl Frontier {
         ))
     }
 
-    /// The things besides its events that make a search smaller or different.
+    /// Lists the conditions, other than its events, that make a search smaller or different.
     fn conditions(&self, search: &CompleteSearch) -> Vec<String> {
         let mut texts = Vec::new();
         if search.host == Granularity::Atomic {
@@ -237,6 +244,7 @@ impl Frontier {
         listed(texts.collect(), "and").unwrap_or("no timeout or fault".to_owned())
     }
 
+    /// Names the lowest count of each event that no complete search without a prefix had.
     fn beyond_text(&self, limits_hit: &[Limit]) -> Option<String> {
         let from_start = || self.searches.iter().filter(|it| it.from.is_none());
         let first_missing = |limit: Limit| {
@@ -258,6 +266,7 @@ impl Frontier {
         if limit.is_unlimited(count) {
             return format!("any number of {limit}");
         }
+        // Without election timeouts, "other timeouts" would make no sense.
         if limit == Limit::Timers && !self.has_any(Limit::Elections) {
             return counted(count, ("timeout", "timeouts"));
         }
@@ -275,6 +284,7 @@ impl CompleteSearch {
         }
     }
 
+    /// Returns whether the search limits the messages in flight. A limit of 0 means no limit.
     fn has_few_messages(&self) -> bool {
         self.bounds.get(Limit::InFlight) > 0
     }
@@ -287,10 +297,12 @@ impl CompleteSearch {
         })
     }
 
-    /// Whether it has every behaviour of the other. Staged persists have those of atomic ones.
+    /// Returns whether this search has every behaviour of `other`. Staged persists include the
+    /// behaviours of atomic ones.
     fn contains(&self, other: &CompleteSearch, settings: &[Setting]) -> bool {
         let (own, theirs) = (self.bounds, other.bounds);
         let has_events = EVENTS.iter().all(|it| own.get(*it) >= theirs.get(*it));
+        // For messages in flight, 0 means no limit.
         let has_room = match (own.get(Limit::InFlight), theirs.get(Limit::InFlight)) {
             (0, _) => true,
             (_, 0) => false,

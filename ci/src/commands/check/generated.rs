@@ -1,4 +1,6 @@
-//! Runs the searches of a [`Generator`], one on each core. An unreached goal is no violation here.
+//! Runs the generated searches of a check: a [`Generator`] proposes batches of searches until its
+//! budget of states is spent, and each search runs on one core. An unreached goal is no violation
+//! here.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -29,35 +31,35 @@ use super::searches::{has_violation, search_once};
 use super::stages::CheckPlan;
 use super::{check_error, time_and_left};
 
-/// The most searches that may leave a recovery undecided. Each takes seconds and the verdict is
-/// unknown already, but a later search may refute the property.
+/// The maximum number of searches that may leave a recovery property undecided. Each takes seconds
+/// and the verdict is already unknown, but a later search may refute the property.
 const UNDECIDED_MAX: usize = 4;
 
-/// What the generated searches covered.
+/// The totals of the generated searches, for the report.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct GeneratedRun {
-    /// The searches that began.
+    /// The number of searches that began.
     pub searches: u64,
-    /// Those that visited all their states.
+    /// The number of complete searches, which visited all their states.
     pub whole: u64,
-    /// The complete ones that began after a prefix.
+    /// The number of complete searches that began after a prefix.
     pub scripted: u64,
-    /// The complete ones with atomic persists.
+    /// The number of complete searches with atomic persists.
     pub atomic: u64,
     pub states: u64,
     /// The states of the complete searches.
     pub whole_states: u64,
     pub seconds: f64,
     pub pairs: PairCoverage,
-    /// The reason why they ended before the time of `--for` was up.
+    /// The reason why the searches ended before the time of `--for` was up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_early: Option<String>,
 }
 
-/// `--bounds narrow` leaves this part of the usual budget.
+/// `--bounds narrow` divides the usual budget by this number.
 const NARROW_DIVISOR: u64 = 10;
 
-/// The steps with which a protocol gets to do anything.
+/// The kinds of step in which a protocol does work, as opposed to faults.
 const WORK: [ActionKind; 4] = [
     ActionKind::Invoke,
     ActionKind::Deliver,
@@ -75,18 +77,19 @@ pub struct Generation<'a> {
     has_tried_write: bool,
     has_complete_write: bool,
     undecided: usize,
-    /// Whether a time ends the searches, and no budget.
+    /// True if a time limit, and not a budget of states, ends the searches.
     ends_in_time: bool,
     /// The properties that were violated only on a path with too many repeats.
     dismissed: BTreeSet<&'static str>,
-    /// The error of the first search that had no end of states.
+    /// The error of the first search whose states had no end.
     endless: Option<CheckError>,
     /// The error of the first search whose bounds the system has refused.
     refusal: Option<CheckError>,
 }
 
 impl<'a> Generation<'a> {
-    /// `written` is the report of the written searches.
+    /// Prepares the generated searches. `written` is the report of the system's predefined
+    /// searches.
     pub fn new(plan: CheckPlan<'a>, written: &Report) -> anyhow::Result<Self> {
         let mut ingredients = plan
             .system
@@ -95,12 +98,12 @@ impl<'a> Generation<'a> {
         let model = &plan.request.command.model;
         let (bounds, is_declared) = (&model.bounds, ingredients.is_declared());
         if bounds.are_given() {
-            // The flags were accepted for the default bounds, so they are for any.
+            // If the flags apply to the default bounds, they apply to any bounds.
             bounds.apply_to(plan.request.options.bounds, plan.system)?;
             ingredients.fix_bounds(|own| bounds.apply_to(own, plan.system).unwrap_or(own));
         }
 
-        // A part of a check has run only some of them.
+        // Prefer the shipped sizes, because a shard has run only some of the written searches.
         let shipped = EtaCache::read(false);
         let states_of = |name: &str| {
             let own = written.profiles.iter().find(|search| search.name == name);
@@ -140,7 +143,8 @@ impl<'a> Generation<'a> {
             .set_budget(states.min(self.generator.budget()));
     }
 
-    /// Widens until the budget is spent. If a limit ends that earlier, the check is not complete.
+    /// Runs ever wider searches until the budget is spent. If a limit stops them earlier, the check
+    /// is incomplete.
     pub fn run_usual(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
         if let Some(why) = self.run_batches(self.plan.request.options.timeout, results)? {
             results.gaps.limit = Some(why);
@@ -154,6 +158,7 @@ impl<'a> Generation<'a> {
         Ok(())
     }
 
+    /// Suggests `--bounds narrow` if the time limit ended a check with the usual bounds.
     fn advice_on_time(&self) -> Option<String> {
         let is_late = self.plan.began.elapsed() >= self.plan.request.options.timeout?;
         let is_usual = self.plan.request.command.model.bounds.base == BoundSet::Usual;
@@ -161,7 +166,7 @@ impl<'a> Generation<'a> {
         (is_late && is_usual).then(|| advice.to_owned())
     }
 
-    /// A verdict needs a complete search in which something can be wrong.
+    /// Records a gap, or fails, unless some complete search was wide enough to find a bug.
     fn require_substance(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
         let lacks_write =
             results.is_all_generated && self.has_tried_write && !self.has_complete_write;
@@ -173,6 +178,7 @@ impl<'a> Generation<'a> {
             }
             None => {}
         }
+        // If there are written searches, the verdict rests on them.
         if !results.is_all_generated {
             return Ok(());
         }
@@ -186,13 +192,15 @@ impl<'a> Generation<'a> {
         Ok(())
     }
 
-    /// Goes on without a budget, and with random mixes, until the check has taken this long.
+    /// Continues without a budget, and with random mixes of features, until the check has taken
+    /// `time`.
     pub fn run_until(
         &mut self,
         time: Duration,
         results: &mut CheckResults<'_>,
     ) -> anyhow::Result<()> {
         let request = self.plan.request;
+        // Each salt and each shard gets its own random sequence.
         self.generator
             .go_on(request.options.salt.rotate_left(32) ^ request.part().0 as u64);
         self.ends_in_time = true;
@@ -209,7 +217,8 @@ impl<'a> Generation<'a> {
         Ok(())
     }
 
-    /// Returns the limit of the user or of the host that has ended the work, if one has.
+    /// Runs batch after batch. Returns the limit, of the user or of the host, that stopped them, if
+    /// any.
     fn run_batches(
         &mut self,
         time: Option<Duration>,
@@ -251,7 +260,7 @@ impl<'a> Generation<'a> {
             results.generated = Some(self.run.clone());
         }
         if results.is_all_generated {
-            // The searches have run next to each other.
+            // The searches ran in parallel, so use the elapsed time and not the sum of theirs.
             results.report.time = Duration::from_secs_f64(self.run.seconds);
             if let Some(largest) = results.frontier.largest() {
                 results.report.bounds = largest.bounds.named(results.report.settings);
@@ -260,7 +269,8 @@ impl<'a> Generation<'a> {
         Ok(limit)
     }
 
-    /// When the searches will end, if this much of the budget has been spent since `began`.
+    /// Estimates when the searches will end, given that `spent` of the budget was used since
+    /// `began`.
     fn expected_end(&self, began: Instant, spent: u64, time: Option<Duration>) -> Option<Instant> {
         if self.ends_in_time {
             return self.plan.began.checked_add(time?);
@@ -269,7 +279,8 @@ impl<'a> Generation<'a> {
         began.checked_add(Duration::try_from_secs_f64(seconds).ok()?)
     }
 
-    /// Adds a search to the results. Returns the limit that cut it, unless that is its own.
+    /// Adds a search to the results. Returns the limit that cut it short, unless that was the
+    /// search's own limit on its size.
     fn take(
         &mut self,
         search: &GeneratedSearch,
@@ -289,7 +300,7 @@ impl<'a> Generation<'a> {
                 self.refusal.get_or_insert(error);
                 return Ok(None);
             }
-            // It counts as cut, like any search with too many states.
+            // An endless search counts as cut short, like any search with too many states.
             Err(error @ Endless { .. }) => {
                 self.endless.get_or_insert(error);
                 self.run.searches += 1;
@@ -340,6 +351,7 @@ impl<'a> Generation<'a> {
             }
             _ => None,
         };
+        // Without written searches, the generated ones make up the report.
         if results.is_all_generated {
             let missed = report
                 .properties
@@ -361,7 +373,8 @@ impl<'a> Generation<'a> {
     }
 }
 
-/// Tiny searches end before they look at their limits.
+/// Returns the reason to stop, after Ctrl-C or at the time limit. Batches need this test because
+/// tiny searches end before they check their limits.
 fn reached_limit(
     plan: CheckPlan<'_>,
     time: Option<Duration>,
@@ -376,11 +389,11 @@ fn reached_limit(
     None
 }
 
-/// Searches that run at the same time.
+/// A set of searches that run in parallel.
 struct Batch<'a> {
     plan: CheckPlan<'a>,
     so_far: &'a GeneratedRun,
-    /// The events of a wide search that is complete.
+    /// The events of a wide, complete search, for the progress line.
     headline: Option<String>,
     /// The expected end of all generated searches.
     end: Option<Instant>,
@@ -389,11 +402,14 @@ struct Batch<'a> {
     time: Option<Duration>,
     interrupt: &'a Interrupt,
     line: &'a Mutex<ProgressLine>,
-    /// The number of searches up to the first with a violation, whichever thread is faster.
+    /// The number of searches up to and including the first with a violation. The result thus does
+    /// not depend on which thread is faster.
     needed: AtomicUsize,
 }
 
 impl Batch<'_> {
+    /// Runs the searches, and returns their results in order, up to the first violation or the
+    /// first search that did not run.
     fn run(self) -> Vec<SearchResult> {
         let results: Vec<OnceLock<SearchResult>> =
             self.searches.iter().map(|_| OnceLock::new()).collect();
@@ -447,11 +463,13 @@ impl Batch<'_> {
             &options,
             search.extras.clone(),
             &mut |progress| {
+                // Shortening may take long, so let the watchdog know of the violation first.
                 if progress.phase == Phase::Shortening {
                     let repeat = command_of(system, &self.plan.request.command, search);
                     self.plan.findings.keep_violation(None, repeat);
                 }
                 self.show_progress(index);
+                // An earlier search has found a violation.
                 if !self.is_needed(index) {
                     return ControlFlow::Break(());
                 }
@@ -479,7 +497,7 @@ fn host_of(search: &GeneratedSearch, chosen: Granularity) -> Granularity {
     chosen
 }
 
-/// The command that runs one generated search of a check.
+/// Returns the command that repeats one generated search of a check.
 fn command_of(system: &dyn System, check: &CheckCommand, search: &GeneratedSearch) -> String {
     let own_property = search.profile.property.map(str::to_owned);
     let model = ModelChoice {
@@ -522,7 +540,7 @@ mod tests {
         }
     }
 
-    /// Combinations that once refuted a right version.
+    /// These combinations once refuted a correct protocol.
     #[test]
     fn what_no_system_promises_is_not_asked_of_it() {
         let system = tribunal_catalog::model("erasure").unwrap();

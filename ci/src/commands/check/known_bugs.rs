@@ -1,4 +1,4 @@
-//! What is known about the seeded bugs that a plain check finds.
+//! Says which seeded bugs a default check is known to find.
 
 use tribunal_catalog::registered;
 use tribunal_machine::bugs::{Bug, MODELS};
@@ -6,7 +6,8 @@ use tribunal_search::Granularity;
 use tribunal_search::registry::System;
 use tribunal_terminal::program;
 
-/// The known mistakes of a built-in system that its default searches find.
+/// Returns the report's line on how many seeded bugs of a built-in system the default searches
+/// find.
 pub fn known_mistakes(system: &dyn System, host: Granularity) -> Option<String> {
     let (name, program) = (system.name(), program::name());
     let all = || system.bugs().iter().filter(|bug| is_in_model(bug));
@@ -23,7 +24,8 @@ pub fn known_mistakes(system: &dyn System, host: Granularity) -> Option<String> 
     })
 }
 
-/// Staged persists have all behaviours of atomic ones.
+/// Returns whether the bug can show on `host`. Staged persists include all behaviours of atomic
+/// ones.
 fn shows_on(bug: &Bug, host: Granularity) -> bool {
     host == Granularity::Staged || bug.hosts.contains(&host.name())
 }
@@ -32,13 +34,14 @@ fn is_in_model(bug: &Bug) -> bool {
     bug.hosts.iter().any(|host| MODELS.contains(host))
 }
 
-/// A bug with bounds of its own is left to the generated searches.
+/// Returns whether a default check finds the bug. A bug that needs its own bounds is found only if
+/// the system declares bases for generated searches.
 pub fn is_found_by_usual_searches(system: &dyn System, bug: &Bug) -> bool {
     let is_written = bug.check_args.is_empty() || bug.check_args.contains(&"--profile");
     is_in_model(bug) && (is_written || has_bases(system))
 }
 
-/// Whether the system declares the bases of generated searches.
+/// Returns whether the system declares its own bases for generated searches.
 pub fn has_bases(system: &dyn System) -> bool {
     system.ingredients().is_some_and(|all| all.is_declared())
 }

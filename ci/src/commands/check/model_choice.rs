@@ -1,4 +1,5 @@
-//! The model that a command is about: a system, its version, its bounds and its start.
+//! The model that `check` or `explore` works on: a system, its seeded bug, its bounds and its
+//! prefix.
 
 use tribunal_catalog::lookup::{self, NameKind};
 use tribunal_machine::bugs::SEEDS;
@@ -12,7 +13,7 @@ use tribunal_terminal::program;
 
 use super::bound_args::{BoundArgs, BoundSet};
 
-/// What the user has chosen. Whatever is left out is the system's own choice.
+/// The user's choices. The system decides whatever is left out.
 #[derive(Clone, Debug)]
 pub struct ModelChoice {
     pub system: String,
@@ -25,7 +26,7 @@ pub struct ModelChoice {
 }
 
 impl ModelChoice {
-    /// The correct version of a system, with nothing else chosen.
+    /// Returns the choice of a system without a seeded bug, and with no other flag.
     pub fn of(system: &str) -> Self {
         ModelChoice {
             system: system.to_owned(),
@@ -38,21 +39,23 @@ impl ModelChoice {
         }
     }
 
-    /// Whether a check may choose all its searches by itself, and add simulations.
+    /// Returns whether a check may choose all its searches itself, and add simulations.
     pub fn is_unrestricted(&self) -> bool {
         let chosen = [&self.profile, &self.from, &self.property];
         chosen.iter().all(|choice| choice.is_none()) && !self.bounds.are_given()
     }
 
-    /// The options of a search within the chosen bounds. Refuses names that the system does not have.
+    /// Returns the options of a search within the chosen bounds. Refuses names that the system does
+    /// not have.
     pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
         if let Some(bug) = &self.bug {
             let bug = lookup::bug(system.name(), system.bugs(), bug)?;
-            // A plain check runs seeds too.
+            // An unrestricted check runs seeds too, so a bug that only seeds find needs no warning.
             if bug.hosts != SEEDS || !self.is_unrestricted() {
                 lookup::warn_if_hidden(bug, self.host.name());
             }
         }
+        // The prefix `START` means no prefix at all.
         let named = self.from.as_deref().filter(|from| *from != START);
         if let Some(prefix) = named {
             let what = format!("prefix of {}", system.name());
@@ -87,7 +90,8 @@ impl ModelChoice {
         })
     }
 
-    /// The written searches: those of the system, or a single one with the given start or bounds.
+    /// Returns the predefined searches of the system, or a single search with the given prefix or
+    /// bounds.
     pub fn profiles(&self, system: &dyn System, bounds: Bounds) -> anyhow::Result<Vec<Profile>> {
         let is_one = self.from.is_some() || self.bounds.are_given() && !system.bounds_are_for_all();
         let is_narrow = self.bounds.base == BoundSet::Narrow;
@@ -105,6 +109,8 @@ impl ModelChoice {
         let mut profiles: Vec<Profile> = Vec::new();
         for mut proposed in system.profiles().into_iter().chain(wide) {
             proposed.bounds = self.bounds.apply_to(proposed.bounds, system)?;
+            // The user's flags can make two searches identical. Keep only the first, unless
+            // `--profile` may name either.
             let asked = |profile: &Profile| (profile.bounds, profile.from, profile.property);
             let is_same = |known: &Profile| asked(known) == asked(&proposed);
             if self.profile.is_some() || !profiles.iter().any(is_same) {
@@ -122,15 +128,16 @@ impl ModelChoice {
         Ok(profiles)
     }
 
-    /// Whether generated searches can replace all written ones. Those still run where they are named, or
-    /// get their size from the user.
+    /// Returns whether generated searches can replace all predefined ones. Predefined searches
+    /// still run if the user names one or sets their size.
     pub fn needs_no_profiles(&self, system: &dyn System) -> bool {
         let are_on_request = system.profiles().iter().all(|it| it.is_on_request);
         let is_named = self.profile.is_some() || self.from.is_some();
         are_on_request && !is_named && !self.bounds.choose_size()
     }
 
-    /// The flags that choose this model, or one of its written searches if `search` is not empty.
+    /// Returns the flags that choose this model, or its predefined search `search` if that is not
+    /// empty.
     pub fn flags(&self, search: &str) -> Vec<String> {
         let mut words = Vec::new();
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
@@ -147,7 +154,7 @@ impl ModelChoice {
         words
     }
 
-    /// The command with this name and these flags, such as `check`.
+    /// Returns the full command line of `command`, such as `check`, with these flags.
     pub fn command_line(&self, command: &str, search: &str) -> String {
         let mut words = vec![program::name(), command.to_owned(), self.system.clone()];
         words.extend(self.flags(search));
@@ -160,6 +167,8 @@ fn has_whole_and_others(system: &dyn System) -> bool {
     profiles.len() > 1 && profiles.iter().any(|it| it.name == WHOLE)
 }
 
+/// Returns `options` with the bounds, prefix and property of `profile`. The user's `--property`
+/// wins.
 pub fn profile_options(profile: &Profile, options: &CheckOptions) -> CheckOptions {
     let property = options.property.as_deref().or(profile.property);
     CheckOptions {
@@ -173,7 +182,8 @@ pub fn profile_options(profile: &Profile, options: &CheckOptions) -> CheckOption
     }
 }
 
-/// Refuses a goal for `--property`, because every search checks its goals anyway.
+/// Checks the name after `--property`. Refuses a goal, because every search checks its goals
+/// anyway.
 fn check_property(system: &dyn System, name: &str) -> anyhow::Result<()> {
     let properties = system.properties();
     let is_it = |property: &AboutProperty| property.name.eq_ignore_ascii_case(name);

@@ -1,4 +1,6 @@
-//! A check whose flags are resolved: what it does, and in which order.
+//! A check whose flags are resolved: its stages, in order, and their options.
+//!
+//! A *written* search is one that the system predefines. A *part* is one shard of a check.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,32 +16,35 @@ pub struct CheckRequest {
     /// The options of a search within the chosen bounds. The time limit is that of the whole check.
     pub options: CheckOptions,
     pub stages: Vec<Stage>,
-    /// The written searches of this part. There are none if the generated ones replace them.
+    /// The written searches of this part. Empty if generated searches replace them.
     pub profiles: Vec<Profile>,
-    /// The folder in which they are saved.
+    /// The folder in which the written searches are saved.
     pub checkpoints: Option<PathBuf>,
     pub shard: Option<Shard>,
-    /// The time for shortening the path of a seed.
+    /// The time allowed for shortening the counterexample of a seed.
     pub shorten: Option<Time>,
     pub html: Option<PathBuf>,
-    /// Whether this is the default check of the correct system.
+    /// True if this is the default check of the system without a seeded bug.
     pub is_default: bool,
 }
 
-/// A stage runs only if the earlier ones have left the verdict open.
+/// One stage of a check. It runs only if the earlier stages have left the verdict open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// So many seeds. They find most mistakes within a second, and a search may take a minute.
+    /// Simulates this number of seeds. Seeds find most bugs within a second, whereas a search may
+    /// take a minute.
     FirstSeeds(u64),
-    /// The written searches. One that grows far beyond its usual size may be given up.
+    /// Runs the written searches. With `may_give_up`, a search that grows far beyond its usual size
+    /// is abandoned.
     Written {
         may_give_up: bool,
     },
     /// Generated searches, until their budget is spent.
     Generated,
+    /// Simulates this number of seeds after the searches.
     LastSeeds(u64),
-    /// Without written searches, the goals are due only after all stages. The user's bounds may leave no
-    /// room for some of them.
+    /// Checks that the goals were reached. Without written searches, this must wait until after the
+    /// other stages. The user's bounds may make some goals unreachable, so not all are always due.
     Goals {
         are_all_due: bool,
     },
@@ -55,7 +60,7 @@ pub enum Stage {
 
 /// One of several parts of a check.
 pub struct Shard {
-    /// From 1.
+    /// The number of this part, counted from 1.
     pub number: usize,
     pub count: usize,
     /// The folder for its results.
@@ -69,12 +74,12 @@ pub struct Shard {
 pub struct CheckCommand {
     pub model: ModelChoice,
     pub seeds: Option<u64>,
-    /// Those that change how a search runs, such as its engine.
+    /// The flags that change how a search runs, such as its engine.
     pub search_flags: Vec<String>,
 }
 
 impl CheckRequest {
-    /// The number of this part, and that of all parts.
+    /// Returns the number of this part and the number of parts.
     pub fn part(&self) -> (usize, usize) {
         self.shard
             .as_ref()
@@ -99,7 +104,7 @@ impl CheckCommand {
         words.join(" ")
     }
 
-    /// The command that runs each of these searches alone.
+    /// Returns, for each of these searches, the command that runs only that search.
     pub fn lines(&self, profiles: &[Profile]) -> Vec<String> {
         profiles.iter().map(|it| self.line(it.name)).collect()
     }

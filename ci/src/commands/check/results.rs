@@ -1,4 +1,7 @@
-//! What the stages of a check have found. Only [`super::verdict`] turns that into a verdict.
+//! The results that the stages of a check collect. Only [`super::verdict`] turns them into a
+//! verdict.
+//!
+//! A *written* search is one that the system predefines; the others are *generated*.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,24 +18,25 @@ use super::seeds::CheckSeeds;
 /// The results of all stages so far.
 pub struct CheckResults<'a> {
     pub system: &'a dyn System,
-    /// The reports of all written searches as one, or that of a generated one with a violation.
+    /// The merged report of all written searches, or the report of a generated search with a
+    /// violation.
     pub report: Report,
-    /// Whether the report is that of all generated searches instead, because none is written.
+    /// True if there are no written searches, so that `report` merges the generated ones instead.
     pub is_all_generated: bool,
     /// The widest complete searches.
     pub frontier: Frontier,
     pub requests: Requests,
     pub gaps: Gaps,
-    /// The goals that some generated search was wide enough for, and has missed.
+    /// The goals that some generated search missed although it was wide enough for them.
     pub due_goals: BTreeSet<&'static str>,
     /// Remarks that change no verdict.
     pub notes: Vec<String>,
     pub omissions: Omissions,
     /// The number of written searches that never began, as after Ctrl-C or a violation.
     pub not_begun: usize,
-    /// The written searches that judge no recovery property.
+    /// The written searches that check no recovery property.
     pub without_liveness: Vec<&'static str>,
-    /// The written searches that judge a single property.
+    /// The written searches that check a single property.
     pub of_one_property: Vec<&'static str>,
     pub seeds: CheckSeeds<'a>,
     pub generated: Option<GeneratedRun>,
@@ -40,15 +44,15 @@ pub struct CheckResults<'a> {
     pub repeat: String,
     /// The goals that no search of this shard has reached. Those of another shard may.
     pub missed_goals: Vec<&'static str>,
-    /// Whether the user has chosen bounds, which may be too tight for anything.
+    /// True if the user chose bounds, which may be too tight for anything to happen.
     pub has_own_bounds: bool,
-    /// Whether this is one of several parts, none of which need do everything.
+    /// True if this is one of several shards, none of which needs to cover everything.
     pub is_shard: bool,
-    /// Whether the searches have left room for further stages.
+    /// True if the searches so far allow further stages to run.
     pub goes_on: bool,
 }
 
-/// What clients have done in the complete searches.
+/// Records whether the complete searches allowed client requests, and whether any were made.
 #[derive(Default)]
 pub struct Requests {
     pub are_allowed: bool,
@@ -61,26 +65,29 @@ impl Requests {
     }
 }
 
-/// What the generated searches have left open.
+/// The ways in which the generated searches fell short of a verdict.
 #[derive(Default)]
 pub struct Gaps {
-    /// The limit of the user or of the host that has ended them.
+    /// The limit, of the user or of the host, that stopped the searches.
     pub limit: Option<String>,
-    /// The first property that one could not decide, and the command of that search.
+    /// The first property that a search could not decide, and the command of that search.
     pub undecided: Option<(&'static str, String)>,
-    /// Whether there is no other search, and all with a write were too large.
+    /// True if all searches are generated, and every search with a write was too large.
     pub lacks_write: bool,
-    /// Whether there is no other search, and nothing but faults happened in these.
+    /// True if all searches are generated, and nothing but faults happened in them.
     pub lacks_work: bool,
 }
 
 impl CheckResults<'_> {
-    /// The frontier, if the check has widened. Otherwise the report names its few searches.
+    /// Returns the frontier, if generated searches ran. Otherwise the report names its few
+    /// searches.
     pub fn widened_frontier(&self) -> Option<&Frontier> {
         self.generated.as_ref().map(|_| &self.frontier)
     }
 
-    /// Counts a search that has visited all its states. `reached` are the events on its longest paths.
+    /// Records a search that visited all its states. `reached` holds the event counts of its
+    /// longest paths. The search joins the frontier only if it checked all properties
+    /// (`judges_all`).
     pub fn add_complete(&mut self, search: CompleteSearch, reached: &[Bounds], judges_all: bool) {
         let has_requests = |it: &Bounds| it.get(Limit::Operations) > 0 || it.get(Limit::Reads) > 0;
         // A model without a cluster has no events to count.
@@ -88,7 +95,8 @@ impl CheckResults<'_> {
         self.requests.are_made |= reached.iter().any(has_requests);
 
         let is_event = |it: &Bounds, limit| limit != Limit::InFlight && it.get(limit) > 0;
-        // Without clients, all work may follow from the start.
+        // A system without clients may do all its work from the initial state, with no counted
+        // event.
         let needs_events = self.system.lacks(Limit::Operations).is_none();
         let has_events =
             |it: &&Bounds| !needs_events || Limit::ALL.into_iter().any(|limit| is_event(it, limit));
@@ -117,7 +125,7 @@ impl CheckResults<'_> {
         self.goes_on = false;
     }
 
-    /// The properties that a search judges only with `--property`, and that none has asked for.
+    /// Returns the properties that are checked only with `--property`, and that no search checked.
     pub fn on_request(&self) -> Vec<&'static str> {
         let mut names = self.omissions.on_request.clone();
         for judged in &self.report.properties {
@@ -126,10 +134,10 @@ impl CheckResults<'_> {
         Vec::from_iter(names)
     }
 
-    /// Marks the goals that were reached neither in a search nor in a seed. Unless all are due, a search
-    /// must have been wide enough for the goal.
+    /// Marks the goals that neither a search nor a seed reached. Unless `are_all_due`, a goal
+    /// counts only if some search was wide enough for it.
     pub fn require_goals(&mut self, are_all_due: bool) {
-        // The work that is missing might have reached them.
+        // The work that is missing might have reached the goals.
         let gaps = &self.gaps;
         let has_gaps = gaps.undecided.is_some() || gaps.lacks_write || gaps.lacks_work;
         if has_gaps || self.seeds.unfinished().is_some() {
@@ -147,7 +155,8 @@ impl CheckResults<'_> {
         }
     }
 
-    /// Keeps the violation of a seed if the work that was to shorten it has failed.
+    /// Passes on the result of a stage. After a seed has failed, an error only becomes a note, so
+    /// that the seed's violation is still reported.
     pub fn outlast(&mut self, further_work: anyhow::Result<()>) -> anyhow::Result<()> {
         match further_work {
             Err(error) if self.seeds.failed().is_some() => {
@@ -159,11 +168,12 @@ impl CheckResults<'_> {
         }
     }
 
+    /// Returns whether the verdict is still open, so that the next stage may run.
     pub fn is_open(&self) -> bool {
         self.goes_on && !self.seeds.has_ended()
     }
 
-    /// Whether a limit has ended a search before any violation was found.
+    /// Returns whether a limit ended a search before any violation was found.
     pub fn can_resume(&self) -> bool {
         self.report.is_cut_short && self.verdict() != Verdict::Invalid
     }

@@ -1,4 +1,8 @@
-//! Runs the searches of a check, one after the other, until one refutes the system.
+//! Runs the written (predefined) searches of a check, one after the other, until one refutes the
+//! system.
+//!
+//! The *harm* of a seeded bug is the property that its listing says it violates. If a search finds
+//! another violation first, further searches look for the harm too.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -22,32 +26,33 @@ use super::model_choice::profile_options;
 use super::{check_error, time_and_left, time_left};
 use crate::commands::watchdog::Findings;
 
-/// A search of a whole check is given up at this many times its usual states. A mistake that makes
-/// the states infinite would otherwise keep the check from ever reaching its seeds.
+/// In an unrestricted check, a search is abandoned at this multiple of its usual number of states.
+/// Otherwise a bug that makes the states infinite would keep the check from ever reaching its
+/// seeds.
 const GROWTH_MAX: u64 = 10;
 
-/// The same after one search was given up. The others will grow as well, and the check can no
-/// longer be valid.
+/// The multiple that applies once a search has been abandoned. The others will grow too, and the
+/// check can no longer be valid.
 const GROWTH_MAX_AFTER_GIVING_UP: u64 = 2;
 
-/// No search is given up below this many states, which take a few seconds.
+/// No search is abandoned below this number of states, which take a few seconds.
 const STATES_ALLOWED_MIN: u64 = 500_000;
 
-/// The time limit for finding the listed harm of a wrong version.
+/// The time limit for finding a violation of a seeded bug's listed property.
 const HARM_TIME_MAX: Duration = Duration::from_secs(15);
 
-/// The searches of a check.
+/// The written searches of a check, and their limits.
 pub struct SearchPlan<'a> {
     pub system: &'a dyn System,
     pub profiles: &'a [Profile],
-    /// The command that runs each of the profiles alone.
+    /// For each profile, the command that runs only that search.
     pub commands: &'a [String],
     pub options: &'a CheckOptions,
     /// The folder for checkpoints.
     pub folder: Option<&'a Path>,
-    /// Whether a search that grows far beyond its usual size is given up.
+    /// True if a search that grows far beyond its usual size is abandoned.
     pub may_give_up: bool,
-    /// The states of all searches together, if the seeds before them have settled the verdict.
+    /// The limit on the states of all searches together, if earlier seeds have settled the verdict.
     pub states_max: Option<u64>,
     pub journal: Option<&'a SearchJournal>,
     pub findings: &'a Findings,
@@ -56,11 +61,11 @@ pub struct SearchPlan<'a> {
 
 /// The results of the written searches.
 pub struct SearchResults {
-    /// The reports of all searches as one.
+    /// The merged report of all searches.
     pub report: Report,
     /// The name of the search that refuted the system; empty if none did.
     pub refuting: &'static str,
-    /// Whether the first search that left the verdict unknown was given up for its size.
+    /// True if the first search that left the verdict unknown was abandoned for its size.
     pub has_overgrown: bool,
     pub omissions: Omissions,
     pub complete: Vec<CompleteProfile>,
@@ -69,9 +74,9 @@ pub struct SearchResults {
 /// A written search that has visited all its states.
 pub struct CompleteProfile {
     pub search: CompleteSearch,
-    /// The events on its longest paths.
+    /// The event counts of the search's longest paths.
     pub reached: Vec<Bounds>,
-    /// Whether it has judged all the properties of the check.
+    /// True if the search checked all properties, and not just one.
     pub judges_all: bool,
 }
 
@@ -82,7 +87,7 @@ struct Searches<'a> {
     line: ProgressLine,
     eta: EtaCache,
     reports: Vec<(&'static str, Report)>,
-    /// The states and the time of the searches so far.
+    /// The number of states of the searches so far. `time` is their total time.
     states: u64,
     time: Duration,
     growth_max: u64,
@@ -113,11 +118,11 @@ pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
     searches.finish(unfit_prefix)
 }
 
-/// A prefix whose steps the system does not take, and the error that says so.
+/// A prefix whose steps the system does not take, and the error message.
 type UnfitPrefix = (&'static str, String);
 
 impl Searches<'_> {
-    /// Returns the first prefix that kept a search from beginning.
+    /// Runs the searches in order. Returns the first prefix that kept a search from beginning.
     fn run_until_refuted(&mut self) -> anyhow::Result<Option<UnfitPrefix>> {
         let SearchPlan {
             system,
@@ -164,7 +169,8 @@ impl Searches<'_> {
         Ok(unfit_prefix)
     }
 
-    /// A wrong version goes on after a missed goal, because a later search may show what it breaks.
+    /// Returns whether this report ends the check. With a seeded bug, a missed goal does not,
+    /// because a later search may show what the bug breaks.
     fn is_refuted(&self, report: &Report) -> bool {
         let is_missed =
             |goal: &PropertyReport| goal.result == PropertyResult::NotReached && goal.everywhere;
@@ -172,7 +178,8 @@ impl Searches<'_> {
         has_violation(report) || is_correct_version && report.properties.iter().any(is_missed)
     }
 
-    /// Names a violation at once, because the search for its harm may take a while.
+    /// Prints a violation at once, because the search for the bug's listed property may take a
+    /// while.
     fn announce_violation(&mut self, index: usize, report: &Report, harm: &str) {
         let first = report.violated().next();
         let named = first.map(|it| (it.name, it.why.as_deref().unwrap_or_default()));
@@ -216,6 +223,7 @@ impl Searches<'_> {
         extras.skips_liveness = self.plan.profiles[index].skips_liveness;
         let journal = self.plan.journal;
         let outcome = search_once(journal, system, options, extras, &mut |progress| {
+            // Shortening may take long, so let the watchdog know of the violation first.
             if progress.phase == Phase::Shortening {
                 let repeat = self.plan.commands[index].clone();
                 self.plan.findings.keep_violation(None, repeat);
@@ -257,6 +265,8 @@ impl Searches<'_> {
         all.saturating_sub(self.states)
     }
 
+    /// Returns the number of states at which this search is abandoned. Only a search of known size
+    /// has a limit.
     fn states_allowed(&self, index: usize) -> u64 {
         let (system, profile) = (self.plan.system.name(), self.plan.profiles[index].name);
         match self.eta.shipped_states(system, profile) {
@@ -307,7 +317,8 @@ impl Searches<'_> {
         });
     }
 
-    /// A protocol may do nothing before a timeout, which some default searches do not have.
+    /// Counts a default search with no step as valid, unless all are empty. A protocol may do
+    /// nothing before a timeout, and some default searches allow no timeouts.
     fn excuse_empty_defaults(&mut self) {
         let is_empty = |report: &Report| report.states_unique < 2 && !report.is_cut_short;
         let are_defaults = self.plan.profiles.iter().all(|it| it.is_on_request);
@@ -381,8 +392,8 @@ pub fn checkpoint_path(folder: &Path, profile: &Profile) -> PathBuf {
     folder.join(format!("{name}.checkpoint"))
 }
 
-/// The listed property of a wrong version, if the search refuted a different one. A search ends at
-/// the first broken rule, which usually comes long before the harm.
+/// Returns the listed property of the seeded bug, if the search checks it but has not refuted it. A
+/// search ends at the first violated property, which usually comes long before the listed one.
 fn listed_property(system: &dyn System, report: &Report) -> Option<&'static str> {
     let mut bugs = system.bugs().iter();
     let listed = bugs.find(|bug| Some(bug.name) == report.bug)?.property;

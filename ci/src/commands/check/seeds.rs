@@ -1,7 +1,7 @@
-//! The simulated seeds of a whole check: some before its searches, and more after them.
+//! The simulated seeds of an unrestricted check: some run before its searches, and more after them.
 //!
-//! Seeds find most mistakes within a second, and a search may take a minute to get there. Their
-//! numbers are fixed, so that all machines give the same verdict.
+//! Seeds find most bugs within a second, whereas a search may take a minute. The seeds are fixed,
+//! so that all hosts give the same verdict.
 
 use std::time::{Duration, Instant};
 
@@ -17,10 +17,11 @@ use crate::commands::watchdog::Findings;
 /// The first seeds leave nine tenths of a time limit to the searches.
 const FIRST_TIME_DIVISOR: u32 = 10;
 
-/// More seeds than a machine runs in a year, so that only a time limit ends them.
+/// More seeds than a host runs in a year, so that only a time limit ends them.
 const ENDLESS_SEEDS: u64 = 1 << 48;
 
-/// Each salt begins the endless seeds elsewhere. They stay below 2⁵³, which every reader of JSON holds.
+/// The number of separate ranges for the seeds of `--for`; `--salt` chooses one. The seeds stay
+/// below 2⁵³, so that every JSON reader holds them exactly.
 const SALTS: u64 = 1 << 20;
 const SEEDS_OF_A_SALT: u64 = 1 << 32;
 
@@ -29,7 +30,7 @@ pub struct CheckSeeds<'a> {
     request: &'a CheckRequest,
     findings: Findings,
     began: Instant,
-    /// The lowest seed that is not given out yet, to this part or to another.
+    /// The lowest seed that is not yet assigned, to this shard or to another.
     next: u64,
     /// The seeds that a time limit has kept from running.
     owed: Vec<Seeds>,
@@ -58,7 +59,7 @@ impl<'a> CheckSeeds<'a> {
         Ok(())
     }
 
-    /// Begins with those of the first seeds for which there was no time.
+    /// Runs `count` more seeds, after any of the first seeds for which there was no time.
     pub fn run_last(&mut self, count: u64) -> anyhow::Result<()> {
         let owed = std::mem::take(&mut self.owed);
         for seeds in owed.into_iter().chain(self.take_next(count)) {
@@ -70,7 +71,7 @@ impl<'a> CheckSeeds<'a> {
         Ok(())
     }
 
-    /// Goes on until all seeds of the check have taken this long, but for `left` at most.
+    /// Runs more seeds until all seeds of the check have taken `share`, but for at most `left`.
     pub fn run_until(&mut self, share: Duration, left: Duration) -> anyhow::Result<()> {
         let limit = share.saturating_sub(self.time()).min(left);
         self.next += self.request.options.salt % SALTS * SEEDS_OF_A_SALT;
@@ -80,7 +81,7 @@ impl<'a> CheckSeeds<'a> {
         Ok(())
     }
 
-    /// This part's share of the next seeds, if it has any.
+    /// Assigns the next `count` seeds to the shards, and returns this shard's share, if it has any.
     fn take_next(&mut self, count: u64) -> Option<Seeds> {
         let (part, parts) = self.request.part();
         let before = |part: usize| (u128::from(count) * part as u128 / parts as u128) as u64;
@@ -91,7 +92,7 @@ impl<'a> CheckSeeds<'a> {
         (first < end).then_some(Seeds { first, last })
     }
 
-    /// Returns the seeds that have not run.
+    /// Runs these seeds for at most `limit`, and returns those that did not run.
     fn run(
         &mut self,
         seeds: Seeds,
@@ -123,7 +124,7 @@ impl<'a> CheckSeeds<'a> {
         self.runs.iter().any(SeedRun::is_interrupted)
     }
 
-    /// Whether no further seed may run.
+    /// Returns whether a failure or Ctrl-C forbids further seeds.
     pub fn has_ended(&self) -> bool {
         self.failed().is_some() || self.is_interrupted()
     }
@@ -140,7 +141,8 @@ impl<'a> CheckSeeds<'a> {
         self.failed().or_else(largest)
     }
 
-    /// The seeds of all runs in which each property of progress was judged.
+    /// Returns, for each progress property, the number of seeds that checked it, summed over all
+    /// runs.
     pub fn judged(&self) -> Vec<JudgedSeeds> {
         let mut sums: Vec<JudgedSeeds> = Vec::new();
         for count in self.runs.iter().flat_map(|run| run.report.judged()) {
@@ -155,7 +157,7 @@ impl<'a> CheckSeeds<'a> {
         sums
     }
 
-    /// Says in how many seeds the search for an order of the operations gave up, if in any.
+    /// Says in how many seeds the checker gave up on finding an order of the operations, if in any.
     pub fn unjudged_histories(&self) -> Option<String> {
         let unjudged = |run: &SeedRun| {
             let mut counts = run.report.judged().into_iter();
@@ -179,14 +181,14 @@ impl<'a> CheckSeeds<'a> {
         self.runs.iter().map(|run| run.report.time).sum()
     }
 
-    /// Whether any seed has reached a goal.
+    /// Returns whether any seed has reached `goal`.
     pub fn has_reached(&self, goal: &str) -> bool {
         let mut goals = self.runs.iter().flat_map(|run| &run.report.properties);
         goals.any(|it| it.name == goal && it.result == PropertyResult::Reached)
     }
 
-    /// Leaves the violation to a search that has found it too, on a shorter path. One of another
-    /// property stands next to it.
+    /// Drops a failed seed if `search` violated the same property, because the search's path is
+    /// shorter. A seed that violated another property is kept, and reported too.
     pub fn defer_to(&mut self, search: &Report) {
         let is_found = |of_seed: &PropertyReport| {
             let is_same = |it: &PropertyReport| it.name == of_seed.name;
@@ -202,7 +204,7 @@ mod tests {
     use super::*;
     use crate::commands::check::tests::request;
 
-    /// The seed with which `--for` goes on.
+    /// Returns the first seed that `--for` adds.
     fn first_further_seed(salt: u64) -> u64 {
         let request = request(&format!("two-phase --salt {salt}")).unwrap();
         let mut seeds = CheckSeeds::new(&request, Findings::default(), Instant::now());

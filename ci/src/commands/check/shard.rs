@@ -1,4 +1,5 @@
-//! A part of a check: its results for `merge`, and what it needs to go on after a restart.
+//! One shard, or part, of a check: its results for `merge`, and the journal from which it resumes
+//! after a restart.
 
 use std::path::PathBuf;
 
@@ -20,13 +21,13 @@ const SEEDS: &str = "simulated seeds";
 pub struct Part<'a> {
     shard: &'a Shard,
     command: &'a CheckCommand,
-    /// What it has saved when it began.
+    /// The result that was saved when the part began.
     begun: ShardResult,
     journal_file: PathBuf,
 }
 
 impl<'a> Part<'a> {
-    /// `None` unless the check is one of several parts.
+    /// Saves an incomplete result for this part. Returns `None` unless the check has `--shard`.
     pub fn begin(request: &'a CheckRequest) -> anyhow::Result<Option<Self>> {
         let (Some(shard), command) = (&request.shard, &request.command) else {
             return Ok(None);
@@ -43,7 +44,7 @@ impl<'a> Part<'a> {
         }))
     }
 
-    /// The searches that this part has finished.
+    /// Opens the journal of the searches that this part has finished.
     pub fn open_journal(&self) -> anyhow::Result<SearchJournal> {
         let journal = SearchJournal::open(&self.journal_file);
         let journal = journal.map_err(|error| write_error(&self.journal_file, &error))?;
@@ -53,7 +54,7 @@ impl<'a> Part<'a> {
         Ok(journal)
     }
 
-    /// Saves the results. Only a part that a limit or Ctrl-C has ended keeps its journal.
+    /// Saves the results. The journal is kept only if a limit or Ctrl-C ended the part.
     pub fn finish(self, results: &CheckResults<'_>) -> anyhow::Result<()> {
         let Shard {
             number, count, out, ..
@@ -74,7 +75,7 @@ impl<'a> Part<'a> {
     }
 }
 
-/// The results of a part that has just begun.
+/// Returns the result of a part that has just begun. It keeps the violations from an earlier start.
 fn begin(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
     let command = command.line("");
     let of = command.strip_prefix(&program::name()).unwrap_or(&command);
@@ -94,7 +95,7 @@ fn begin(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
     Ok(part)
 }
 
-/// The same part when it has ended.
+/// Completes the part's result with a row for each search, and for the seeds if they failed.
 fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>) -> ShardResult {
     let CheckResults { report, seeds, .. } = results;
     let time = results.time();
@@ -122,7 +123,7 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
         let why = search.why.as_deref().unwrap_or_default();
         enter(to_conclusion(&search.verdict), why, row);
     }
-    // Otherwise one of the rows above has the verdict.
+    // Add a row for the verdict, unless a written search or a failed seed already carries it.
     let are_written_valid = report
         .profiles
         .iter()
@@ -168,7 +169,8 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
     ShardResult {
         is_complete: true,
         seconds: time.as_secs_f64(),
-        // A search that refutes the system is the last one.
+        // A search that refutes the system is the last to run, so only a valid part has a number of
+        // pieces.
         pieces: if is_whole { part.pieces } else { 0 },
         states: report.states_unique,
         missed: results

@@ -1,4 +1,4 @@
-//! The output of `tribunal check`.
+//! The output of `tribunal check`, as JSON and as text. `simulate` shares some of the helpers.
 
 use std::time::Duration;
 
@@ -45,15 +45,15 @@ pub struct CheckJson {
     coverage: Value,
     properties: Vec<Value>,
     never_happened: Vec<&'static str>,
-    /// The properties that were judged in only some of the states.
+    /// The properties that were checked in only some of the states.
     exemptions: Vec<Exemption>,
-    /// The searches that judge no recovery property.
+    /// The searches that check no recovery property.
     without_liveness: Vec<&'static str>,
-    /// The properties that a search judges only with `--property`.
+    /// The properties that a search checks only with `--property`.
     on_request: Vec<&'static str>,
     /// The parts of the protocol that its searches leave out.
     unsearched: Option<&'static str>,
-    /// What the system takes for granted.
+    /// The assumptions that the system makes.
     assumptions: Vec<String>,
     reductions: Vec<&'static str>,
     profiles: Vec<Value>,
@@ -63,9 +63,9 @@ pub struct CheckJson {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
     repeat: String,
-    /// The number of all seeds of the check.
+    /// The total number of seeds that ran.
     seeds_run: u64,
-    /// The seeds that refuted the system, or else the largest run of them.
+    /// The run of seeds that refuted the system, or else the largest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     simulated: Option<CliOutput<SimulateJson>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -75,7 +75,8 @@ pub struct CheckJson {
     go_on: Option<String>,
 }
 
-/// What a simulation refutes counts like the rest.
+/// Builds the JSON output. A property that a simulation violated is listed like one that a search
+/// violated.
 pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<CheckJson> {
     let CheckResults {
         report,
@@ -89,7 +90,8 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
     let broken: Vec<&PropertyReport> = broken.collect();
     let is_other = |one: &&PropertyReport| broken.iter().all(|other| other.name != one.name);
     let properties = report.properties.iter().filter(is_other);
-    // Pages and replays take the first violation, with the conditions of the seed.
+    // List the seed's violation first: HTML pages and replays take the first violation, with the
+    // conditions of the seed.
     let properties = broken.iter().copied().chain(properties);
     let limits_hit = report.limits_hit.iter().map(|limit| limit.name());
     let own = CheckJson {
@@ -142,7 +144,7 @@ fn profile_json(profile: &ProfileReport) -> Value {
     })
 }
 
-/// Remarks that are no violations.
+/// Returns the remarks that are not violations.
 fn notes(results: &CheckResults<'_>) -> Vec<String> {
     let mut notes = [results.notes.clone(), unheeded_messages(results)].concat();
     if let Some(why) = &results.omissions.asymmetry
@@ -153,7 +155,8 @@ fn notes(results: &CheckResults<'_>) -> Vec<String> {
     notes
 }
 
-/// Notes on the messages of a user's own protocol that may lack a handler.
+/// Returns a note for each message of a user's own protocol to which no node reacts, since it may
+/// lack a handler.
 fn unheeded_messages(results: &CheckResults<'_>) -> Vec<String> {
     let report = &results.report;
     if !registered::is_own(report.system) || results.verdict() != Verdict::Valid {
@@ -192,7 +195,7 @@ fn actions(report: &Report) -> impl Iterator<Item = (&'static str, u64)> {
     actions.map(|(kind, count)| (kind.name(), *count))
 }
 
-/// The numbers of actions by kind, and of states that reach each goal.
+/// Returns the number of actions of each kind, and the number of states that reach each goal.
 pub(crate) fn coverage(
     actions: impl Iterator<Item = (&'static str, u64)>,
     properties: &[PropertyReport],
@@ -211,6 +214,7 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
     });
     if property.result == PropertyResult::Violated {
         object["why"] = json!(property.why);
+        // A path that begins with a prefix is not known to be the shortest.
         object["shortest"] = json!(property.is_shortest && scripted_steps(property) == 0);
         if let Some(hint) = &property.hint {
             object["hint"] = json!(hint);
@@ -223,7 +227,7 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
     object
 }
 
-/// The text for the terminal. With `picture`, it also says how to draw a violation.
+/// Returns the text for the terminal. With `picture`, it also says how to draw a violation.
 pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> String {
     let CheckResults {
         report,
@@ -285,7 +289,7 @@ fn notes_text(results: &CheckResults<'_>) -> String {
     notes.map(|note| format!("note: {note}\n")).collect()
 }
 
-/// The counterexample of a seed, after those that searches have found for other properties.
+/// Shows the counterexample of a seed, after any that searches found for other properties.
 fn failed_seed_text(
     results: &CheckResults<'_>,
     run: &SeedRun,
@@ -311,7 +315,7 @@ fn failed_seed_text(
 
 /// The tables of properties, figures and actions.
 fn all_tables(report: &Report) -> String {
-    // The table of actions counts these.
+    // Leave out reached goals that only name an action: the table of actions counts those.
     let is_repeated =
         |it: &PropertyReport| it.action.is_some() && it.result == PropertyResult::Reached;
     let shown = report.properties.iter().filter(|it| !is_repeated(it));
@@ -322,6 +326,7 @@ fn all_tables(report: &Report) -> String {
     table(properties) + &table(figure_rows(report)) + &table(action_rows)
 }
 
+/// Says what a valid verdict covers: the bounds of a single search, or the totals of several.
 fn coverage_text(results: &CheckResults<'_>) -> String {
     let report = &results.report;
     let states = with_commas(covered::state_count(results));
@@ -335,7 +340,8 @@ fn coverage_text(results: &CheckResults<'_>) -> String {
     }
 }
 
-/// A list of bounds leaves out the settings at their defaults, but not one that has cut a search.
+/// Names the setting that cut a search short, if it has its default value. Lists of bounds
+/// otherwise omit such settings.
 pub(super) fn own_bound_text(results: &CheckResults<'_>, bounds: &[(&str, u64)]) -> Option<String> {
     let name = results.omissions.own_bound?;
     let setting = results
@@ -349,6 +355,7 @@ pub(super) fn own_bound_text(results: &CheckResults<'_>, bounds: &[(&str, u64)])
     Some(format!(", {name} {}", setting.default))
 }
 
+/// Describes the bounds of a search in words, as in "every state of 3 nodes with at most 1 crash".
 fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> String {
     let of = |name: &str| bounds.iter().find(|(known, _)| *known == name);
     let counted = |count: u64, one: &str, many: &str| match count {
@@ -411,7 +418,7 @@ pub(crate) fn assumed(system: &dyn System) -> String {
     format!("\nassumed: {}", assumptions.join(", "))
 }
 
-/// The events and properties that a valid verdict does not cover.
+/// Lists the events and properties that a valid verdict does not cover.
 fn not_covered(report: &Report) -> String {
     let never = report.never.iter().map(|limit| limit_nouns(*limit).1);
     let untested = report.properties.iter().filter_map(|property| {
@@ -465,7 +472,7 @@ pub(crate) fn bounds_text(bounds: &[(&str, u64)], settings: &[Setting]) -> Strin
     joined(chosen, ", ").replace('_', "-")
 }
 
-/// Whether a bound of a report allows any number of its event.
+/// Returns whether a bound allows any number of its event.
 fn is_any(&(name, value): &(&str, u64)) -> bool {
     let is_it = |limit: &Limit| limit.name() == name && limit.may_be_any();
     value == u64::from(ANY) && Limit::ALL.iter().any(is_it)
@@ -490,19 +497,20 @@ fn profile_rows(report: &Report) -> Builder {
     rows
 }
 
-/// Next to a violation, a missed goal is a side effect, not the finding.
+/// Returns whether `search` missed a goal in a check that also found a violation. The missed goal
+/// is then a side effect, not the finding.
 pub(super) fn has_only_missed_a_goal(report: &Report, search: &ProfileReport) -> bool {
     search.missed_goal.is_some() && report.violated().next().is_some()
 }
 
-/// The things in which a goal is counted.
+/// The unit in which a goal is counted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CountedIn {
     States,
     Seeds,
 }
 
-/// The result of each property.
+/// Returns a table with the result of each property.
 pub(crate) fn property_rows(properties: &[PropertyReport], counted_in: CountedIn) -> Builder {
     let reached_in = match counted_in {
         CountedIn::States => "states",
@@ -557,7 +565,7 @@ fn figure_rows(report: &Report) -> Builder {
     rows
 }
 
-/// The bounds that have kept a search from further states, if any.
+/// Names the bounds that kept a search from further states, if any.
 pub(super) fn bounds_reached(results: &CheckResults<'_>) -> Option<String> {
     let report = &results.report;
     // A bound of 0 is always reached, which says nothing.
@@ -584,10 +592,12 @@ pub(crate) fn table(rows: Builder) -> String {
     format!("{}\n\n", output::table(rows))
 }
 
+/// Counts the steps of a counterexample that belong to its prefix.
 fn scripted_steps(property: &PropertyReport) -> usize {
     property.path.iter().filter(|step| step.prefix).count()
 }
 
+/// Formats the counterexample of a violated property, step by step.
 pub(crate) fn path_text(property: &PropertyReport) -> String {
     let (why, steps) = (property.why.as_deref(), property.path.len());
     let why = why.unwrap_or_default();
@@ -611,8 +621,9 @@ pub(crate) fn path_text(property: &PropertyReport) -> String {
     text + "\n"
 }
 
-/// The verdict, with the violated properties or missed goals, and the commands that show a
-/// violation again. With `picture`, also as a drawing.
+/// Returns the last lines of a report: the verdict, the violated properties or missed goals, and
+/// the command that repeats a violation. With `picture`, it adds the commands that draw and explore
+/// it.
 pub(crate) fn footer(
     verdict: &Verdict,
     properties: &[PropertyReport],

@@ -17,8 +17,8 @@ use super::searches::{self, SearchPlan};
 use super::seeds::CheckSeeds;
 use crate::commands::watchdog::Findings;
 
-/// After one of the first seeds has failed, the searches get this many states, a few seconds' work.
-/// If they find a violation too, its path is shorter.
+/// The number of states that the searches get after one of the first seeds has failed: a few
+/// seconds' work. If they find a violation too, its path is shorter.
 const STATES_AFTER_SEED: u64 = 300_000;
 
 /// A check that is ready to begin.
@@ -26,7 +26,7 @@ const STATES_AFTER_SEED: u64 = 300_000;
 pub struct CheckPlan<'a> {
     pub request: &'a CheckRequest,
     pub system: &'a dyn System,
-    /// The searches that an earlier start of this part has finished.
+    /// The journal of the searches that this shard finished before a restart.
     pub journal: Option<&'a SearchJournal>,
     pub findings: &'a Findings,
     pub began: Instant,
@@ -51,13 +51,15 @@ impl<'a> CheckPlan<'a> {
     ) -> anyhow::Result<()> {
         let has_failed_seed = results.seeds.failed().is_some();
         match stage {
-            // Even after a failed seed, the first searches run: their path is shorter.
+            // Even after a failed seed, the first searches run, because they may find a shorter
+            // counterexample.
             Stage::Written { may_give_up } => self.run_written(may_give_up, results),
             Stage::Generated if has_failed_seed && results.is_all_generated => {
                 let mut generation = Generation::new(self, &results.report)?;
                 generation.limit_to(STATES_AFTER_SEED);
                 generation.run_usual(results)
             }
+            // The stages below run only while the verdict is open.
             _ if !results.is_open() => Ok(()),
 
             Stage::FirstSeeds(count) => results.seeds.run_first(count),
@@ -81,6 +83,7 @@ impl<'a> CheckPlan<'a> {
         }
     }
 
+    /// Returns the empty results from which the stages start.
     pub fn no_results(self) -> CheckResults<'a> {
         let CheckPlan {
             request, system, ..
@@ -108,6 +111,7 @@ impl<'a> CheckPlan<'a> {
         }
     }
 
+    /// Runs the system's predefined searches, and adds their results.
     fn run_written(self, may_give_up: bool, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
         let request = self.request;
         let states_max = match results.seeds.failed() {
@@ -129,6 +133,7 @@ impl<'a> CheckPlan<'a> {
 
         let mut report = searched.report;
         results.seeds.defer_to(&report);
+        // Another shard may reach these goals, so leave them to `merge`.
         if results.is_shard {
             results.missed_goals = report.defer_goals();
         }
@@ -136,7 +141,7 @@ impl<'a> CheckPlan<'a> {
             results.add_complete(complete.search, &complete.reached, complete.judges_all);
         }
 
-        // Later stages may still find what a search that was given up, or left undecided, could not.
+        // Later stages may still find a violation that an abandoned or undecided search missed.
         results.goes_on = match report.verdict {
             Verdict::Valid => true,
             Verdict::Unknown(_) => searched.has_overgrown || !report.is_cut_short,
@@ -152,7 +157,8 @@ impl<'a> CheckPlan<'a> {
         Ok(())
     }
 
-    /// The searches that choose their properties in this way. `--property` overrides their choice.
+    /// Returns the names of the searches that `is_meant` accepts. Returns none with `--property`,
+    /// which overrides the searches' choice of properties.
     fn names_of(self, is_meant: fn(&Profile) -> bool) -> Vec<&'static str> {
         if self.request.options.property.is_some() {
             return Vec::new();

@@ -9,9 +9,11 @@ use super::covered::{self, Row};
 use super::results::CheckResults;
 use super::show::has_only_missed_a_goal;
 
-/// The searches without a verdict that are named. After a time limit, all later ones are such.
+/// The number of unknown searches that the summary names. After a time limit, all later searches
+/// are unknown.
 const UNKNOWN_SEARCHES_MAX: usize = 3;
 
+/// Returns the summary, with one row for each topic.
 pub fn to_text(results: &CheckResults<'_>) -> String {
     let CheckResults { report, seeds, .. } = results;
     let mut rows = vec![("states", states_text(report))];
@@ -57,7 +59,7 @@ pub fn rows_text(rows: &[Row]) -> String {
     joined(lines, "\n") + "\n\n"
 }
 
-/// Breaks long lines between their words, also for a file.
+/// Wraps long lines at word boundaries, even if the output goes to a file.
 pub fn wrapped(text: &str) -> String {
     joined(
         text.lines()
@@ -91,7 +93,7 @@ fn searches_text(report: &Report, not_begun: usize) -> String {
     ])
 }
 
-/// The reasons of the searches that are not valid.
+/// Returns a line with the reason for each search that is not valid.
 fn failed_searches(report: &Report) -> Vec<String> {
     let mut lines = Vec::new();
     let mut unknown = 0;
@@ -116,7 +118,7 @@ fn failed_searches(report: &Report) -> Vec<String> {
     lines
 }
 
-/// The number of properties or goals with each result. `None` if there are none.
+/// Counts the properties or goals with each result. Returns `None` if there are none.
 fn properties_text(report: &Report, kind: PropertyKind) -> Option<String> {
     let count = |result| {
         let properties = report.properties.iter();

@@ -1,7 +1,7 @@
-//! The one table that turns what the stages of a check have found into its verdict.
+//! The table of rules that turns the results of a check into its verdict.
 //!
-//! The first rule that fits decides, and a check that fits none is valid. A test compares the manual's
-//! table with this one.
+//! The first rule that matches decides, and a check that matches none is valid. A test compares the
+//! manual's table with this one.
 
 use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_terminal::units::with_commas;
@@ -9,15 +9,16 @@ use tribunal_terminal::units::with_commas;
 use super::results::CheckResults;
 
 struct Rule {
-    /// In the words of the manual.
+    /// The condition, in the words of the manual.
     #[cfg_attr(not(test), expect(dead_code))]
     seen: &'static str,
     finding: Finding,
 }
 
+/// The verdict that a rule gives, with the function that tests its condition.
 enum Finding {
     Invalid(fn(&CheckResults<'_>) -> bool),
-    /// Returns the reason.
+    /// The function returns the reason if the rule matches.
     Unknown(fn(&CheckResults<'_>) -> Option<String>),
 }
 
@@ -99,7 +100,7 @@ const RULES: &[Rule] = &[
     Rule {
         seen: "the searches allow requests, but no complete one makes any",
         finding: Finding::Unknown(|results| {
-            // Another part may make them, so `merge` decides.
+            // Another shard may make requests, so `merge` decides.
             reason_if(
                 results.requests.are_missing() && !results.is_shard,
                 "no node takes a request within these bounds; it may need a timeout first \

@@ -1,4 +1,4 @@
-//! Lets a child process clean up before it ends.
+//! Controls a child process on Unix, where it can clean up before it ends.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;

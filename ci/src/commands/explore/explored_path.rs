@@ -1,4 +1,8 @@
-//! A path that a person has chosen, and what the page shows of its last state.
+//! The path that a user has chosen in `tribunal explore`, and the data that the page shows for its
+//! last state.
+//!
+//! A path is a list of indices, such as `0.7.3`. Each index picks one of the steps that are
+//! possible in a state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,13 +23,15 @@ use super::saved::SimulatedSeed;
 use crate::commands::check::show::bounds_text;
 use crate::commands::check::{BoundArgs, ModelChoice, check_error};
 
-/// Every system must tolerate any number of these, so only a flag limits them. Other events may need
-/// another configuration, or be more than the system promises to survive.
+/// The events that are unlimited unless a flag limits them, because every system must tolerate any
+/// number of them. Other events may need another configuration, or exceed what the system promises
+/// to survive.
 const UNLIMITED: [Limit; 6] = {
     use Limit::*;
     [Elections, Timers, Crashes, Duplicates, Ticks, Breaks]
 };
 
+/// A model, and the steps that have been taken in it.
 pub struct ExploredPath {
     pub system: Box<dyn System>,
     pub exploration: Exploration,
@@ -33,31 +39,35 @@ pub struct ExploredPath {
     options: CheckOptions,
     /// The limits that a flag has set.
     pub given: Vec<Limit>,
+    /// The simulation in which the path was found, if any.
     pub seed: Option<SimulatedSeed>,
-    /// Whether a state took too long to judge. From then on, only the last one is judged in full.
+    /// True once a state took too long to check. From then on, only the last state is checked in
+    /// full.
     was_undecided: bool,
+    /// The indices of the prefix's steps.
     prefix: Vec<usize>,
     steps: Vec<TakenStep>,
 }
 
 struct TakenStep {
-    /// Its position among the steps that were possible.
+    /// The position of this step among those that were possible.
     index: usize,
     step: ExploredStep,
     after: Arc<dyn ExploredState>,
-    /// The state after it, if that was judged when the step was taken. Judging can take seconds.
+    /// The view of the state after the step, if it was checked when the step was taken. Checking
+    /// can take seconds.
     view: Option<Arc<StateView>>,
-    /// The positions of the nodes that lead after it.
+    /// The positions of the nodes that lead after the step.
     leaders: Vec<usize>,
 }
 
 impl ExploredPath {
-    /// Begins at the end of the prefix, if there is one.
+    /// Creates a path that ends after the model's prefix, if there is one.
     pub fn new(model: ModelChoice) -> anyhow::Result<ExploredPath> {
         ExploredPath::with(model, None, Reductions::ALL)
     }
 
-    /// The same for a path that was found in a seed, or with other reductions.
+    /// Like `new`, for a path that was found in a seed, or with other reductions.
     pub fn with(
         model: ModelChoice,
         seed: Option<SimulatedSeed>,
@@ -91,7 +101,7 @@ impl ExploredPath {
         self.steps.iter().map(|it| it.index).collect()
     }
 
-    /// The path as text, for addresses and `--path`.
+    /// Returns the path as text, for URLs and `--path`.
     pub fn path(&self) -> String {
         joined(self.indices(), ".")
     }
@@ -106,7 +116,7 @@ impl ExploredPath {
         known.unwrap_or_else(|| Arc::new(self.end().describe()))
     }
 
-    /// Replaces the path. The steps that it shares with the old one are not taken again.
+    /// Replaces the path. Steps that the new path shares with the old one are not taken again.
     pub fn go_to(&mut self, path: &str) -> anyhow::Result<()> {
         let words: Vec<&str> = path.split_terminator('.').collect();
         let same = self.indices().into_iter().zip(&words);
@@ -126,7 +136,8 @@ impl ExploredPath {
         Ok(())
     }
 
-    /// Appends a step. A property about paths stays violated, even if later states satisfy it.
+    /// Appends a step, and records the violations in the state after it. A property about paths
+    /// thus stays violated, even if later states satisfy it.
     fn push(&mut self, index: usize, mut step: ExploredStep, after: Arc<dyn ExploredState>) {
         let view = (!self.was_undecided).then(|| Arc::new(after.describe()));
         if let Some(view) = &view {
@@ -145,7 +156,8 @@ impl ExploredPath {
         });
     }
 
-    /// Appends the steps with these descriptions. If several fit, their changes decide.
+    /// Appends the steps with these descriptions. If several possible steps match, prefers the one
+    /// with the same changes.
     pub fn follow(&mut self, steps: &[PathStep]) -> anyhow::Result<()> {
         for wanted in steps {
             let end = self.end();
@@ -160,7 +172,8 @@ impl ExploredPath {
         Ok(())
     }
 
-    /// The steps that the bounds count: all, or those after the prefix if the path still has it.
+    /// Returns the steps that count against the bounds: those after the prefix, or all if the path
+    /// has left the prefix.
     fn counted_steps(&self) -> impl Iterator<Item = &ExploredStep> {
         let skipped = self.has_prefix().then_some(self.prefix.len());
         self.all_steps().into_iter().skip(skipped.unwrap_or(0))
@@ -177,7 +190,8 @@ impl ExploredPath {
         spending.count().try_into().unwrap_or(u8::MAX)
     }
 
-    /// The number of further events that a limit allows, if it applies to steps by hand.
+    /// Returns the number of further events that a limit allows, or `None` if it does not restrict
+    /// the user's steps.
     fn events_left(&self, limit: Limit) -> Option<u8> {
         let most = self.options.bounds.get(limit);
         let is_simulated = self.seed.is_some() && most > 0;
@@ -185,7 +199,7 @@ impl ExploredPath {
         applies.then(|| most.saturating_sub(self.events_spent(limit)))
     }
 
-    /// The bounds for a search from the end of the path.
+    /// Returns the bounds for a search from the end of the path.
     pub fn budget(&self) -> Bounds {
         let budget = |limit| {
             self.events_left(limit)
@@ -212,7 +226,8 @@ impl ExploredPath {
         from.filter(|_| self.has_prefix()).unwrap_or(START)
     }
 
-    /// The check whose bounds include the path, or the simulation that found its beginning.
+    /// Returns the `check` command whose bounds include the path, or the `simulate` command that
+    /// found its beginning.
     fn check_command(&self) -> String {
         if let Some(seed) = &self.seed {
             return seed.simulate.clone();
@@ -238,6 +253,7 @@ impl ExploredPath {
         model.command_line("check", "")
     }
 
+    /// Returns the path as a script for real processes. A model without a cluster has none.
     pub fn script(&self) -> Option<Script> {
         let mut script = self.exploration.script.clone()?;
         let mut state = &self.exploration.start;
@@ -261,7 +277,7 @@ impl ExploredPath {
         of_steps.chain(self.end_view().broken.clone())
     }
 
-    /// The path as a result that `replay` and `explore` can read.
+    /// Returns the path as a JSON document that `replay` and `explore` can read.
     pub fn document(&self) -> Json {
         let first = self.violations().next();
         let (name, why) = first.map(|it| (it.property, it.why)).unzip();
@@ -281,11 +297,12 @@ impl ExploredPath {
         })
     }
 
-    /// The data of the page.
+    /// Returns the data that the page shows for the end of the path.
     pub fn view(&self) -> Json {
         let end = self.end();
         let is_used_up = |limit: &Limit| self.events_left(*limit) == Some(0);
         let used_up = Vec::from_iter(Limit::ALL.into_iter().filter(is_used_up));
+        // Offer each possible step, unless it needs an event whose limit is used up.
         let (mut next, mut exhausted) = (Vec::new(), BTreeSet::new());
         for (index, (step, _)) in (0..).map_while(|index| end.take(index)).enumerate() {
             let needs = [step.spends, step.loses_answer.then_some(Limit::Retries)];

@@ -1,4 +1,5 @@
-//! What the wrong version does, and where to look for its violation.
+//! The explorer's introduction to a seeded bug: what the bug does, and where to look for its
+//! violation.
 
 use serde::Serialize;
 use tribunal_histories::escape::shell_word;
@@ -9,15 +10,15 @@ use tribunal_terminal::program;
 
 use super::explored_path::ExploredPath;
 
-/// The wrong version that is explored.
+/// The seeded bug that is being explored.
 #[derive(Serialize)]
 pub struct Mistake {
     about: &'static str,
-    /// The property that it breaks.
+    /// The property that the bug violates.
     property: &'static str,
     /// The flags with which a search is known to find the violation, unless they were given.
     flags: Option<String>,
-    /// The campaign that finds the violation, if no model does.
+    /// The `run` command that finds the violation, if no model does.
     run: Option<String>,
 }
 
@@ -32,7 +33,7 @@ pub fn mistake(walk: &ExploredPath) -> Option<Mistake> {
     })
 }
 
-/// The command that lists the wrong versions, if the system has any.
+/// Returns the command that lists the seeded bugs, if the system has any.
 pub fn list_bugs_command(walk: &ExploredPath) -> Option<String> {
     if walk.system.bugs().is_empty() {
         return None;
@@ -44,13 +45,14 @@ pub fn list_bugs_command(walk: &ExploredPath) -> Option<String> {
     ))
 }
 
+/// Returns the flags with which a search finds the bug, unless the user has given them all.
 fn missing_flags(walk: &ExploredPath, bug: &Bug) -> Option<String> {
     // The bounds of a simulated path cannot be changed.
     if walk.seed.is_some() {
         return None;
     }
 
-    // Judging a single property only saves time.
+    // Leave out `--property`: checking a single property only saves time.
     let needed = bug.check_args.chunks(2);
     let needed = needed.filter(|flag| flag[0] != "--property");
     let mut needed: Vec<String> = needed.map(shell_line).collect();

@@ -19,17 +19,17 @@ use crate::commands::check::{BoundArgs, ModelChoice};
 /// The seed in which a simulation found a path.
 #[derive(Clone)]
 pub struct SimulatedSeed {
-    /// The field of this name in the simulation's result.
+    /// The field `failing` of the simulation's JSON result.
     pub failing: Json,
-    /// The commands that simulate the seed, and that explore its path.
+    /// The command that simulates the seed. `explore` is the command that explores its path.
     pub simulate: String,
     pub explore: String,
-    /// What the simulation found after the end of the path.
+    /// A note on the violation, if the simulation found it after the end of the path.
     pub note: Option<String>,
     pub operations: Option<Vec<WorkloadOp>>,
 }
 
-/// The model in which the path was found, at the end of that path.
+/// Rebuilds the model in which a saved path was found, and follows the path to its end.
 pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath> {
     let (saved, _) = path_page::read(file)?;
     let (system, paths) = (tribunal_catalog::model(&saved.system)?, saved.paths(file)?);
@@ -50,6 +50,7 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         Some(script) => script.bounds,
         None => bounds_without_cluster(&saved, &*system),
     };
+    // A simulation's path may end with a phase of healing and waiting, which the script lacks.
     let path = &property.path;
     let scripted = script.map_or(path.len(), |script| script.steps.len());
     let (steps, phase) = path.split_at(scripted.min(path.len()));
@@ -72,7 +73,8 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
                 operations: workload.map(|it| it.operations(seed, &bounds)),
             }
         });
-    // A simulation has no limits, and without them no search would end.
+    // A simulation has no limits, but a search needs them to end. Use the system's defaults
+    // instead.
     for limit in Limit::ALL {
         if seed.is_some() && bounds.get(limit) == u8::MAX {
             let is_fault = matches!(limit, Limit::Halts | Limit::Damages);
@@ -80,7 +82,8 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
             bounds = bounds.with(limit, usual.max((!is_fault).into()));
         }
     }
-    // These fields describe the last search of a check.
+    // The fields `from` and `host` describe the last search of a check, so they do not apply to a
+    // seed.
     let is_searched = seed.is_none();
     let from = saved.from.as_deref();
     let from = from.filter(|_| is_searched && paths.len() == 1);
@@ -103,8 +106,9 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         return Ok(walk);
     }
 
-    // The property is judged only on request, or another violation of the same step hides it. Or the
-    // search had more reductions, because it judged no other.
+    // Try again with only this property. It may be checked only on request, or another violation in
+    // the same step may hide it. Or the search used more reductions, because it checked no other
+    // property.
     let mut properties = system.properties().into_iter();
     if properties.any(|it| it.name == property.name) {
         model.property = Some(property.name.clone());
@@ -112,14 +116,14 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
     follow(&model, seed.as_ref(), steps)?.ok_or_else(|| saved.other_version())
 }
 
-/// The model at the end of these steps. `None` if it cannot take them.
+/// Takes `steps` from the initial state of the model. Returns `None` if the model cannot take them.
 fn follow(
     model: &ModelChoice,
     seed: Option<&SimulatedSeed>,
     steps: &[PathStep],
 ) -> anyhow::Result<Option<ExploredPath>> {
-    // With a reduction, some disk writes take no step of their own. A search may have done without it,
-    // and a simulation always does.
+    // With reductions, some disk writes take no step of their own. A search may have run without
+    // reductions, and a simulation always does.
     let choices = match seed {
         Some(_) => &[Reductions::NONE][..],
         None => &[Reductions::ALL, Reductions::NONE],
@@ -127,6 +131,7 @@ fn follow(
     for reductions in choices {
         let mut walk = ExploredPath::with(model.clone(), seed.cloned(), *reductions)?;
         walk.given.clear();
+        // Drop the model's prefix: the saved steps begin at the initial state.
         walk.go_to("")?;
         if walk.follow(steps).is_ok() {
             return Ok(Some(walk));
@@ -135,7 +140,7 @@ fn follow(
     Ok(None)
 }
 
-/// A model without a cluster has no script, so the bounds come from the report.
+/// Reads the bounds from the saved report, for a model without a cluster, which has no script.
 fn bounds_without_cluster(saved: &SavedPaths, system: &dyn System) -> Bounds {
     let value_of = |name: &str| {
         let value = saved.bounds.get(name).copied().unwrap_or(0);

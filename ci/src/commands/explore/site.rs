@@ -1,7 +1,7 @@
-//! The answers to the requests of the explorer's page.
+//! The web server of `tribunal explore`, which responds to the requests of the explorer's page.
 //!
 //! Every request names the whole path, so any number of tabs can be open. Requests that start work
-//! use PUT, which a browser never sends on behalf of another site without asking this one.
+//! use PUT, which a browser never sends on behalf of another site without asking this server first.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,8 +24,9 @@ use crate::commands::serve;
 struct ExplorerSite {
     page: String,
     walk: Mutex<ExploredPath>,
-    /// The latest search. A new one stops it.
+    /// The control of the latest search. A new search stops that one.
     search: Mutex<Arc<SearchControl>>,
+    /// The real processes that follow the path, with `--processes`.
     processes: Mutex<Option<ScriptFollower>>,
 }
 
@@ -88,6 +89,7 @@ impl ExplorerSite {
         }
     }
 
+    /// Moves to the end of `path`, and returns the page's data for that state.
     fn state(&self, path: &str) -> anyhow::Result<Json> {
         let mut walk = self.walk.lock();
         walk.go_to(path)?;
@@ -108,12 +110,13 @@ impl ExplorerSite {
         let target = walk.exploration.properties.get(target.parse::<usize>()?);
         let target = target.context("no such goal")?.name;
         let (end, budget) = (walk.end(), walk.budget());
-        // Clicks are answered in the meantime.
+        // Release the lock, so that clicks are answered during the search.
         drop(walk);
         let found = end.search(target, &budget, &control);
         let (mut walk, states) = (self.walk.lock(), control.states.load(Relaxed));
         let result = match found {
             PathSearch::Path(steps) => {
+                // Another request may have changed the path during the search.
                 walk.go_to(path)?;
                 walk.follow(&steps)?;
                 "found"

@@ -17,8 +17,8 @@ use crate::commands::check::show::{
     table, with_verdict,
 };
 
-/// The fields that only a simulation has in its JSON. Those that depend on the speed of the machine
-/// have `second` in their names.
+/// The JSON fields that only a simulation has. Fields that depend on the speed of the host have
+/// `second` in their names.
 #[derive(Serialize)]
 pub struct SimulateJson {
     seeds_per_second: f64,
@@ -26,7 +26,7 @@ pub struct SimulateJson {
     system: &'static str,
     bug: Option<&'static str>,
     settings: Value,
-    /// What the system takes for granted.
+    /// The assumptions that the system makes.
     assumptions: Vec<String>,
     seeds: Value,
     steps: u64,
@@ -76,7 +76,8 @@ pub fn to_json(system: &dyn System, report: &Report, repeat: &str) -> CliOutput<
     with_verdict("simulate", &report.verdict, report.time, own)
 }
 
-/// The kinds of faults that happened, with the number of faults and of those with an effect.
+/// Returns each kind of fault that happened, with the number injected and the number that had an
+/// effect.
 fn faults(report: &Report) -> impl Iterator<Item = (Fault, u64, u64)> {
     let counts = report.counts.faults;
     let all = Fault::ALL.into_iter().zip(counts);
@@ -103,7 +104,7 @@ fn judged_json(count: &JudgedSeeds) -> Value {
     })
 }
 
-/// For each property of progress, a line such as "NAME: checked in 7 of 9 seeds; not …".
+/// Returns a line for each progress property, such as "NAME: checked in 7 of 9 seeds; not …".
 fn judged_lines(report: &Report) -> Vec<String> {
     report.judged().iter().map(judged_line).collect()
 }
@@ -132,7 +133,8 @@ pub fn to_text(system: &dyn System, report: &Report, repeat: &str, picture: bool
     findings_text(report, Detail::Full) + &footer
 }
 
-/// The text before the verdict. A summary is for the report of a check, and has only the failing run.
+/// Returns the text before the verdict. With `Detail::Summary`, as in the report of a check, it
+/// shows only the failing seed.
 pub fn findings_text(report: &Report, detail: Detail) -> String {
     let mut text = String::new();
     if detail == Detail::Full {
@@ -201,7 +203,7 @@ fn figure_rows(report: &Report) -> Builder {
     rows
 }
 
-/// The values of each setting that seeds choose from.
+/// Lists the values that seeds choose from for each setting.
 fn settings_text(report: &Report) -> String {
     let setting = |(name, values): &(&str, Vec<u8>)| format!("{name} {}", joined(values, " or "));
     joined(report.settings.iter().map(setting), ", ")
@@ -218,6 +220,8 @@ fn event_rows(report: &Report) -> Builder {
     rows
 }
 
+/// Returns the table of the failing seed's conditions, and of its steps before and after
+/// shortening.
 fn condition_rows(failing: &FailingSeed, property: &PropertyReport) -> Builder {
     let mut rows = Builder::new();
     let conditions = failing.conditions.iter();

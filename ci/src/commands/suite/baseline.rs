@@ -1,6 +1,7 @@
-//! The earlier results of a suite's entries, in a file next to the suite. States of a check must be
-//! equal, because they are the same on every machine. The figures of a real run do not repeat, so they
-//! only give notes, unless they collapse.
+//! A suite's baseline: the earlier results of its entries, in a file next to the suite.
+//!
+//! The number of states of a check must equal the baseline's, because it is the same on every host.
+//! The figures of a real run vary, so a difference is only a note, unless the figure collapses.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +15,8 @@ use tribunal_terminal::exit::{Conclusion, usage, write_error};
 use super::file::{SuiteEntry, Validator};
 use super::runner::EntryResult;
 
-/// A figure has collapsed below this part of its baseline. One seed of a run varies by a factor of three.
+/// A figure has collapsed if it is below its baseline divided by this number. Runs of one seed vary
+/// by a factor of three.
 const COLLAPSE_DIVISOR: u32 = 10;
 
 /// The differences between an entry and its baseline, each with both values.
@@ -38,7 +40,7 @@ impl Comparison {
 #[serde(deny_unknown_fields, default)]
 pub struct EntryFigures {
     seconds: f64,
-    /// The number of different states of a check.
+    /// The number of distinct states of a check.
     #[serde(skip_serializing_if = "Option::is_none")]
     states: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -48,13 +50,13 @@ pub struct EntryFigures {
     availability: Option<f64>,
 }
 
-/// The results by entry.
+/// The figures of each entry, by its name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Baseline(BTreeMap<String, EntryFigures>);
 
 impl EntryFigures {
-    /// The figures in a command's answer. For a violation, only the time is meaningful: a search
-    /// with several threads ends at a random state.
+    /// Extracts the figures from a command's report. For a violation, only the time is meaningful:
+    /// a search with several threads ends at a random state.
     pub fn new(report: &SavedReport, expected: Conclusion) -> EntryFigures {
         let seconds = report.seconds.unwrap_or_default();
         if expected == Conclusion::Invalid {
@@ -72,6 +74,8 @@ impl EntryFigures {
         }
     }
 
+    /// Compares `now` with these baseline figures. `is_refuted` is true if the entry expects a
+    /// violation.
     fn compare(&self, now: &EntryFigures, is_refuted: bool) -> Comparison {
         let mut changes = Comparison::default();
         if let (Some(before), Some(now)) = (self.states, now.states)
@@ -168,7 +172,7 @@ impl Baseline {
         }
     }
 
-    /// One of several shards with similar run times.
+    /// Selects the entries of one shard. The baseline's times make the shards take similarly long.
     pub fn select_shard(&self, entries: Vec<SuiteEntry>, shard: (usize, usize)) -> Vec<SuiteEntry> {
         let known = |entry: &SuiteEntry| self.0.get(&entry.name).map_or(0.0, |it| it.seconds);
         select_shard(entries, |entry| (known(entry), entry.name.clone()), shard)

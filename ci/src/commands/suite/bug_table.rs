@@ -1,4 +1,5 @@
-//! The table of bugs: in how many seeds a wrong version was found, and how soon.
+//! The table of bugs in a suite's results: in how many seeds each seeded bug was found, and how
+//! soon.
 
 use std::f64::consts::LN_2;
 
@@ -13,7 +14,7 @@ use tribunal_terminal::units::HumanTime;
 use super::runner::EntryResult;
 use super::shrink::ShrinkOutcome;
 
-/// The last column appears only if a run was shrunk.
+/// The columns of the table. The last appears only if a run was shrunk.
 const COLUMNS: [&str; 6] = [
     "system",
     "faults",
@@ -25,10 +26,11 @@ const COLUMNS: [&str; 6] = [
 
 const LEGEND: &str = "Times are how long the load ran until a seed found the bug.";
 
-/// The results for one entry. An unknown verdict counts as missed.
+/// The share of an entry's seeds that found its bug, and how soon. An unknown verdict counts as
+/// missed.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct DetectionRate {
-    /// Includes the name of the wrong version.
+    /// The system, with the name of the seeded bug.
     system: String,
     faults: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -36,7 +38,7 @@ pub struct DetectionRate {
     seeds: usize,
     /// The number of seeds that found the bug.
     found: usize,
-    /// The median time of load until a seed found it; `None` if more than half never did.
+    /// The median time of load until a seed found the bug; `None` if more than half never did.
     median_seconds: Option<f64>,
     /// The 95 % confidence interval of the median. `None` for an unknown bound.
     median_from_seconds: Option<f64>,
@@ -48,7 +50,7 @@ pub fn flag_value<'a>(command: &'a [String], flag: &str) -> Option<&'a str> {
     command.get(place + 1).map(String::as_str)
 }
 
-/// The system in a command, with the name of its wrong version.
+/// Returns the system in a command, with the name of its seeded bug.
 pub fn system_name(command: &[String]) -> String {
     let system = command.get(1).map_or("", String::as_str);
     system_label(system, flag_value(command, "--bug"))
@@ -64,6 +66,7 @@ impl DetectionRate {
             let late = |time: &Option<f64>| time.unwrap_or(f64::INFINITY);
             late(one).total_cmp(&late(other))
         });
+        // Ranks count from 1, so rank 0 gives `None`.
         let nth = |rank: usize| times.get(rank.checked_sub(1)?).copied().flatten();
         let rank = rank_below_median(seeds);
         DetectionRate {
@@ -96,16 +99,18 @@ impl DetectionRate {
     }
 }
 
-/// The time until a run was refuted, which is the length of its load if it stops at a violation.
+/// Returns the time until a run was refuted, which is the length of its load if it stops at a
+/// violation.
 pub fn seconds_to_fail(report: &SavedReport) -> Option<f64> {
     let load = report.load_phase().map(|load| load.seconds);
     load.or(report.seconds)
 }
 
-/// The highest rank in `count` sorted values that is below the median with 97.5 % confidence; 0 if
-/// there are too few values.
+/// Returns the highest rank in `count` sorted values that is below the median with 97.5 %
+/// confidence, or 0 if there are too few values.
 fn rank_below_median(count: usize) -> usize {
-    // The binomial probability, as a logarithm because it is tiny for many values.
+    // `exactly` is the binomial probability of exactly `rank` values below the median, as a
+    // logarithm because it is tiny for many values. `chance` is the running sum.
     let mut exactly = -(count as f64) * LN_2;
     let mut chance = exactly.exp();
     let mut rank = 0;
@@ -117,7 +122,8 @@ fn rank_below_median(count: usize) -> usize {
     rank
 }
 
-/// The header and a row for each entry with a result.
+/// Returns the header and a row for each entry with a detection rate, or `None` if no entry has
+/// one.
 fn rows(items: &[EntryResult]) -> Option<Vec<Vec<String>>> {
     let has_shrunk = items.iter().any(|item| item.shrunk.is_some());
     let width = COLUMNS.len() - usize::from(!has_shrunk);

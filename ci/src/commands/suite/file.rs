@@ -1,4 +1,4 @@
-//! The file of a suite: entries, each with a command line.
+//! Reads and validates the file of a suite, which lists entries, each with a command line.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -69,11 +69,11 @@ fn ten_minutes() -> Time {
     Time(std::time::Duration::from_secs(600))
 }
 
-/// Seeds, both ends included: `1..10`.
+/// An inclusive range of seeds, written as `1..10`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeedRange(pub Vec<u64>);
 
-/// For more seeds, use `simulate`, which has its own.
+/// The maximum number of seeds of an entry. For more, use `simulate`, which runs its own seeds.
 const SEEDS_MAX: u64 = 10_000;
 
 impl<'de> Deserialize<'de> for SeedRange {
@@ -89,7 +89,7 @@ impl<'de> Deserialize<'de> for SeedRange {
     }
 }
 
-/// Why a command line would be refused, if it would.
+/// A function that returns the reason why a command line would be refused, if it would be.
 pub type Validator = fn(&[String]) -> Option<String>;
 
 /// Reads a suite. Errors are one line with the position in the file.
@@ -120,7 +120,8 @@ pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>>
     Ok(entries)
 }
 
-/// The position of a mistake, in the variant's part of a command only if the entry is valid alone.
+/// Returns the position of an error in the file. An error in the command points at the variant,
+/// unless the entry has the same error without it.
 fn error_position(
     written: &RawEntry<'_>,
     wrong: &(&'static str, String),
@@ -134,7 +135,7 @@ fn error_position(
     }
 }
 
-/// Finds a wrong field, and describes the mistake.
+/// Returns the first wrong field of an entry, with a description of the error.
 fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str, String)> {
     let words = child::own_words(&entry.command).iter().map(String::as_str);
     let command = entry.command.first().map_or("", String::as_str);
@@ -172,7 +173,7 @@ fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str,
 }
 
 impl SuiteEntry {
-    /// Keeps only the first seeds, and requires the same share of them.
+    /// Keeps only the first `most` seeds, and scales `at_least` to the same share.
     pub fn with_seeds(mut self, most: usize) -> SuiteEntry {
         if let Some(SeedRange(seeds)) = self.seeds.as_mut().filter(|seeds| seeds.0.len() > most) {
             let all = seeds.len();

@@ -4,8 +4,8 @@ use tribunal_adapter::did_you_mean::closest_containing;
 
 use super::file::SuiteEntry;
 
-/// The entries with any of the tags whose names contain any of the texts. Without tags or texts,
-/// all match. A tag or text without an entry is an error.
+/// Keeps the entries that have any of `tags` and whose names contain any of `texts`. An empty list
+/// matches every entry. A tag or text that matches no entry is an error.
 pub fn select(
     mut entries: Vec<SuiteEntry>,
     tags: &[String],

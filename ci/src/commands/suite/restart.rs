@@ -1,6 +1,6 @@
-//! The file of a suite for `merge`. It is written after each entry, so that a shard which loses its machine
-//! goes on with the next one. A shard that came to its end runs all entries again, because that is how a
-//! fix is tried.
+//! The result file that a suite writes for `merge`. It is written after each entry, so that a shard
+//! (or part) which loses its host can continue with the next entry. A shard that finished runs all
+//! its entries again, because that is how a fix is tested.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -23,14 +23,16 @@ pub struct SuitePart {
     began: Instant,
     seconds_before: f64,
     is_interrupted: bool,
-    /// The results of an earlier start that count as those of this one.
+    /// The results from before a restart, which are kept and not run again.
     pub taken_over: Vec<EntryResult>,
 }
 
-/// An entry that has passed or failed. One that was unknown, or ended with an error, is tried again.
+/// An entry that has passed or failed. An entry that was unknown, or ended with an error, is run
+/// again instead.
 #[derive(Serialize, Deserialize)]
 struct DecidedEntry {
-    /// Its position in the shard. Two files can have entries of the same name.
+    /// The entry's position in the shard. The name would not do, since two files can have entries
+    /// of the same name.
     place: usize,
     verdict: Conclusion,
     seconds: f64,
@@ -44,7 +46,8 @@ struct DecidedEntry {
 }
 
 impl SuitePart {
-    /// `entries` are those of this shard.
+    /// Begins the shard with these `entries`, and takes over its earlier results if it is being
+    /// restarted.
     pub fn begin(
         empty: ShardResult,
         entries: &[SuiteEntry],
@@ -71,7 +74,8 @@ impl SuitePart {
     fn go_on_from(&mut self, earlier: ShardResult, entries: &[SuiteEntry], needs_figures: bool) {
         let decided: Vec<DecidedEntry> = earlier.read_progress().unwrap_or_default();
         for (place, entry) in entries.iter().enumerate() {
-            // The file has no figures for a baseline, or for the table of bugs.
+            // Run an entry again if its figures are needed for a baseline or for the table of bugs:
+            // the file lacks them.
             if let Some(known) = decided.iter().find(|it| it.place == place)
                 && !needs_figures
                 && !entry.every_seed
@@ -107,12 +111,12 @@ impl SuitePart {
         self.save(items)
     }
 
-    /// Learns that a signal has ended the entries.
+    /// Records that a signal has stopped the entries.
     pub fn note_interrupt(&mut self) {
         self.is_interrupted = true;
     }
 
-    /// Saves all results. Only an interrupt leaves something to go on with.
+    /// Saves all results. The progress for a restart is kept only after an interrupt.
     pub fn finish(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
         self.result.is_complete = true;
         if !self.is_interrupted {

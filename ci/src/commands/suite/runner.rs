@@ -1,4 +1,4 @@
-//! Runs one entry of a suite with its seeds until they decide it.
+//! Runs one entry of a suite, seed after seed, until its result is decided.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -26,11 +26,11 @@ use super::shrink::{FailingRun, ShrinkOutcome};
 use super::{KeepRuns, SuiteArgs};
 use crate::commands::child::{self, ChildOutput};
 
-/// The end of one command of a suite.
+/// The way in which one command of a suite ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Ending {
     Verdict(Conclusion),
-    /// It ended with an error that a retry would not change.
+    /// The command ended with an error that a retry would not change.
     Error,
     Interrupted,
     #[default]
@@ -55,7 +55,7 @@ impl Serialize for Ending {
 }
 
 impl Ending {
-    /// After an interrupt, only a violation counts, because the rest is unknown.
+    /// Classifies a command's report. After an interrupt, only a violation counts as a verdict.
     fn of(report: &SavedReport, is_interrupted: bool) -> Ending {
         match report.verdict {
             Some(Conclusion::Invalid) => Ending::Verdict(Conclusion::Invalid),
@@ -70,7 +70,7 @@ impl Ending {
 pub struct EntryResult {
     pub name: String,
     pub expected: Conclusion,
-    /// The end of the deciding seed.
+    /// The ending of the seed that decided the entry.
     pub verdict: Ending,
     pub seconds: f64,
     /// The folder of the deciding run, if it was kept.
@@ -78,23 +78,23 @@ pub struct EntryResult {
     pub command: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// How many seeds had the expected verdict.
+    /// The number of seeds that had the expected verdict.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seeds: Option<SeedsMet>,
-    /// How many seeds found it and how fast, if all seeds run.
+    /// The share of seeds that found the bug and how fast, with `every_seed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub found: Option<DetectionRate>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<ShrinkOutcome>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<String>,
-    /// The differences from its baseline that do not fail it.
+    /// The differences from the baseline that do not fail the entry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
     /// The scenarios of the deciding run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<ScenarioReport>,
-    /// The way in which it failed, in words that other entries may share.
+    /// The way in which the entry failed, in words that other entries may share.
     #[serde(skip)]
     pub failure_kind: Option<String>,
     #[serde(skip)]
@@ -118,14 +118,15 @@ pub struct SeedsMet {
     pub at_least: usize,
 }
 
+/// Counts the outcomes of an entry's seeds.
 #[derive(Clone, Copy, Debug, Default)]
 struct SeedTally {
     seeds: usize,
-    /// How many of them must have the expected verdict.
+    /// The number of seeds that must have the expected verdict.
     least: usize,
     met: usize,
     missed: usize,
-    /// Seeds that ended with an error that a retry would not change.
+    /// The number of seeds that ended with an error that a retry would not change.
     errors: usize,
 }
 
@@ -139,7 +140,8 @@ impl SeedTally {
         }
     }
 
-    /// Whether enough seeds had the expected verdict. If any will do, all seeds must have one.
+    /// Returns whether enough seeds had the expected verdict. If any verdict will do (`least` is
+    /// 0), every seed must have one.
     fn is_met(self) -> bool {
         match self.least {
             0 => self.met + self.missed == self.seeds,
@@ -147,7 +149,7 @@ impl SeedTally {
         }
     }
 
-    /// Whether the remaining seeds cannot change a failure.
+    /// Returns whether the entry fails whatever the remaining seeds do.
     fn is_lost(self) -> bool {
         match self.least {
             0 => self.errors > 0,
@@ -169,12 +171,12 @@ impl EntryResult {
         }
     }
 
-    /// Whether any verdict is fine.
+    /// Returns whether any verdict is acceptable (`at_least = 0`).
     pub fn expects_nothing(&self) -> bool {
         self.seeds.is_some_and(|seeds| seeds.at_least == 0)
     }
 
-    /// Valid if the verdict was as expected, invalid if not, and unknown if there was none.
+    /// Returns valid if the verdict was as expected, invalid if not, and unknown if there was none.
     pub fn conclusion(&self) -> Conclusion {
         match self.verdict {
             _ if !self.changed.is_empty() => Conclusion::Invalid,
@@ -286,11 +288,12 @@ struct SeedResults<'a> {
     tally: SeedTally,
     /// The last result with the expected verdict, or one that says that nothing ran.
     expected: EntryResult,
-    /// The unexpected result that says most.
+    /// The most informative unexpected result.
     unexpected: Option<EntryResult>,
     /// The folders of all runs.
     runs: Vec<PathBuf>,
-    /// For each seed with a verdict, the seconds until the expected one.
+    /// For each seed with a verdict, the seconds until the expected verdict, or `None` if it had
+    /// another.
     times: Vec<Option<f64>>,
     /// The run that had the expected verdict soonest, with its seconds.
     quickest: Option<(f64, PathBuf)>,
@@ -362,6 +365,7 @@ impl<'a> SeedResults<'a> {
             self.times.push(None);
         }
 
+        // Keep the first unexpected result, unless it was only unknown.
         let is_outranked = |earlier: &EntryResult| match self.tally.least {
             // If any verdict is fine, only an error is worth reporting.
             0 => earlier.verdict != Ending::Error,
@@ -380,7 +384,7 @@ impl<'a> SeedResults<'a> {
             _ => self.expected.clone(),
         };
         if !tally.is_met() && !tally.is_lost() && result.verdict != Ending::NotRun {
-            // The remaining seeds could still have decided it either way.
+            // The remaining seeds could still have decided the entry either way.
             result.verdict = Ending::Interrupted;
         }
 
@@ -423,7 +427,7 @@ impl<'a> SeedResults<'a> {
     }
 }
 
-/// Runs one command, with retries.
+/// Runs one command, and retries it while its verdict is unknown.
 async fn run_retrying(
     words: &[String],
     entry: &SuiteEntry,

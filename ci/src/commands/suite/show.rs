@@ -38,7 +38,7 @@ pub fn print_result(item: &EntryResult, format: OutputFormat) {
     }
     // On GitHub, errors become annotations.
     if std::env::var_os("GITHUB_ACTIONS").is_some() && format == OutputFormat::Human {
-        // The summary has it too.
+        // A failed write does not matter: the summary shows the failure too.
         let _ = output::print_line(&annotation(item));
     }
 }
@@ -65,7 +65,7 @@ pub fn outcome(item: &EntryResult) -> String {
     format!("{}{expected}{}", item.verdict, seeds.unwrap_or_default())
 }
 
-/// Why it failed, the command, and the folder.
+/// Returns the lines that explain a failed entry: the reason, the command and the folder.
 pub fn details(item: &EntryResult) -> Vec<String> {
     let mut details = item.changed.clone();
     let why = item.reason.as_deref().map(|why| first_lines(why, 13));
@@ -75,7 +75,7 @@ pub fn details(item: &EntryResult) -> Vec<String> {
     details
 }
 
-/// An error that GitHub shows next to the change.
+/// Formats a failure as an error annotation, which GitHub shows next to the change.
 fn annotation(item: &EntryResult) -> String {
     let escape = |text: &str| {
         text.replace('%', "%25")
@@ -102,7 +102,7 @@ pub fn list(entries: &[SuiteEntry]) -> String {
     joined(lines, "\n")
 }
 
-/// The numbers of results, and the entries that need attention.
+/// Returns the counts of results, and the entries that need attention.
 pub fn summary(items: &[EntryResult], page: Option<&Path>, time: Duration) -> String {
     let is_run = |item: &&EntryResult| item.verdict != Ending::NotRun;
     let not_run = items.len() - items.iter().filter(is_run).count();

@@ -1,5 +1,5 @@
 //! Shrinks the fastest failing run of each entry with `tribunal shrink`. The searches run one after
-//! the other whatever `--jobs` says, because other load on the machine changes how often a campaign
+//! the other whatever `--jobs` says, because other load on the host changes how often a campaign
 //! fails.
 
 use std::fmt;
@@ -18,13 +18,13 @@ use tribunal_terminal::units::{Time, plural};
 use super::runner::EntryResult;
 use crate::commands::child::{self, ChildOutput};
 
-/// How long a search may take after its time limit to judge its last run.
+/// The extra time that a search gets after its limit, to check its last run.
 const EXIT_GRACE: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug)]
 pub struct FailingRun {
     pub run: PathBuf,
-    /// Whether the folder is kept after shrinking.
+    /// True if the folder is kept after shrinking.
     pub is_kept: bool,
 }
 
@@ -44,11 +44,11 @@ pub enum ShrinkOutcome {
 pub struct SmallestCampaign {
     faults: u64,
     nodes: u64,
-    /// How often it failed in the final runs.
+    /// The number of the final runs that failed.
     fails: u64,
     runs: u64,
     campaign: PathBuf,
-    /// The command that runs it.
+    /// The command that runs the campaign.
     again: String,
 }
 
@@ -77,7 +77,7 @@ impl ShrinkOutcome {
         ShrinkOutcome::Unknown { reason, run }
     }
 
-    /// The text with the command that runs the campaign.
+    /// Returns the outcome as text, with the command that runs the campaign.
     pub fn full_text(&self) -> String {
         match self {
             ShrinkOutcome::Smallest(it) => format!("still fails with {self}\n  {}", it.again),
@@ -128,7 +128,7 @@ pub async fn shrink_all(items: &mut [EntryResult], limit: Time, out: &Path, inte
             ShrinkOutcome::Unknown { .. } => "Not shrunk",
         };
         eprintln!("{word:>12} {name} ({shrunk})");
-        // Without a smaller campaign, the run is still needed.
+        // Without a smaller campaign, the original run is still needed.
         if matches!(shrunk, ShrinkOutcome::Smallest(_)) && !failing.is_kept {
             folder::remove(out, &failing.run);
         }

@@ -20,7 +20,7 @@ use tribunal_adapter::toml_fields::{self, TomlError};
 use super::file::{SuiteEntry, parse_words};
 use crate::commands::child;
 
-/// Fields of an entry that a variant can replace.
+/// The fields of an entry that a variant can also set.
 const COMMON: [&str; 7] = [
     "expected",
     "seeds",
@@ -33,7 +33,7 @@ const COMMON: [&str; 7] = [
 
 type RawValue<'a> = Spanned<DeValue<'a>>;
 
-/// An entry with one of its variants.
+/// An entry with one of its variants, still as TOML, so that errors have positions.
 pub struct RawEntry<'a> {
     fields: RawValue<'a>,
     variant: Option<RawValue<'a>>,
@@ -81,6 +81,7 @@ pub fn raw_entries(text: &str) -> Result<Vec<RawEntry<'_>>, TomlError> {
         for own in variants.iter().filter_map(|it| it.get_ref().as_table()) {
             check_fields(own, ["name", "add"])?;
         }
+        // An entry without variants counts once, as it is.
         let plain = variants.is_empty().then_some(None);
         for variant in variants.into_iter().map(Some).chain(plain) {
             let fields = fields.clone();
@@ -111,6 +112,7 @@ impl RawEntry<'_> {
             return toml_fields::read_value(fields);
         };
         let added: EntryVariant = toml_fields::read_value(variant.clone())?;
+        // The variant's fields replace the entry's, except the three that are combined below.
         if let (DeValue::Table(all), Some(own)) = (fields.get_mut(), variant.get_ref().as_table()) {
             let outranks = |name: &str| !["name", "add", "tags"].contains(&name);
             let own = own.iter().filter(|(name, _)| outranks(name.get_ref()));
@@ -129,7 +131,7 @@ impl RawEntry<'_> {
         RawEntry { fields, variant }
     }
 
-    /// The position of a field's value, in the variant if it has one.
+    /// Returns the position of a field's value, preferably in the variant.
     pub fn position(&self, field: &str) -> Option<usize> {
         let place = |fields: &RawValue<'_>, field| {
             let fields = fields.get_ref().as_table()?;

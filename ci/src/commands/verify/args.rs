@@ -102,7 +102,7 @@ pub struct VerifyArgs {
 }
 
 impl VerifyArgs {
-    /// Refuses names that stand for nothing.
+    /// Converts the flags into a reading. Refuses unknown names.
     pub fn to_reading(&self) -> anyhow::Result<Reading> {
         let (spec, level) = (self.spec.as_deref(), self.level.as_deref());
         Ok(Reading {
@@ -140,14 +140,14 @@ impl VerifyArgs {
         })
     }
 
-    /// Whether all files are one history, if that is said.
+    /// Returns whether all files are one history, if the user said so with `--files`.
     pub fn are_files_together(&self) -> Option<bool> {
         self.file_relation.as_deref().map(|it| it == "together")
     }
 }
 
 fn find_engine(name: &str) -> anyhow::Result<Engine> {
-    // An engine that there was is named still.
+    // `parse` also accepts the names of former engines.
     name.parse().or_else(|_| {
         lookup::find(NameKind::Other("engine"), name, &Engine::ALL, |it| {
             it.name()

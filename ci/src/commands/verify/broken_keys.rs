@@ -1,7 +1,9 @@
-//! Explains a violation in a long log with equal times by its broken keys alone.
+//! Explains a violation in a long log with equal times from only its broken keys, which are those
+//! with no valid order.
 //!
-//! Each further reading of such a log takes as long as its check. But keys that are invalid by themselves make the
-//! whole log invalid, so they can stand for it: in the counterexample, and in questions that cannot excuse them.
+//! Each further reading of such a log takes as long as its check. But keys that are invalid by
+//! themselves make the whole log invalid, so they can represent it: in the counterexample, and in
+//! questions whose answers cannot excuse them.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +19,12 @@ use super::notice::EarlyNotice;
 use super::reading::Reading;
 use super::understood;
 
-/// A shorter log is read again within a second. The part has at most this many calls, too.
+/// The number of calls up to which a whole log is read again, which takes under a second. It also
+/// limits the calls on the extracted keys.
 const CALLS_MAX: usize = 100_000;
 
-/// The violation of `guessed` in the order that its log proves. `None` if only the whole log can show it.
+/// Checks the broken keys of `guessed` again, in the order that the log proves and not in the
+/// guessed one. Returns `None` if only the whole log can show the violation.
 pub fn explain(
     guessed: &Checked,
     blamed_process: Option<u64>,
@@ -49,7 +53,8 @@ pub fn explain(
         return Ok(None);
     }
 
-    // What is invalid if nil says nothing is invalid whatever it says.
+    // If the keys are invalid even when nil says nothing and repeated lines are optional, neither
+    // question can change the verdict.
     let lenient = Reading {
         nil: reading.nil.or(Some(Nil::Unknown)),
         ..reading.clone()
@@ -73,6 +78,7 @@ pub fn explain(
         is_initial_known,
     });
 
+    // The report still describes the whole log.
     proved.report.understood = understood::describe(&guessed.case);
     (proved.report.operations, proved.report.keys) =
         (guessed.report.operations, guessed.report.keys);
@@ -82,7 +88,7 @@ pub fn explain(
     Ok(Some(proved))
 }
 
-/// As many of these keys as there is room for, with their calls.
+/// Returns as many of the `broken` keys as fit in `CALLS_MAX` calls, with their calls.
 fn calls_on(packed: &PackedHistory, broken: &[Value]) -> (Vec<Value>, Vec<Pair>) {
     let mut counts = vec![0; packed.keys().len()];
     for pair in packed.pairs() {

@@ -1,8 +1,8 @@
-//! The one loop through the ways to read a history.
+//! The loop that tries every way to read an ambiguous history.
 //!
-//! Where a file does not say what something means, each answer makes a *candidate*: a reading that is checked
-//! like the first one, and may raise further questions. The candidates form a tree, which
-//! [`resolution`](super::resolution) turns into one result.
+//! Where a file does not say what something means, it raises a question. Each answer makes a
+//! *candidate*: a reading that is checked like the first, and may raise further questions. The
+//! candidates form a tree, which [`resolution`](super::resolution) turns into one result.
 
 use std::time::{Duration, Instant};
 
@@ -18,16 +18,18 @@ use super::notice::EarlyNotice;
 use super::reading::Reading;
 use super::{questions, registers, ties};
 
-/// The most readings that are tried, and the most questions that one of them answers.
+/// The maximum number of readings that are tried.
 const READINGS_MAX: usize = 500;
+/// The maximum number of questions that one reading answers.
 const ANSWERS_MAX: usize = 12;
 
-/// Unknown outcomes excuse much, and can make a search very long. So fewer such answers are combined, and
-/// they get less time.
+/// The limit on combined answers when the latest makes outcomes unknown. Unknown outcomes excuse
+/// much, and can make a search very long, so such readings also get less time.
 const DOUBTS_MAX: usize = 4;
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Once the verdict is known to depend on a question, so many of its answers are enough to show.
+/// The number of answers that are enough to show, once the verdict is known to depend on a
+/// question.
 const ANSWERS_SHOWN: usize = 5;
 
 /// Limits the number of further readings of a history, and the time in which they begin.
@@ -38,43 +40,47 @@ pub struct Budget {
     is_spent: bool,
 }
 
+/// One reading of a history, and the result of checking it.
 pub struct Candidate {
-    /// The position of the candidate that has raised a question, and that of the question among its own.
+    /// The position of the candidate that raised the question, and the position of that question
+    /// among its questions.
     pub origin: Option<(usize, usize)>,
     pub answer: Answer,
     pub reading: Reading,
-    /// The number of questions that it answers.
+    /// The number of questions that the candidate answers.
     depth: usize,
     pub finding: Finding,
 }
 
 pub enum Finding {
-    /// A limit has stopped it, which these words name.
+    /// A limit stopped the check. The text names the limit.
     Undecided(String),
-    /// Its verdict would add nothing.
+    /// The candidate's verdict would add nothing.
     Skipped,
     /// The file cannot be read in this way.
     Misfit(anyhow::Error),
-    /// It cannot be checked without an answer.
+    /// The candidate cannot be checked without a further answer.
     Asks(Unclear),
     Checked(Summary),
 }
 
 pub struct Summary {
     pub verdict: Conclusion,
-    /// Why it is unknown.
+    /// The reason for an unknown verdict.
     pub reason: Option<String>,
-    /// How far its proof gets: minus the number of events after the first that no order explains.
+    /// The extent to which the history can be explained: minus the number of events after the first
+    /// that no order explains.
     pub reach: Option<i64>,
-    /// Their answers may change the verdict.
+    /// The questions whose answers may change the verdict.
     pub questions: Vec<Question>,
 }
 
-/// All candidates of a history. Each comes after the one that has raised its question.
+/// All candidates of a history. Each comes after the candidate that raised its question.
 pub struct Candidates<'a> {
     subject: &'a Subject,
     pub all: Vec<Candidate>,
-    /// The first one that was checked, with its position. It is mostly the one that is reported.
+    /// The first candidate that was checked, with its position. It is usually the one that is
+    /// reported.
     pub first: Option<(usize, Checked)>,
     budget: Budget,
 }
@@ -89,6 +95,7 @@ impl Budget {
         }
     }
 
+    /// Counts one more reading, and returns whether the budget allows it.
     pub fn take_reading(&mut self) -> bool {
         self.used += 1;
         self.is_spent |= self.used > READINGS_MAX
@@ -97,7 +104,7 @@ impl Budget {
         !self.is_spent
     }
 
-    /// Why a reading was refused, if one was.
+    /// Returns the reason why a reading was refused, if one was.
     pub fn describe_end(&self) -> Option<String> {
         self.is_spent.then(|| match self.used {
             _ if interrupt::is_requested() => "the check was interrupted".to_owned(),
@@ -111,7 +118,8 @@ impl Budget {
 }
 
 impl<'a> Candidates<'a> {
-    /// Checks the user's own reading, which is `loaded` already, and all that follow from it.
+    /// Checks the user's own reading, which is already `loaded`, and then all candidates that
+    /// follow from it, depth first.
     pub fn explore(
         subject: &'a Subject,
         reading: &Reading,
@@ -139,13 +147,15 @@ impl<'a> Candidates<'a> {
                 None => candidates.try_answer(&candidate)?,
             };
             let position = candidates.all.len();
+            // Push in reverse, so that the first successor is tried next.
             waiting.extend(candidate.successors(position).into_iter().rev());
             candidates.all.push(candidate);
         }
         Ok(candidates)
     }
 
-    /// The history of a candidate with its verdict. Only that of the first one was kept.
+    /// Returns a candidate's history with its verdict. Only the first candidate's was kept, so any
+    /// other is checked again.
     pub fn take_checked(&mut self, position: usize) -> anyhow::Result<Checked> {
         let reading = &self.all[position].reading;
         let case = match self.first.take() {
@@ -173,6 +183,7 @@ impl<'a> Candidates<'a> {
         }
 
         let mut reading = candidate.reading.clone();
+        // Reuse the events of the first candidate if possible, to avoid reading the file again.
         let same_events = self.first.as_ref().and_then(|(position, first)| {
             registers::reinterpret(&first.case, &self.all[*position].reading, &reading)
         });
@@ -213,7 +224,8 @@ impl<'a> Candidates<'a> {
         Ok(Finding::Checked(summary))
     }
 
-    /// Whether enough earlier answers to its question were tried, of which one has changed the verdict.
+    /// Returns whether the candidate can be skipped: enough other answers to its question were
+    /// tried, and one of them changed the verdict.
     fn is_needless(&self, candidate: &Candidate) -> bool {
         let asker = candidate.origin.map(|(position, _)| &self.all[position]);
         let Some(Finding::Checked(usual)) = asker.map(|it| &it.finding) else {
@@ -228,7 +240,8 @@ impl<'a> Candidates<'a> {
 }
 
 impl Candidate {
-    /// The candidates that answer its questions, in the order in which they are tried.
+    /// Returns the candidates that answer this one's questions, in the order in which they are
+    /// tried.
     fn successors(&self, position: usize) -> Vec<Candidate> {
         let successor = |question: usize, earlier: &Answer, answer: &Answer| Candidate {
             origin: Some((position, question)),
@@ -240,7 +253,8 @@ impl Candidate {
 
         match &self.finding {
             Finding::Asks(Unclear { question, .. }) => {
-                // An answer that has changed nothing would be asked for again and again.
+                // If the same question comes back, the answer changed nothing. Stop, or it would be
+                // asked forever.
                 if question.answers.contains(&self.answer) {
                     return Vec::new();
                 }
@@ -249,13 +263,14 @@ impl Candidate {
                     .map(|it| successor(0, &Answer::default(), it))
                     .collect()
             }
-            // Each answer is combined with the usual answers to earlier questions, and raises the later ones.
+            // Combine each answer with the usual (first) answers to the earlier questions. Its
+            // candidate raises the later questions again.
             Finding::Checked(Summary { questions, .. }) => {
                 let mut successors = Vec::new();
                 for (number, question) in questions.iter().enumerate().rev() {
                     let usual = questions[..number].iter().flat_map(|it| it.answers.first());
                     let earlier = usual.fold(Answer::default(), Answer::and);
-                    // An answer that has changed nothing would be given again and again.
+                    // Skip the usual answer, and any that was already given and changed nothing.
                     let others = question.answers.iter().skip(1);
                     let others = others.filter(|it| !self.reading.has_words(it));
                     successors.extend(others.map(|it| successor(number, &earlier, it)));
@@ -271,7 +286,7 @@ impl Candidate {
     }
 }
 
-/// The limit that has stopped a reader, if that is the error.
+/// Returns the limit that stopped a reader, if that is the error.
 pub fn reading_limit(error: &anyhow::Error) -> Option<LimitReached> {
     match error.downcast_ref() {
         Some(HistoryError::Ended { ended, .. }) => Some(*ended),

@@ -1,4 +1,5 @@
-//! Finds the verdict of a history that was read in one way. Nothing here explains it.
+//! Finds the verdict of one reading of a history, for `tribunal verify`. The module `explain`
+//! diagnoses it afterwards.
 
 use std::collections::BTreeSet;
 
@@ -24,17 +25,19 @@ pub const NO_SUCCESS: &str = "no operation succeeded, so the system was not test
 /// A history with its verdict.
 pub struct Checked {
     pub case: InputFile,
-    /// All that is known without a diagnosis, and without the user's checker.
+    /// The report so far: without a diagnosis, and without the result of the user's checker.
     pub report: FileReport,
-    /// `None` unless a built-in checker of histories has judged it.
+    /// The result of the built-in history checker, if one ran.
     pub judged: Option<CheckerReport>,
     pub own_check: Option<Check>,
-    /// Set if the verdict is for the proved order, although the events are in a guessed one.
+    /// Set if the events are in a guessed order, but the verdict is for the order that their times
+    /// prove.
     pub ties: Option<TiedCheck>,
-    /// A question about that order, on whose first answer the verdict rests.
+    /// A question about that order. The verdict assumes its first answer.
     pub question: Option<Question>,
 }
 
+/// Further results of checking a history whose calls have equal times.
 #[derive(Clone, Copy)]
 pub struct TiedCheck {
     pub is_guess_right: Option<bool>,
@@ -54,7 +57,7 @@ impl Checked {
     }
 }
 
-/// Checks the events in their order. `notice` learns of a violation at once.
+/// Checks the events in their given order. `notice` is informed of a violation at once.
 pub fn check(case: InputFile, reading: &Reading, notice: &EarlyNotice) -> anyhow::Result<Checked> {
     let (report, mut judged) = (empty_report(&case), None);
     let report = match case.judge {
@@ -84,7 +87,8 @@ pub fn check(case: InputFile, reading: &Reading, notice: &EarlyNotice) -> anyhow
     })
 }
 
-/// Checks events in a guessed order by what they prove, if their checker can. Otherwise like [`check`].
+/// Checks events that are in a guessed order by only the order that they prove, if their checker
+/// can. Otherwise works like [`check`].
 pub fn check_guessed(
     case: InputFile,
     reading: &Reading,
@@ -106,7 +110,7 @@ pub fn check_guessed(
         Some(Streamed::Registers(packed)) => Prepared::of_packed(packed, &options),
         _ => Prepared::new(&case.history, &options).ok(),
     };
-    // The usual check also says what is wrong with a history.
+    // Fall back on the usual check, which also reports what is wrong with a malformed history.
     let Some(mut tied) = prepared.and_then(|it| of_tied(&it, &options)) else {
         return check(case, reading, notice);
     };
@@ -153,7 +157,7 @@ fn judge_history(
         return Ok(judged);
     }
 
-    // Only a history knows the place of a mistake in its operations.
+    // Use the full history, because only it knows where in the file a malformed operation is.
     let history = case.full_history(reading)?;
     let names = ClientNames::of(&case.history).without_events();
     let judged = checker.judge_with_names(&history, nil, engine, limits, names);
@@ -161,7 +165,7 @@ fn judge_history(
     judged.map_err(read_error)
 }
 
-/// Adds what a checker has found to a report. A history that tests nothing is not valid.
+/// Adds a checker's result to a report. A history that tests nothing is unknown, not valid.
 fn summarize(
     case: &InputFile,
     checker: Checker,
@@ -172,7 +176,7 @@ fn summarize(
     if judged.verdict == Conclusion::Valid
         && let Some(reason) = untested_reason(case, checker, judged)
     {
-        // Knossos's tests are cut out of longer histories, and it calls such a part valid.
+        // Knossos's tests are cut out of longer histories, and Knossos calls such a part valid.
         if case.subject.format() == Format::Knossos && judged.operations > 0 {
             report.warn(reason);
         } else {
@@ -195,7 +199,7 @@ fn summarize(
     }
 }
 
-/// Holds a run's history against its faults once more.
+/// Checks a failure detector's history again, against the faults recorded in its run's verdict.
 fn judge_detection(
     case: &InputFile,
     reading: &Reading,
@@ -226,7 +230,8 @@ fn judge_detection(
     Ok(report)
 }
 
-/// Why a history tests nothing: any order explains it if nothing took effect.
+/// Returns the reason why a history tests nothing, if so. When nothing took effect, any order
+/// explains it.
 fn untested_reason(
     case: &InputFile,
     checker: Checker,

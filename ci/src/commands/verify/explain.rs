@@ -1,4 +1,5 @@
-//! Diagnoses and draws the one reading of a history that is reported.
+//! Builds the final report for the one reading of a history that `verify` reports: its diagnosis,
+//! its HTML page, and the comparison with its run.
 
 use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::CheckerReport;
@@ -51,6 +52,7 @@ pub fn explain(
     Ok(report)
 }
 
+/// Adds the counterexample and its diagnosis to a report.
 struct Explainer<'a> {
     case: &'a InputFile,
     judged: &'a CheckerReport,
@@ -97,7 +99,8 @@ impl Explainer<'_> {
             scope,
         };
 
-        // A story would take the guess for a fact, so only the witness speaks.
+        // A diagnosis from the events would treat the guessed order as fact, so use only the
+        // counterexample.
         if self.is_order_guessed {
             let nothing = Scope::default();
             return diagnosis::diagnose(&History::default(), self.judged, context(Some(&nothing)));
@@ -112,6 +115,7 @@ impl Explainer<'_> {
     }
 }
 
+/// Repeats the run's durability check, and adds the verdict that the run recorded.
 fn compare_with_run(
     report: FileReport,
     case: &InputFile,
@@ -126,14 +130,15 @@ fn compare_with_run(
         );
     }
 
-    // Another level is another question than the run's.
+    // With another specification or level, the verdict is not comparable with the run's.
     if reading.checker().is_some() {
         (report.recorded, report.because) = (None, None);
     }
     report
 }
 
-/// The command that shows more: a page, or a verdict within higher limits.
+/// Returns the command to run next: one that writes the HTML report, or one that retries with
+/// higher limits.
 fn next_command(
     report: &FileReport,
     case: &InputFile,

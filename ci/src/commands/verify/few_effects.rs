@@ -1,4 +1,4 @@
-//! A history in which hardly anything took effect is valid, and proves little.
+//! Warns about a valid history in which few operations took effect, since it proves little.
 
 use tribunal_checker::checkers::CheckerReport;
 use tribunal_histories::faults::faults;
@@ -9,7 +9,8 @@ use tribunal_report::node_logs::merge_ranges;
 
 use super::load::InputFile;
 
-/// The words next to the verdict, if there are any to say.
+/// Returns the caveat to print next to the verdict, if few operations took effect, overall or under
+/// faults.
 pub fn describe(case: &InputFile, judged: &CheckerReport) -> Option<String> {
     describe_few_effects(judged.completed_ok as u64, judged.operations as u64, "").or_else(|| {
         let (ok, all) = count_under_faults(case)?;
@@ -17,9 +18,11 @@ pub fn describe(case: &InputFile, judged: &CheckerReport) -> Option<String> {
     })
 }
 
-/// Counts the operations that began during a fault: those that also took effect during it, and all.
+/// Counts the operations that began during a fault. Returns the number that also succeeded during
+/// it, and the total.
 fn count_under_faults(case: &InputFile) -> Option<(u64, u64)> {
     let history = &case.history;
+    // The merged ranges of event indices during which some fault was active.
     let lasting = faults(history, u64::MAX)
         .into_iter()
         .filter(|it| !it.is_moment);

@@ -20,7 +20,8 @@ use super::report::{FileReport, FlagVerdict};
 use super::resolution::command_line;
 use super::show;
 
-/// Enough records to meet the clients of a file and its busy keys, and read in a few milliseconds.
+/// The number of records that are surveyed in each file. It is enough to meet the file's clients
+/// and busy keys, and takes a few milliseconds.
 const FIRST_RECORDS: usize = 2_000;
 
 const MAY_BE_A_PART: &str = "the files are also invalid as one history; if they are one, only \
@@ -30,13 +31,14 @@ const MAY_BE_A_PART: &str = "the files are also invalid as one history; if they 
 pub struct FileGroup {
     /// The files of each history that is checked.
     pub histories: Vec<Vec<PathBuf>>,
-    /// All of them, as they are read together.
+    /// All files of the group, in the order in which they are read together.
     joined: Vec<PathBuf>,
-    /// How likely it is that these histories are one.
+    /// The likelihood that these histories are really one.
     kinship: Kinship,
 }
 
-/// The groups are in the order of their first files. `are_together` is what the user has said.
+/// Sorts the files into groups, in the order of their first files. `are_together` is the user's
+/// choice with `--files`, if any.
 pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading) -> Vec<FileGroup> {
     let alone = |files: Vec<PathBuf>| FileGroup {
         joined: files.clone(),
@@ -64,10 +66,12 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
 
     let all = Vec::from_iter(0..files.len());
     let mut groups = Vec::new();
+    // Related files form a group. Within it, files that surely belong together form one history.
     for related in connect(all, |one, other| kinship(one, other) > Kinship::Apart) {
         let histories = connect(related, |one, other| {
             kinship(one, other) == Kinship::Together
         });
+        // The group's kinship is the closest between files of different histories.
         let mut closest = Kinship::Apart;
         for (number, history) in histories.iter().enumerate() {
             for &earlier in histories[..number].iter().flatten() {
@@ -88,7 +92,8 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
     groups
 }
 
-/// A client can go on in another file only if that is read later.
+/// Sorts files by their beginnings if they share a client: a client can continue in another file
+/// only if that file is read later.
 fn in_time_order(
     mut files: Vec<usize>,
     surveys: &[Option<Survey>],
@@ -103,7 +108,7 @@ fn in_time_order(
     files
 }
 
-/// A file is read to its end only if another begins after its first records.
+/// Surveys each file. A file is read to its end only if another begins after its first records.
 fn survey_all(files: &[PathBuf], reading: &Reading) -> Vec<Option<Survey>> {
     let beginnings = Vec::from_iter(files.iter().map(|it| survey(it, reading, FIRST_RECORDS)));
     let sufficient = |(file, beginning): (&PathBuf, &Option<Survey>)| {
@@ -118,13 +123,13 @@ fn survey_all(files: &[PathBuf], reading: &Reading) -> Vec<Option<Survey>> {
 }
 
 fn survey(file: &Path, reading: &Reading, records_max: usize) -> Option<Survey> {
-    // Opening a pipe would take its beginning away.
+    // Skip pipes: opening one would consume its beginning.
     let options = file.is_file().then(|| reading.read_options(file))?;
     let log = Log::open(file, reading.from, &options).ok()?;
     log.survey(&options, records_max)
 }
 
-/// The connected components of a graph, each sorted.
+/// Returns the connected components of a graph, each sorted.
 fn connect(mut left: Vec<usize>, are_linked: impl Fn(usize, usize) -> bool) -> Vec<Vec<usize>> {
     let mut components = Vec::new();
     while !left.is_empty() {
@@ -145,18 +150,20 @@ impl FileGroup {
         self.joined.clone()
     }
 
-    /// Whether its files must also be checked as one history, after these reports on them.
+    /// Returns whether the files must also be checked as one history, given their separate
+    /// `reports`.
     pub fn needs_joint_check(&self, reports: &[FileReport]) -> bool {
         match self.kinship {
             Kinship::Apart => false,
-            // Tests of one kind are common. A part that misses the writes of another fails.
+            // Separate tests of one kind are common. If these were parts of one history, a part
+            // would fail for lack of another's writes.
             Kinship::Alike => worst_of(reports) != Conclusion::Valid,
             _ => true,
         }
     }
 
-    /// Takes back the violations of several files, because the writes that seem to be missing may be in the
-    /// `unread` file of one more client.
+    /// Makes the violations of a group of several files unknown, because the writes that seem to be
+    /// missing may be in the `unread` file of one more client.
     pub fn doubt_violations(&self, reports: &mut [FileReport], unread: &Path) {
         if self.files().len() < 2 {
             return;
@@ -171,7 +178,8 @@ impl FileGroup {
         }
     }
 
-    /// Asks if the verdict of all files `together` is another than that of their `reports`.
+    /// Compares the verdict of all files `together` with their separate `reports`. If the verdicts
+    /// differ, usually replaces the reports with one that asks the user.
     pub fn compare(
         &self,
         reports: &mut Vec<FileReport>,
@@ -187,7 +195,8 @@ impl FileGroup {
         if together.verdict == apart || self.kinship == Kinship::Alike && !is_better {
             return;
         }
-        // A later test does not find by chance just what an earlier one has left.
+        // A later test would not find by chance exactly what an earlier one left, so the files are
+        // one history.
         if self.kinship == Kinship::InTurn && together.verdict == Conclusion::Valid {
             *reports = vec![together];
             return;

@@ -1,4 +1,5 @@
-//! Infers the specification of a file that does not name one.
+//! Infers the specification of a history file that does not name one, and adapts the file's events
+//! to it. Where that is ambiguous, the error is a question for the user.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -21,15 +22,17 @@ use super::load::FilePrompt;
 
 const MODEL_HINT: &str = "For operations of your own, write a model and pass it with --model";
 
-/// A question whose answers are only proposals.
+/// Returns a question whose answers are only proposals.
 fn propose(prompt: &FilePrompt, text: &str, answers: Vec<Answer>) -> anyhow::Error {
     let mut unclear = prompt.ask(text, answers);
     unclear.question.is_open_ended = true;
     unclear.into()
 }
 
-/// The judge of a history, by its header or its operations.
+/// Chooses the checker of a history, from its header or else from its operations.
 pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    // Try the name in the header: as a workload of `run`, as a specification, or as an ambiguous
+    // name.
     let workload = &*history.header.workload.clone();
     let mut entries = tribunal_workload::all().into_iter();
     if let Some(entry) = entries.find(|entry| entry.name == workload) {
@@ -46,6 +49,7 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
         let checker = only.ok_or_else(|| prompt.ask(choice.question, answers))?;
         return Ok(Judge::History(checker));
     }
+    // Otherwise, look for the specifications that have all the history's operations.
     let functions: BTreeSet<String> = history.client_events().map(|it| it.f.clone()).collect();
     let names = joined(&functions, ", ");
     let values = || history.client_events().map(|it| &it.value);
@@ -83,7 +87,8 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
     }
 }
 
-/// Jepsen's `total-queue` accepts repeats, so its files get that verdict. A file with our header is none.
+/// Allows repeated deliveries in a Jepsen queue history, as Jepsen's `total-queue` does. A file
+/// with our own header is not from Jepsen.
 pub fn allow_repeats_for_jepsen(judge: Judge, history: &History, format: Format) -> Judge {
     if judge != Judge::History(Checker::Drained) || history.because.is_none() {
         return judge;
@@ -97,8 +102,8 @@ pub fn allow_repeats_for_jepsen(judge: Judge, history: &History, format: Format)
     judge
 }
 
-/// Asks who did each operation, where the verdict depends on that and nothing is known to say
-/// it.
+/// Asks which field names the client, if the checker needs clients and no field is known to name
+/// them.
 pub fn ask_clients(judge: Judge, history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
     let (checker, fields) = match (judge, &history.may_be_clients) {
         (Judge::History(checker), Some(fields)) if checker.goes_by_clients() => (checker, fields),
@@ -120,6 +125,7 @@ pub fn ask_clients(judge: Judge, history: &History, prompt: &FilePrompt) -> anyh
         .into())
 }
 
+/// Returns the error for operations that no specification has, with guesses at what they mean.
 fn no_spec_error(
     history: &History,
     functions: &BTreeSet<String>,
@@ -154,7 +160,7 @@ fn no_spec_error(
     propose(prompt, &question, answers)
 }
 
-/// Guesses from its arguments whether each name stands for a read, a write or a cas.
+/// Guesses from its arguments whether each operation's name means a read, a write or a cas.
 fn guess_operations(operations: &[Operation]) -> HashMap<&String, &'static str> {
     let (mut first_name, mut votes) = (HashMap::new(), HashMap::<_, (i64, bool)>::new());
     for op in operations {
@@ -195,7 +201,7 @@ pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<
     Ok(())
 }
 
-/// Calls operations as what judges them does: `put` is `enqueue` to a queue.
+/// Renames operations to the names that their checker uses: for a queue, `put` becomes `enqueue`.
 pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<()> {
     let (object, spec) = match judge {
         Judge::History(Checker::Order(spec)) => (spec.functions(), Some(spec)),
@@ -221,8 +227,9 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
     Ok(())
 }
 
-/// An increment is by one; one with an amount is an `add`.
+/// Rewrites an increment or decrement that has an amount as an `add`. A plain increment is by one.
 fn rewrite_amounts(history: &mut History) {
+    // The amount of each client's open call, so that its completion is rewritten too.
     let mut adding = HashMap::new();
     for event in &mut history.events {
         let sign = i64::from(event.f == "increment") - i64::from(event.f == "decrement");
@@ -240,7 +247,7 @@ fn rewrite_amounts(history: &mut History) {
     }
 }
 
-/// Puts the events into the order that is asked for; asks where it is in doubt.
+/// Puts the events into the order that `--order` asks for. Asks the user if the order is in doubt.
 pub fn order_events(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<()> {
     match (prompt.reading.order, &history.doubt) {
         (None, Some(doubt)) => {
@@ -259,8 +266,8 @@ pub fn order_events(history: &mut History, prompt: &FilePrompt) -> anyhow::Resul
     Ok(())
 }
 
-/// Takes texts for the numbers that they are, if that is asked for. Otherwise warns if a number
-/// also occurs as a text.
+/// With `--as-numbers`, converts numeric texts to numbers. Otherwise warns if a number also occurs
+/// as a text.
 pub fn unify_numbers(history: &mut History, as_numbers: bool) {
     // A key is only compared with keys, and a value with values.
     let parts: [fn(&mut Event) -> Option<&mut Value>; 2] =

@@ -1,5 +1,5 @@
-//! What keys held at first, where a file begins in the middle: a store that was in use before, or a
-//! part of a long log.
+//! The initial values of keys, for a file that begins in the middle: a store that was already in
+//! use, or a part of a long log. Infers these values for `verify`, and applies `--initial`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
@@ -19,12 +19,12 @@ use super::load::InputFile;
 pub enum InitialArg {
     /// One value for all keys, or one for each.
     Value(Value),
-    /// What the first reads find before anybody has written it.
+    /// Each key holds whatever the first reads find before any client has written it.
     Unknown,
 }
 
 impl InitialArg {
-    /// Whether each key gets a write of its own before the history.
+    /// Returns whether each key gets its own write before the history.
     pub fn adds_writes(&self) -> bool {
         matches!(self, InitialArg::Unknown | InitialArg::Value(Value::Map(_)))
     }
@@ -61,7 +61,8 @@ impl std::fmt::Display for InitialArg {
 
 pub const AT_FIRST: &str = "what the keys held at first";
 
-/// Asks what the keys held at first, unless all that was found was written before.
+/// Returns a question about the keys' initial values, unless every value that was read had been
+/// written before.
 pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     let history = &case.history;
     let mut first = match &case.streamed {
@@ -69,11 +70,13 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
         Some(Streamed::Transactions(file, _)) => InitialScan::of_transactions(&file.transactions),
         None => InitialScan::new(history),
     };
+    // A counter starts at 0 anyway.
     if checker == Checker::Order(Spec::Counter) {
         first.held.retain(|_, value| *value != Value::Int(0));
         first.found_zero = false;
     }
-    // Where nobody writes, nothing would be left to check.
+    // If nobody writes, initial values would explain every read, and nothing would be left to
+    // check.
     if first.written.is_empty() && first.added.is_empty() {
         first.held.clear();
     }
@@ -85,6 +88,7 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
         return None;
     }
 
+    // The possible answers, beginning with the header's value. `None` means `--initial unknown`.
     let mut ways = vec![Some(history.header.initial.clone())];
     let values: BTreeSet<&Value> = first.held.values().collect();
     if values.len() == 1 {
@@ -107,7 +111,8 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     ))
 }
 
-/// How reads may show a deleted key: as 0 or `""`, which Go prints for what is not set.
+/// Returns the value with which reads may show a deleted key: 0 or `""`, which Go prints for an
+/// unset value.
 fn zero_of_deleted_keys(case: &InputFile) -> Option<Value> {
     let has_read =
         |found: &Value| case.has_answer(|f, value| matches!(f, "read" | "get") && value == found);
@@ -117,7 +122,7 @@ fn zero_of_deleted_keys(case: &InputFile) -> Option<Value> {
     [Value::Int(0), "".into()].into_iter().find(has_read)
 }
 
-/// What lets a key of such an object hold a value.
+/// Returns the operation that gives a key an initial value, if the checker's object has one.
 fn write_op(checker: Checker) -> Option<&'static str> {
     let spec = match checker {
         Checker::Order(spec) => spec,
@@ -126,30 +131,32 @@ fn write_op(checker: Checker) -> Option<&'static str> {
         _ => return None,
     };
     let mut writes = ["write", "put", "add", "txn"].into_iter();
-    // One that counts its writes would count this one.
+    // A versioned register counts its writes, and would count the added one.
     let holds_one = spec.has_unknown_values() && spec != Spec::VersionedRegister;
     writes.find(|f| holds_one && spec.functions().contains(f))
 }
 
-/// What was found of each key before anybody wrote it.
+/// A scan for the values that were read from each key before any client wrote them.
 #[derive(Default)]
 struct InitialScan {
+    /// The value that each key seems to have held at first.
     held: BTreeMap<Option<Value>, Value>,
     written: BTreeSet<(Option<Value>, Value)>,
     added: BTreeMap<Option<Value>, AddedSums>,
-    /// What each client adds.
+    /// The amount that each client is adding.
     adding: BTreeMap<Process, i64>,
-    /// Keys that were written, or held nothing, and clients that began to look after that.
+    /// The keys whose initial value is gone: they were written, deleted or found empty.
     is_over: BTreeSet<Option<Value>>,
+    /// The clients whose current operation began on such a key.
     late: BTreeSet<Process>,
-    /// Many registers begin at 0. A write of 0 can make it seem that they do not.
+    /// True if a read found 0. Many registers begin at 0, and a write of 0 can hide that.
     found_zero: bool,
     found_nil: bool,
-    /// Keys that a delete found, without telling their value.
+    /// The keys that a delete found, without revealing their value.
     deleted: BTreeSet<Option<Value>>,
 }
 
-/// What was added to a key: by operations that ended, and all that was tried.
+/// The sums added to a key: by the operations that ended, and by all that were tried.
 #[derive(Default)]
 struct AddedSums {
     ended: i64,
@@ -163,9 +170,11 @@ impl InitialScan {
         first
     }
 
-    /// Unpacks only the beginning of each key: the operations before its first write has ended, and those
-    /// that overlap them.
+    /// Scans packed register events. Unpacks only the beginning of each key: the operations before
+    /// its first write has ended, and those that overlap them.
     fn of_registers(packed: &PackedHistory) -> InitialScan {
+        // Positions for each key: the end of its first write, and the last end of an operation that
+        // began before that.
         let mut written_by = vec![u32::MAX; packed.keys().len()];
         let mut early_until = vec![0; packed.keys().len()];
         let mut early = Vec::new();
@@ -192,7 +201,7 @@ impl InitialScan {
         first
     }
 
-    /// Lists have no initial values, so this looks only at registers.
+    /// Scans transactions. Lists have no initial values, so this looks only at registers.
     fn of_transactions(all: &Transactions) -> InitialScan {
         let steps = all.txns.iter().zip(0..).flat_map(|(txn, number)| {
             all.micros_of(number)
@@ -230,7 +239,7 @@ impl InitialScan {
     fn on_event(&mut self, event: &Event) {
         let key = &event.key;
         match event.kind {
-            // What it finds was not there at first.
+            // This operation cannot find the initial value, so its completion is ignored.
             Kind::Invoke if self.is_over.contains(key) => {
                 self.late.insert(event.process);
             }
@@ -281,6 +290,7 @@ impl InitialScan {
         }
     }
 
+    /// Records the start or the end of an addition. A returned sum also counts as a read.
     fn on_add(&mut self, event: &Event, has_ended: bool, value: &Value) {
         let by = match (value, &*event.f) {
             (Value::Int(by), "add" | "add-and-get" | "get-and-add") => *by,
@@ -310,12 +320,13 @@ impl InitialScan {
     }
 
     fn was_written(&self, key: &Option<Value>) -> bool {
-        // No value is less than nil.
+        // No value is less than nil, so the range starts at the key's first entry.
         let mut from_key = self.written.range((key.clone(), Value::Null)..);
         from_key.next().is_some_and(|(written, _)| written == key)
     }
 
-    /// A value for each key that held one. Any will do for a key that was only deleted.
+    /// Returns a value for each key that held one. Any value will do for a key that was only
+    /// deleted.
     fn into_values(mut self) -> BTreeMap<Option<Value>, Value> {
         for key in self.deleted {
             self.held.entry(key).or_insert("(unknown)".into());
@@ -323,11 +334,14 @@ impl InitialScan {
         self.held
     }
 
+    /// Records a read. Its value, less the completed additions, counts as initial unless it was
+    /// written before.
     fn on_read(&mut self, key: &Option<Value>, value: &Value) {
         let mut value = value.clone();
         if let (Value::Int(number), Some(added)) = (&mut value, self.added.get(key)) {
             *number = number.saturating_sub(added.ended);
-            // A lost or a repeated addition is no other beginning.
+            // A difference that lost or repeated additions could explain is no sign of an initial
+            // value.
             if added.ended != 0 && number.saturating_abs() <= added.tried {
                 return;
             }
@@ -339,15 +353,15 @@ impl InitialScan {
         }
         let held = self.held.entry(key.clone());
         let held = held.or_insert_with(|| value.clone());
-        // Of additions at the same time, one was first.
+        // Of concurrent additions, the one that saw the lowest value came first.
         if self.added.contains_key(key) && value < *held {
             *held = value;
         }
     }
 }
 
-/// Lets reads of a counter that found nothing have found what it held at first, where a read of nil
-/// says that.
+/// Replaces nil in a counter's reads with the counter's initial value, if nil means "initial" in
+/// this file.
 pub fn fill_nil_counts(history: &mut History) {
     if history.header.nil != Nil::Initial || history.because.is_none() {
         return;
@@ -363,7 +377,7 @@ pub fn fill_nil_counts(history: &mut History) {
     }
 }
 
-/// The name, the key and the value of each micro-operation.
+/// Returns the name, the key and the value of each micro-operation of a transaction.
 fn split_micros(micros: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> {
     let micros = micros.as_list().unwrap_or_default().iter();
     micros.filter_map(|micro| match micro.as_list()? {
@@ -372,8 +386,8 @@ fn split_micros(micros: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> 
     })
 }
 
-/// Lets the keys hold what was said. One value is that of every key; else each is written before
-/// all that the file has.
+/// Applies `--initial` to a history. A single value becomes the initial value of every key.
+/// Otherwise each key is written before all the file's events.
 pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> anyhow::Result<()> {
     let held = match initial {
         InitialArg::Unknown => InitialScan::new(history).into_values(),
@@ -405,10 +419,11 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> a
         let name = checker.name();
         refuse!("{about}, but the history is checked as {name}");
     };
-    // These writes would be the only operations that succeeded.
+    // Add no writes if they would be the only operations that succeeded.
     if !history.client_events().any(|it| it.kind == Kind::Ok) {
         return Ok(());
     }
+    // A new client performs the writes.
     let number = match history.client_events().map(|it| it.process).max() {
         Some(Process::Client(most)) => most.saturating_add(1),
         _ => 0,
@@ -421,6 +436,7 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> a
         })
     };
     let mut writes = Vec::from_iter(held);
+    // For transactions, one transaction writes all keys.
     if f == "txn" {
         let mut micros = Vec::new();
         for (key, value) in writes {

@@ -13,11 +13,12 @@ use tribunal_histories::History;
 
 use crate::commands::input::{JEPSEN_HISTORIES, JEPSEN_LOG, history_in};
 
-/// The log begins with the options of the test, which take about 10 kB.
+/// The number of bytes of the log that are searched for the test's options. They come first, and
+/// take about 10 kB.
 const OPTIONS_BYTES_MAX: u64 = 1 << 20;
 
-/// The runs in a store, in the folder around it, or in that of one of its tests, oldest first
-/// within each test. Empty for any other path, and for the folder of a single run.
+/// Returns the runs in a store, in the store's parent folder, or in the folder of one of its tests,
+/// oldest first within each test. Empty for any other path, and for the folder of a single run.
 pub fn runs_in(folder: &Path) -> Vec<PathBuf> {
     if history_in(folder).is_some() {
         return Vec::new();
@@ -37,7 +38,7 @@ pub fn runs_in(folder: &Path) -> Vec<PathBuf> {
         }
     }
 
-    // In a copy of a store, these links have become folders.
+    // In a copy of a store, the links `latest` and `current` have become folders.
     let is_link = |run: &PathBuf| run.ends_with("latest") || run.ends_with("current");
     if !runs.iter().all(is_link) {
         runs.retain(|run| !is_link(run));
@@ -45,13 +46,14 @@ pub fn runs_in(folder: &Path) -> Vec<PathBuf> {
     runs
 }
 
-/// A run that broke off before its analysis has only a log, and so no history to check.
+/// Returns whether a folder holds a run with a history. A run that broke off before its analysis
+/// has only a log.
 fn is_run(folder: &Path) -> bool {
     let mut histories = JEPSEN_HISTORIES.iter();
     histories.any(|name| folder.join(name).is_file())
 }
 
-/// Leaves out links, since `latest` and `current` repeat other runs.
+/// Returns the subfolders in order, without links, since `latest` and `current` repeat other runs.
 fn folders_in(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
@@ -63,14 +65,15 @@ fn folders_in(folder: &Path) -> Vec<PathBuf> {
 /// The options of a test that its history does not show.
 #[derive(Debug, Default, PartialEq)]
 pub struct JepsenTest {
-    /// Maelstrom names a test after its workload.
+    /// The name of the test. Maelstrom names a test after its workload.
     name: Option<String>,
     /// The isolation levels that Elle checked.
     models: Vec<String>,
 }
 
 impl JepsenTest {
-    /// Reads the log next to a history. Without one, the folder above that of the run has the name.
+    /// Reads the test's options from the log next to a history. Without a log, the name comes from
+    /// the folder above the run's.
     pub fn of_history(path: &Path) -> JepsenTest {
         let mut names = JEPSEN_HISTORIES.iter().chain([&JEPSEN_LOG]);
         if !names.any(|name| path.ends_with(name)) {
@@ -90,8 +93,8 @@ impl JepsenTest {
         test
     }
 
-    /// Jepsen prints the test as a map, with each option at the start of a line. A long value goes on
-    /// in the next lines.
+    /// Parses the test's options from its log. Jepsen prints the test as a map, with each option at
+    /// the start of a line. A long value continues in the next lines.
     fn from_log(log: impl Read) -> JepsenTest {
         let lines = lossy_lines(log.take(OPTIONS_BYTES_MAX)).map_while(Result::ok);
         let lines = lines.skip_while(|line| !line.ends_with("Running test:"));
@@ -112,8 +115,8 @@ impl JepsenTest {
         test
     }
 
-    /// The checker for those of Maelstrom's workloads whose operations also fit a linearizable object.
-    /// Notes the reason in the history.
+    /// Returns the convergence checker for those of Maelstrom's workloads whose operations also fit
+    /// a linearizable object. Notes the reason in the history.
     pub fn converging_checker(&self, history: &mut History) -> Option<Checker> {
         let name = self.name.as_deref()?;
         let kind = match name {
@@ -131,13 +134,14 @@ impl JepsenTest {
         Some(Checker::Converging(kind))
     }
 
-    /// Whether its answers are those of Maelstrom's nodes, which must return values as they got them.
+    /// Returns whether values must be read literally, because Maelstrom's nodes must return them as
+    /// they got them.
     pub fn is_literal(&self) -> bool {
         self.name.as_deref() == Some("lin-kv")
     }
 
-    /// The level that the run asked for. Notes the reason in the history, or warns if no single level
-    /// covers the request.
+    /// Returns the isolation level that the run asked for. Notes the reason in the history, or
+    /// warns if no single level covers the request.
     pub fn level(&self, history: &mut History) -> Option<Level> {
         if self.models.is_empty() {
             return None;

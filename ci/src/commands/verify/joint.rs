@@ -1,5 +1,5 @@
-//! The joint verdict of all files. It is invalid if one file is. Otherwise, there is none if a file
-//! could not be checked.
+//! The joint verdict of all files that `verify` checks. It is invalid if any file is. Otherwise,
+//! there is no verdict if a file could not be checked.
 
 use std::collections::BTreeMap;
 use std::panic::{self, AssertUnwindSafe};
@@ -13,7 +13,7 @@ use tribunal_judge::history::{checker_panic, panic_message};
 use tribunal_terminal::exit::{Conclusion, is_usage, usage};
 use tribunal_terminal::output::{self, CliOutput};
 
-/// The text before the verdict, and after it. `again` is the command that shows more.
+/// The text before and after the verdict. `again` is the command that shows more.
 pub struct ReportText {
     pub rows: String,
     /// The words next to a valid verdict.
@@ -22,6 +22,7 @@ pub struct ReportText {
     pub again: Option<String>,
 }
 
+/// The files that could not be checked, each with its error.
 #[derive(Default)]
 pub struct FileErrors(Vec<FileError>);
 
@@ -29,7 +30,7 @@ pub struct FileErrors(Vec<FileError>);
 struct FileError {
     file: PathBuf,
     error: String,
-    /// The fault is Tribunal's, not the file's.
+    /// True if the error is Tribunal's fault, not the file's.
     #[serde(skip)]
     is_ours: bool,
 }
@@ -50,7 +51,8 @@ impl FileErrors {
         self.0.first().map(|it| &*it.error)
     }
 
-    /// Sets the file aside after an error. A crash of the checker also affects only this file.
+    /// Runs `judge` for a file, and records its error if it fails. A panic in the checker also
+    /// affects only this file.
     pub fn catch_panic<T>(
         &mut self,
         file: &Path,
@@ -103,6 +105,8 @@ pub fn print_report<R: Serialize>(
         let text = format!("{rows}\nverdict: {verdict}{caveat}\n{pages}{again}");
         return report.print(format, |_| text);
     };
+    // Some files could not be checked. A violation in the others still counts, but no other verdict
+    // does.
     let (count, of) = (unread.len(), unread.len() + files.len());
     let is_invalid = verdict == Conclusion::Invalid;
     let error = match of {

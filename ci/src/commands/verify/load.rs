@@ -1,4 +1,5 @@
-//! Reads a history in one way, and finds out what to judge it by.
+//! Loads a history under one reading (one interpretation of its file), and chooses its checker, the
+//! `Judge`.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use super::reading::Reading;
 use super::{infer_spec, outside_accounts, own, registers, transactions};
 use crate::commands::input;
 
-/// A history as the user has named it.
+/// A history as the user named it.
 #[derive(Clone)]
 pub struct Subject {
     /// A file, the folder of a run, or several files.
@@ -27,11 +28,12 @@ pub struct Subject {
     pub log: Log,
 }
 
-/// A history that was read, and what to judge it by.
+/// A loaded history, and its checker.
 pub struct InputFile {
     pub subject: Subject,
     pub history: History,
-    /// Its operations, where they were read without a whole history. That has only faults then.
+    /// The operations, if they were streamed without building a whole history. `history` then holds
+    /// only the faults.
     pub streamed: Option<Streamed>,
     pub judge: Judge,
     /// The user's own model and checker.
@@ -40,22 +42,24 @@ pub struct InputFile {
     pub part: Option<Part>,
 }
 
+/// The broken keys that represent a long log.
 pub struct Part {
     pub keys: Vec<Value>,
     /// The number of broken keys for which there was no room.
     pub other_keys: usize,
-    /// Whether the whole log leaves no doubt about what keys held at first. These few keys may.
+    /// True if the whole log leaves no doubt about the keys' initial values. These few keys alone
+    /// may leave some.
     pub is_initial_known: bool,
 }
 
-/// One reading of a history, while it is loaded.
+/// One reading of a history while it is being loaded. It also phrases the questions about the file.
 pub struct FilePrompt<'a> {
     pub subject: &'a Subject,
     pub reading: &'a Reading,
     pub options: ReadOptions,
 }
 
-/// A history cannot be judged without an answer.
+/// The error for a history that cannot be checked without the answer to a question.
 #[derive(Debug, thiserror::Error)]
 #[error("{place}: {}", question.topic)]
 pub struct Unclear {
@@ -87,12 +91,12 @@ impl Subject {
         })
     }
 
-    /// The file or folder that the user has named; of several, the first.
+    /// Returns the file or folder that the user named, or the first of several.
     pub fn file(&self) -> &Path {
         &self.files[0]
     }
 
-    /// The history in it.
+    /// Returns the history file itself, which may lie in the named folder.
     pub fn path(&self) -> &Path {
         &self.log.paths()[0]
     }
@@ -114,20 +118,21 @@ impl InputFile {
         }
     }
 
-    /// The history with all its events. Reads the file again if only its operations were kept.
+    /// Returns the history with all its events. Reads the file again if only its operations were
+    /// kept.
     pub fn full_history(&self, reading: &Reading) -> anyhow::Result<Cow<'_, History>> {
         if self.streamed.is_none() {
             return Ok(Cow::Borrowed(&self.history));
         }
         let mut history = FilePrompt::new(&self.subject, reading).read()?;
         if let Some(Streamed::Registers(_)) = self.streamed {
-            // Flags may have changed it.
+            // Flags may have changed the header.
             history.header = self.history.header.clone();
         }
         Ok(Cow::Owned(history))
     }
 
-    /// Whether an operation with such a name has succeeded with such a value.
+    /// Returns whether some operation succeeded with a name and a value that `is_wanted` accepts.
     pub fn has_answer(&self, is_wanted: impl Fn(&str, &Value) -> bool) -> bool {
         if let Some(Streamed::Registers(packed)) = &self.streamed {
             let ends = packed.pairs().iter().filter_map(|pair| pair.completed);
@@ -138,7 +143,7 @@ impl InputFile {
         events.any(|it| it.kind == Kind::Ok && is_wanted(&it.f, &it.value))
     }
 
-    /// The events that explain a violation, if there is one.
+    /// Returns the events that explain a violation, if there is one.
     pub fn excerpt(&self, judged: &CheckerReport, limits: &Limits) -> Option<Excerpt<'_>> {
         judged.proof()?;
         Some(match &self.streamed {
@@ -163,7 +168,7 @@ impl<'a> FilePrompt<'a> {
         }
     }
 
-    /// Orders the calls with equal times in another way than by the first guess.
+    /// Orders the calls with equal times by `ties`, instead of by the first guess.
     pub fn with_ties(mut self, ties: Ties, favoured_client: Option<String>) -> Self {
         self.options.meanings.ties = Some(ties);
         self.options.meanings.favoured_client = favoured_client;
@@ -201,7 +206,8 @@ impl<'a> FilePrompt<'a> {
     }
 }
 
-/// Fails with [`Unclear`] if only an answer is missing.
+/// Reads the history and chooses its checker. Fails with [`Unclear`] if only the answer to a
+/// question is missing.
 pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
     let reading = prompt.reading;
     let programs = own::programs(prompt.subject.file(), reading)?;
@@ -210,6 +216,7 @@ pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
             own::define_operations(programs, &mut prompt.options.meanings);
             load_own_history(&prompt, programs)?
         }
+        // Try the streaming readers before building a whole history.
         None if let Some(case) = transactions::read(&prompt)? => case,
         None if programs.is_none()
             && let Some(case) = registers::read(&prompt)? =>
@@ -235,7 +242,7 @@ fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Resu
         infer_spec::unify_numbers(&mut history, true);
     }
 
-    // No guess about its object applies.
+    // The user's programs define the object, so no guess about it applies.
     history.because = None;
     let judge = prompt.reading.apply(programs.judge(), &mut history)?;
     Ok(InputFile::new(prompt.subject, history, judge))
@@ -274,8 +281,8 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     Ok(InputFile::new(subject, history, judge))
 }
 
-/// The judge of a history: the requested one, or by its header or its operations, at the level of
-/// its run. Refuses a level that does not apply to its workload.
+/// Returns the checker of a history: the requested one, or else one inferred from its header or its
+/// operations, at the level of its run. Refuses a level that does not apply to its workload.
 pub fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
     let judge = match prompt.reading.checker() {
         Some(checker) => Judge::History(checker.meant_for(history)),
@@ -291,8 +298,8 @@ pub fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<J
     }
 }
 
-/// The judge of a history for which no flag names one. The folder of its run may say more than the
-/// history does.
+/// Chooses the checker when no flag names one. The folder of the run may say more than the history
+/// does.
 fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
     if history.header.workload == tribunal_workload::TESTS_ONLY.name {
         return Ok(Judge::Tests);

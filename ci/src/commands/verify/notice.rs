@@ -10,9 +10,11 @@ use super::load::InputFile;
 use super::reading::Reading;
 use super::{questions, recorded, ties};
 
-/// The whole report on a shorter history follows at once.
+/// The number of operations from which a notice is printed. For a shorter history, the whole report
+/// follows at once.
 const OPERATIONS_MIN: usize = 50_000;
 
+/// Announces a history's violation, at most once.
 pub struct EarlyNotice {
     is_due: Cell<bool>,
 }
@@ -24,14 +26,14 @@ impl EarlyNotice {
         }
     }
 
-    /// For a reading that has no verdict of its own.
+    /// Returns a notice that is never given, for a reading whose verdict is not the final one.
     pub fn none() -> Self {
         EarlyNotice {
             is_due: Cell::new(false),
         }
     }
 
-    /// Waits if the file can also be read in another way.
+    /// Gives the notice, unless the file can also be read in another way.
     pub fn give_if_certain(&self, case: &InputFile, checker: Checker, reading: &Reading) {
         if self.is_due.get()
             && !ties::is_guessed(case)

@@ -1,4 +1,5 @@
-//! Transfers to or from an account that no read shows leave the bank, or enter it.
+//! Handles bank transfers to or from an account that no read shows. Such money leaves the bank or
+//! enters it.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +7,8 @@ use tribunal_histories::{History, Kind, Value};
 
 const OUTSIDE: &str = "(outside)";
 
-/// Merges all such accounts into one, which holds whatever a read does not find in the others. So the
-/// total is constant, and the order of the transfers must explain each balance.
+/// Merges all unread accounts into one, which holds whatever a read does not find in the others.
+/// The total is then constant, and the order of the transfers must explain each balance.
 pub fn add_to_reads(history: &mut History) {
     let (mut balances, mut transfers) = (Vec::new(), Vec::new());
     if let Value::Map(initial) = &mut history.header.initial {
@@ -23,6 +24,7 @@ pub fn add_to_reads(history: &mut History) {
     let shown: BTreeSet<&String> = balances.iter().flat_map(|it| it.keys()).collect();
     let amounts = transfers.iter().filter(|(part, _)| *part == "amount");
     let transferred = sum(amounts.map(|(_, amount)| &**amount));
+    // Keep the sources and targets of transfers that no read shows.
     let mut ends = transfers;
     ends.retain(|(part, it)| matches!(&***part, "from" | "to") && !shown.contains(&it.to_text()));
     if history.because.is_none() || shown.is_empty() || ends.is_empty() {
@@ -35,7 +37,7 @@ pub fn add_to_reads(history: &mut History) {
     for (_, account) in ends {
         *account = OUTSIDE.into();
     }
-    // It holds enough for every transfer.
+    // Give the outside account enough for every transfer.
     let total = transferred.saturating_add(sum(balances[0].values()));
     for all in balances {
         let rest = total.saturating_sub(sum(all.values()));

@@ -1,4 +1,4 @@
-//! Histories that a model or a checker of the user's own judges.
+//! Checks histories with a user's own programs: a model or a checker.
 //!
 //! A folder may come from anybody, so the programs that it names run only with `--trust`.
 
@@ -38,7 +38,7 @@ pub fn programs(file: &Path, reading: &Reading) -> anyhow::Result<Option<&'stati
     Ok(programs)
 }
 
-/// Adds to the failure of a program what to do if it is a run's copy, and lacks a file.
+/// Adds advice to the error of a program that is a run's copy and lacks a file.
 fn with_advice(error: anyhow::Error, file: &Path, reading: &Reading) -> anyhow::Error {
     if !reading.trust || !is_usage(&error) {
         return error;
@@ -49,7 +49,8 @@ fn with_advice(error: anyhow::Error, file: &Path, reading: &Reading) -> anyhow::
     }
 }
 
-/// The folder that may keep programs: the one that the user named, or that of the file.
+/// Returns the folder that may hold saved programs: the folder that the user named, or that of the
+/// file.
 fn run_folder(file: &Path) -> &Path {
     if file.is_dir() {
         return file;
@@ -72,6 +73,7 @@ pub fn given_programs(reading: &Reading) -> anyhow::Result<Option<&'static OwnPr
         .as_deref()
         .map(|text| words_of("--check", text))
         .transpose()?;
+    // Pass the history as the last argument, unless the command has a placeholder for it.
     if let Some(words) = &mut check
         && !words.iter().any(|word| word.contains(HISTORY))
     {
@@ -90,7 +92,7 @@ pub fn given_programs(reading: &Reading) -> anyhow::Result<Option<&'static OwnPr
     )))
 }
 
-/// The command for a source file, a program, or a command line.
+/// Returns the command that runs `text`, which is a source file, a program or a command line.
 fn words_of(flag: &str, text: &str) -> anyhow::Result<Vec<String>> {
     let path = Path::new(text);
     if path.is_file() {
@@ -121,7 +123,7 @@ fn words_for_file(path: &Path) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-/// Whether the file names its own interpreter, which may be another one than Node.js.
+/// Returns whether the file names its own interpreter, which need not be Node.js.
 fn is_script(path: &Path) -> bool {
     std::fs::read(path).is_ok_and(|text| text.starts_with(b"#!"))
 }
@@ -133,7 +135,7 @@ fn to_command(words: Vec<String>) -> anyhow::Result<Command<WorkloadWord>> {
     Ok(Command(words.collect::<Result<_, _>>()?))
 }
 
-/// Whether the programs judge the history by themselves, without a built-in checker.
+/// Returns whether the programs check the history by themselves, without a built-in checker.
 pub fn judge_alone(programs: &OwnPrograms, reading: &Reading) -> bool {
     let has_built_in = reading.checker().is_some();
     programs.has_own_operations() || !reading.trust && !has_built_in
@@ -147,7 +149,7 @@ pub fn define_operations(programs: &OwnPrograms, meanings: &mut Meanings) {
     }
 }
 
-/// Refuses a history that only the programs of its own workload can judge.
+/// Refuses a history that only its workload's own programs can check.
 pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
     let Some(name) = history.header.workload.strip_prefix(OWN_WORKLOAD) else {
         return Ok(());
@@ -180,7 +182,7 @@ pub fn check_model(case: &InputFile, reading: &Reading) -> anyhow::Result<()> {
     Err(with_advice(error, case.subject.file(), reading))
 }
 
-/// The report on a history before its only checker has run.
+/// Returns the report on a history before its only checker has run.
 pub fn count_operations(
     case: &InputFile,
     reading: &Reading,
@@ -203,7 +205,8 @@ pub fn count_operations(
     Ok(recorded::compare_with_run(report, "", reading))
 }
 
-/// The report on a run that had only tests. Each operation is an execution, and has its verdict.
+/// Returns the report on a run that had only tests. Each operation is one execution of a test, with
+/// its own verdict.
 pub fn judge_executions(
     case: &InputFile,
     reading: &Reading,
@@ -230,7 +233,8 @@ pub fn judge_executions(
     Ok(recorded::compare_with_run(report, "", reading))
 }
 
-/// A verdict without the run's own model or checker may miss what they would find.
+/// Warns if the run has its own model or checker that was not run, since the verdict may miss what
+/// they would find.
 fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
     let folder = run_folder(case.subject.file());
     // Reading the commands starts none of them.
@@ -285,7 +289,7 @@ pub fn run_check(case: &InputFile, reading: &Reading) -> anyhow::Result<Option<C
     check.map_err(|error| with_advice(error, case.subject.file(), reading))
 }
 
-/// The verdict of the user's checker counts if it is worse than the one in the report.
+/// Puts the result of the user's checker into the report, if its verdict is worse.
 pub fn add_check(case: &InputFile, check: Option<Check>, report: &mut FileReport) {
     warn_of_skipped_programs(case, report);
     if case.programs.is_none() {
@@ -301,7 +305,7 @@ pub fn add_check(case: &InputFile, check: Option<Check>, report: &mut FileReport
         report.again = None;
     }
 
-    // The comparison with the run was made before this checker had its say.
+    // The comparison with the run was made before this checker's verdict was added.
     if let Some(run) = report
         .recorded
         .as_mut()

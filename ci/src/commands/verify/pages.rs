@@ -1,4 +1,4 @@
-//! The pages that `--html` writes for refuted histories.
+//! The HTML pages that `verify --html` writes for invalid histories.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,16 +15,16 @@ use tribunal_terminal::output::{Detail, can_write};
 use super::load::InputFile;
 use super::reading::Reading;
 
-/// The characters that fit below the drawing in a window of 1,200 pixels.
+/// The number of characters that fit below the drawing in a window of 1,200 pixels.
 const STORY_WIDTH: usize = 94;
 
 pub struct PageTarget {
     pub path: PathBuf,
-    /// Its folder is then made when it is needed.
+    /// True if several pages share a folder, which is then created when it is needed.
     pub is_one_of_several: bool,
 }
 
-/// One for each of these histories.
+/// Returns the path of a page for each of these histories.
 pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PageTarget>> {
     let target = |path| PageTarget {
         path,
@@ -60,6 +60,7 @@ fn check_target(path: &Path) -> anyhow::Result<()> {
     checked.map_err(|error| page_error(path, &error))
 }
 
+/// Returns a distinct name for each input's page. Repeated names get `-2`, `-3` and so on.
 fn file_names(inputs: &[PathBuf]) -> Vec<String> {
     let mut taken = BTreeSet::new();
     let named = |input: &PathBuf| {
@@ -114,6 +115,7 @@ fn page_info(case: &InputFile, reading: &Reading) -> PageInfo {
         && let Ok(plan) = tribunal_campaign::read_plan(file, "verify")
     {
         let mut about = history_page::page_info(&plan, file);
+        // Suggest the command with the user's flags.
         about.next[1].command = again;
         return about;
     }

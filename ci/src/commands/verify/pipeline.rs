@@ -1,4 +1,8 @@
-//! Takes one history from its files to its report.
+//! Takes one history of `verify` from its files to its report: loads it, checks each candidate
+//! reading, resolves them into one result, and explains that.
+//!
+//! A *reading* is one interpretation of a file. An ambiguous file raises *questions*, and each
+//! answer gives another reading.
 
 use std::path::PathBuf;
 
@@ -15,7 +19,7 @@ use super::report::FileReport;
 use super::resolution::{Resolution, Settled, resolve};
 use crate::commands::input;
 
-/// A history after the user's own reading of it, which may have failed or raised a question.
+/// A history as loaded with the user's own flags, which may have failed or raised a question.
 pub struct FirstReading {
     files: Vec<PathBuf>,
     read: anyhow::Result<(Subject, anyhow::Result<InputFile>)>,
@@ -54,12 +58,14 @@ fn judge(
     let notice = EarlyNotice::new();
     let mut candidates = Candidates::explore(subject, reading, loaded, &notice)?;
     let resolution = resolve(&mut candidates.all)?;
+    // `unclear` is set if the file could not be checked at all without an answer.
     let unclear = match std::mem::replace(&mut candidates.all[0].finding, Finding::Skipped) {
         Finding::Asks(unclear) => Some(unclear),
         _ => None,
     };
 
     let command = reading.to_command(&subject.files);
+    // If the readings disagree, the verdict is unknown, and its reason lists them.
     let Some(settled) = &resolution.settled else {
         let reason = match &unclear {
             Some(unclear) => ask(unclear, &resolution, &command)?,
@@ -70,11 +76,12 @@ fn judge(
         checked.report.readings = resolution.readings();
         checked.report.because.take_if(|_| unclear.is_some());
         let mut report = explain(checked, reading, page)?;
-        // It would show one answer as if it had been chosen.
+        // These lines would show one answer as if it had been chosen.
         report.understood.retain(|_| unclear.is_none());
         return Ok(report);
     };
 
+    // The readings agree. Report the one that explains the most.
     let checked = candidates.take_checked(settled.best)?;
     if checked.report.verdict == Conclusion::Invalid {
         notice.give(&checked.case);
@@ -89,8 +96,8 @@ fn judge(
     Ok(report)
 }
 
-/// The reason for an unknown verdict if a file can be read in several ways. It is an error if its answers are
-/// only proposals, or if none could be checked.
+/// Returns the reason for an unknown verdict when a file can be read in several ways. Fails if the
+/// answers are only proposals, or if none could be checked.
 fn ask(unclear: &Unclear, resolution: &Resolution, command: &str) -> anyhow::Result<String> {
     let question = &unclear.question;
     let more = match resolution.has_further_answers(question) {
@@ -121,6 +128,7 @@ fn describe_answer(unclear: &Unclear, resolution: &Resolution, settled: &Settled
     }
 }
 
+/// Joins two optional texts with `separator`.
 fn add_before(first: Option<String>, separator: &str, rest: Option<String>) -> Option<String> {
     Some(joined(first.iter().chain(&rest), separator)).filter(|it| !it.is_empty())
 }

@@ -1,4 +1,4 @@
-//! Shows progress during a check. After Ctrl-C, files that are not decided yet are unknown.
+//! Shows the progress of `verify`. After Ctrl-C, the files that are not yet decided are unknown.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +11,7 @@ use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::HumanTime;
 
-/// Shorter checks show no progress.
+/// The time after which progress is first shown.
 const PROGRESS_DELAY: Duration = Duration::from_millis(300);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,6 +31,7 @@ pub fn for_each_file(files: &[PathBuf], mut check: impl FnMut(usize, &Path)) {
 }
 
 fn show_progress(files: &[PathBuf], current: &AtomicUsize, is_over: &Receiver<()>) {
+    // Waits for `time`, and returns whether the work is still going on.
     let lasts = |time| is_over.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
     if !lasts(PROGRESS_DELAY) {
         return;

@@ -1,4 +1,5 @@
-//! The questions that a history leaves open although it can be checked.
+//! The questions that a history leaves open although it can be checked, such as what a read of nil
+//! means. The verdict assumes the first answer to each, and `verify` tries the others too.
 
 use std::time::Duration;
 
@@ -13,11 +14,12 @@ use super::initial_values;
 use super::load::InputFile;
 use super::reading::Reading;
 
-/// Maelstrom waits 10 s before its final reads. A gap of less than half of that is taken for a slow
-/// client.
+/// The pause before reads that marks them as final. Maelstrom waits 10 s; a gap of less than half
+/// of that is put down to a slow client.
 const FINAL_PAUSE: Duration = Duration::from_secs(5);
 
-/// Those on which the verdict of a built-in checker may depend, and that about the order of equal times.
+/// Returns the questions on which a built-in checker's verdict may depend, and the question about
+/// the order of equal times.
 pub fn of_checked(checked: &Checked, reading: &Reading) -> Vec<Question> {
     let mut questions = Vec::from_iter(checked.question.clone());
     // No flag says that times are rounded, so that answer is missing.
@@ -34,7 +36,7 @@ pub fn of_checked(checked: &Checked, reading: &Reading) -> Vec<Question> {
     questions
 }
 
-/// The questions whose answers may change this verdict.
+/// Returns the questions whose answers may change this verdict.
 pub fn open_questions(
     case: &InputFile,
     checker: Checker,
@@ -51,7 +53,7 @@ pub fn open_questions(
         let answers = ["", "converging-"].map(|it| Choice::Spec(format!("{it}{}", checker.name())));
         questions.push(Question::new(topic, answers));
     }
-    // A header says what values mean, and so do some formats.
+    // A header defines what values mean, and so do some formats.
     let say_it = [Format::PorcupineKv, Format::Plume, Format::Dbcop];
     let is_foreign = history.because.is_some() && !say_it.contains(&case.subject.format());
     if !is_valid && is_foreign && reading.from.is_none() {
@@ -89,7 +91,8 @@ pub fn open_questions(
     questions
 }
 
-/// Whether reads are marked as final. Jepsen's tests of sets mark none, but pause before them.
+/// Returns whether the history has final reads. Jepsen's tests of sets mark none, but pause before
+/// them.
 fn has_final_reads(history: &History) -> bool {
     let last_time = |kind, f: &str| {
         let mut events = history.events.iter();
@@ -103,7 +106,7 @@ fn has_final_reads(history: &History) -> bool {
     !history.final_reads().is_empty() || is_set && pause >= Some(FINAL_PAUSE)
 }
 
-/// Whether a read returned nil, and the file does not say what that means.
+/// Returns whether a read returned nil, and the file does not say what that means.
 fn has_unclear_nil(case: &InputFile) -> bool {
     let history = &case.history;
     if history.header.nil != Nil::Initial || history.says_nothing {

@@ -1,4 +1,5 @@
-//! One way to read and check a history: all that the user has said, and the answers that are being tried.
+//! A reading: one way for `verify` to read and check a history. It holds the user's flags, and the
+//! answers that are being tried for the file's open questions.
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -17,13 +18,14 @@ use super::initial_values::{self, InitialArg};
 use super::jepsen_store::JepsenTest;
 use super::show;
 
-/// How long an order is searched for, where nobody says.
+/// The default time limit of the search for an order.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How many bytes the search may hold, where nobody says.
+/// The default memory limit of the search, in bytes.
 const MEMORY: usize = 4 << 30;
 
-/// Whatever is `None` is left to the file. The help of `verify` explains the fields.
+/// One way to read and check a history. The file decides whatever is `None`. The help of `verify`
+/// explains the fields.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
     pub spec: Option<Checker>,
@@ -52,7 +54,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// The same, as if the flags of this answer had been typed, too.
+    /// Returns this reading as if the flags of `answer` had been typed too.
     pub fn with(&self, answer: &Answer) -> Reading {
         let mut reading = self.clone();
         for choice in &answer.choices {
@@ -72,18 +74,20 @@ impl Reading {
         reading
     }
 
-    /// Whether the flags of this answer have all been given, and are about the words of a file.
+    /// Returns whether all flags of `answer` are about the words of a file, and have already been
+    /// given.
     pub fn has_words(&self, answer: &Answer) -> bool {
         let mut choices = answer.choices.iter();
         !answer.choices.is_empty() && choices.all(|it| self.words.choices.contains(it))
     }
 
-    /// What is to judge every file, if that is said.
+    /// Returns the checker for every file, if `--spec` or `--level` names one.
     pub fn checker(&self) -> Option<Checker> {
         self.spec.or(self.level)
     }
 
-    /// Lets flags about values outrank the header, and refuses those that do not apply to `judge`.
+    /// Applies the flags about values, which override the header. Refuses flags that do not apply
+    /// to `judge`.
     pub fn apply(&self, mut judge: Judge, history: &mut History) -> anyhow::Result<Judge> {
         let (checker, spec) = match judge {
             Judge::History(checker @ Checker::Order(spec)) => (Some(checker), Some(spec)),
@@ -123,6 +127,7 @@ impl Reading {
             let name = judge.name();
             refuse!("{misplaced}, but the history is checked as {name}");
         }
+        // All flags fit, so apply them to the checker and to the history.
         match &mut judge {
             Judge::History(Checker::Weaker { staleness, .. }) => {
                 *staleness = self.staleness.map_or(*staleness, NonZeroUsize::get);
@@ -142,7 +147,7 @@ impl Reading {
         Ok(judge)
     }
 
-    /// Whether flags change the events of a file after they were read, or add some.
+    /// Returns whether flags change the events of a file after they are read, or add some.
     pub fn changes_events(&self) -> bool {
         self.order.is_some()
             || self.as_numbers
@@ -166,7 +171,8 @@ impl Reading {
         }
     }
 
-    /// Calls with equal times get a guessed order, which keeps each session whole.
+    /// Returns the options for the file's reader. Calls with equal times get a guessed order, which
+    /// keeps each session whole.
     pub fn read_options(&self, path: &Path) -> ReadOptions {
         let mut options = ReadOptions {
             time: Some(self.time()),
@@ -179,14 +185,15 @@ impl Reading {
         meanings.ties = Some(Ties::Guessed);
         meanings.order = self.order;
         meanings.is_literal = self.as_written || JepsenTest::of_history(path).is_literal();
-        // The user's checker may compute with values, also next to a built-in one.
+        // The user's checker may compute with values, even if a built-in checker runs too.
         if self.check.is_some() {
             meanings.keep_numbers();
         }
         options
     }
 
-    /// The command that gives a history more of the resource that ran out, or of both if that is unknown.
+    /// Returns the command that retries with more of the resource that ran out, or of both if that
+    /// is unknown.
     pub fn with_higher_limits(&self, files: &[PathBuf], ran_out: Option<Resource>) -> String {
         let time = match ran_out {
             Some(Resource::Memory) => self.timeout,
@@ -202,7 +209,8 @@ impl Reading {
         command
     }
 
-    /// The command that checks these files as one history, with the same flags as far as they decide a verdict.
+    /// Returns the command that checks these files as one history, with all flags that affect the
+    /// verdict.
     pub fn to_command(&self, files: &[PathBuf]) -> String {
         let together = if files.len() > 1 {
             " --files together"
@@ -212,7 +220,7 @@ impl Reading {
         format!("{}{together}{}", show::command(files), self.to_flags())
     }
 
-    /// Each flag has a space before it.
+    /// Returns the flags that affect the verdict, each with a space before it.
     pub fn to_flags(&self) -> String {
         let failed_cas = self.failed_cas.map(|it| match it {
             FailedCas::Fail => "fail",

@@ -1,4 +1,5 @@
-//! The verdict that a run recorded. It can differ from a check of its history, which covers less.
+//! Compares the verdict of `verify` with the one that a run recorded. They can differ, because a
+//! check of the history covers less than the run did.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,6 +21,7 @@ use super::initial_values::InitialArg;
 use super::reading::Reading;
 use super::report::FileReport;
 
+/// The parts of a run's saved verdict that the comparison needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedRun {
     pub verdict: Conclusion,
@@ -43,20 +45,21 @@ pub struct RecordedCheck {
     pub verdict: Conclusion,
 }
 
-/// Completes a sentence from the verdict of the run, which also names the leader.
+/// Returns the sentence in the run's verdict that begins with `says`, which also names the leader.
+/// Returns `says` if there is none.
 pub fn full_sentence(folder: &Path, says: String) -> String {
     let report = SavedReport::of_run(folder).unwrap_or_default();
     let mut sentences = report.checks.into_iter().filter_map(|check| check.says);
     sentences.find(|it| it.starts_with(&says)).unwrap_or(says)
 }
 
-/// Whether this is a run whose faults excuse any violation.
+/// Returns whether the run had faults beyond the system's contract, which excuse any violation.
 pub fn is_beyond_contract(folder: &Path) -> bool {
     let text = fs::read_to_string(folder.join(VERDICT)).unwrap_or_default();
     serde_json::from_str::<RecordedRun>(&text).is_ok_and(|run| !run.beyond_contract.is_empty())
 }
 
-/// Repeats the check of durability, if the run had it and the report is about the run's own model.
+/// Repeats the durability check, if the run had one and the report is about the run's own model.
 pub fn add_durability(
     report: FileReport,
     history: &History,
@@ -88,7 +91,7 @@ pub fn add_durability(
     }
 }
 
-/// Adds the verdict of the run to the report on its folder. `about` describes a check that has no
+/// Adds the run's verdict to the report on its folder. `about` describes a check that has no
 /// sentence.
 pub fn compare_with_run(mut report: FileReport, about: &str, reading: &Reading) -> FileReport {
     report.recorded = RecordedRun::read(&report.file, report.verdict);
@@ -97,6 +100,7 @@ pub fn compare_with_run(mut report: FileReport, about: &str, reading: &Reading) 
     };
     let seen = report.says.as_deref().unwrap_or(about);
     run.excuse(&mut report.verdict, &mut report.reason, seen);
+    // A history that lacks some of the run's operations cannot be called valid.
     let (counted, found) = (run.operations.values().sum::<usize>(), report.operations);
     let adds_writes = reading
         .initial
@@ -139,8 +143,10 @@ impl RecordedRun {
         None
     }
 
+    /// Turns invalid into unknown if faults beyond the contract excuse the violation.
     fn excused(&self, verdict: Conclusion) -> Conclusion {
-        // The run knows whether the violation came before the first such fault.
+        // If the run itself reported the violation, it stands: the run knows whether it came before
+        // the first such fault.
         let has_accused = self.verdict == Conclusion::Invalid
             && self
                 .checks_of_history()
@@ -165,6 +171,7 @@ impl RecordedRun {
         self.checks.iter().filter(|check| is_of_history(check))
     }
 
+    /// Describes how the run's verdict differs from `now`, if it does.
     fn difference(&self, now: Conclusion) -> Option<String> {
         if let Some(check) = self.checks_of_history().max_by_key(|it| it.verdict)
             && check.verdict != now

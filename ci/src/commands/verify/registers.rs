@@ -1,4 +1,4 @@
-//! Files of operations on registers, which are read as a stream.
+//! Reads files of operations on registers as a stream, without building a whole history.
 
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
@@ -9,8 +9,8 @@ use tribunal_workload::Judge;
 use super::load::{FilePrompt, InputFile, Subject, judge_for};
 use super::reading::Reading;
 
-/// Reads a file whose objects are registers. A night has tens of millions of their
-/// operations, so its events are packed. Returns none if the check needs the whole history.
+/// Reads a file whose objects are registers. An overnight run has tens of millions of operations,
+/// so the events are packed. Returns `None` if the check needs the whole history.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let asked = prompt.reading.checker();
     let is_other_object = asked.is_some_and(|it| register_spec(it).is_none());
@@ -38,12 +38,13 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     to_case(prompt.subject, packed, judge, prompt.reading).map(Some)
 }
 
-/// The same events in another reading, if that only says what values mean. `case` was read with `first`.
+/// Reuses the events of `case`, which was read with `first`, for another reading. Returns `None`
+/// unless `reading` only changes what values mean.
 pub fn reinterpret(case: &InputFile, first: &Reading, reading: &Reading) -> Option<InputFile> {
     let Some(Streamed::Registers(packed)) = &case.streamed else {
         return None;
     };
-    // Its ties may have been read in another way since.
+    // Calls with equal times may have been reordered since the first reading.
     let has_ties = case.history.open_order.tied_clients > 0;
     let is_same = reading.spec == first.spec && reading.words == first.words;
     if reading.changes_events() || !is_same || has_ties && !case.history.open_order.is_guessed {
@@ -66,8 +67,8 @@ fn to_case(
     })
 }
 
-/// The checker that a header names. It only tells whether packing is worth trying: [`judge_for`]
-/// decides.
+/// Returns the checker for a header's workload. It only tells whether packing is worth trying:
+/// [`judge_for`] decides.
 fn usual_checker(name: &str) -> Option<Checker> {
     match tribunal_workload::named(name).map(|workload| workload.judge) {
         Some(Judge::History(checker)) => Some(checker),

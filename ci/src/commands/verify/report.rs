@@ -1,4 +1,4 @@
-//! The result for one history, as its JSON has it.
+//! The result of `verify` for one history, as it appears in the JSON output.
 
 use std::path::PathBuf;
 
@@ -16,85 +16,88 @@ use tribunal_terminal::output;
 use super::reading::Reading;
 use super::recorded::RecordedRun;
 
-/// What was concluded about one history.
+/// The verdict on one history, with its evidence.
 #[derive(Debug, Default, Serialize)]
 pub struct FileReport {
     pub file: PathBuf,
-    /// All its files, if it has several.
+    /// All files of the history, if it has several.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub joined_files: Vec<PathBuf>,
-    /// How it is written.
+    /// The format of the file.
     pub format: &'static str,
     pub operations: usize,
     pub keys: usize,
     pub spec: &'static str,
     pub checker: &'static str,
-    /// What alone looked for an order, if that was asked for.
+    /// The engine that searched for an order, if the user chose one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub engine: Option<&'static str>,
     pub verdict: Conclusion,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The ways to read it, where the verdict depends on that.
+    /// The ways to read the file, if the verdict depends on them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub readings: Vec<FlagVerdict>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<FailureKind>,
-    /// What is wrong, in a sentence.
+    /// The violation, in one sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub says: Option<String>,
     pub seconds: f64,
     pub witness: Option<Json>,
     #[serde(flatten)]
     pub anomalies: Anomalies,
-    /// What shows the same of other keys.
+    /// The counterexamples for further keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<Json>,
     /// All keys that are known to have no order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub broken_keys: Vec<Value>,
-    /// How stale reads are, where that is asked.
+    /// The staleness of reads, if the checker measures it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub staleness: Option<Staleness>,
-    /// Of transactions, the strongest levels that hold and the weakest that do not, as far as
-    /// that is known.
+    /// For transactions, the strongest levels that hold and the weakest that do not, as far as they
+    /// are known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub levels: Option<Levels>,
-    /// The witness for people.
+    /// The counterexample as text.
     #[serde(skip)]
     pub shown: Option<String>,
-    /// The witness as a page to look at.
+    /// The HTML page of the counterexample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<PathBuf>,
-    /// What the run concluded whose folder this is.
+    /// The verdict that the run recorded, if the history is a run's folder.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recorded: Option<RecordedRun>,
-    /// The command that shows more: a page, or a verdict within higher limits.
+    /// The command to run next: one that writes the HTML report, or one that retries with higher
+    /// limits.
     #[serde(skip)]
     pub again: Option<String>,
-    /// Why it was taken for that, where the file does not say it.
+    /// The reason why this specification was chosen, if the file names none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
-    /// How its first line with each operation and outcome was read, if its layout is its user's own.
+    /// For a log in the user's own layout, how the first line with each operation and outcome was
+    /// read.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub understood: Vec<String>,
-    /// Fields that nobody knows, and that did not count.
+    /// The unknown fields, which were ignored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
-    /// Why the verdict says less than it seems to.
+    /// The reasons why the verdict may say less than it seems to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// How few operations of a valid history took effect.
+    /// A caveat if few operations of a valid history took effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub few_effects: Option<String>,
 }
 
-/// A way to read a file.
+/// A way to read a file, and its verdict.
 #[derive(Clone, Debug, Serialize)]
 pub struct FlagVerdict {
-    /// The flags that say it, such as `--field`, `--op`, `--outcome`, `--initial`, `--nil` or `--spec`.
+    /// The flags that choose this reading, such as `--field`, `--op`, `--outcome`, `--initial`,
+    /// `--nil` or `--spec`.
     pub flags: String,
-    /// The verdict that it gives; none if more is asked then.
+    /// The verdict of this reading, or `None` if it raises a further question.
     pub verdict: Option<Conclusion>,
 }
 
@@ -111,7 +114,7 @@ impl FileReport {
         }
     }
 
-    /// What is said of a history that was not read to its end.
+    /// Returns the report on a history that a limit kept from being read to its end.
     pub fn cut_short(files: &[PathBuf], ended: LimitReached, reading: &Reading) -> FileReport {
         let resource = match ended {
             LimitReached::Time(_) => Resource::Time,
@@ -133,7 +136,7 @@ impl FileReport {
         }
     }
 
-    /// Its file, or `client-1.csv and 7 more`.
+    /// Returns the name of the file, or for several files, a text like `client-1.csv and 7 more`.
     pub fn name(&self) -> String {
         match self.joined_files.len() {
             0 => self.file.display().to_string(),
@@ -141,7 +144,7 @@ impl FileReport {
         }
     }
 
-    /// Takes its verdict back, with all that has explained it.
+    /// Makes the verdict unknown, and removes the evidence for the earlier verdict.
     pub fn make_unknown(&mut self, reason: String) {
         *self = FileReport {
             verdict: Conclusion::Unknown,

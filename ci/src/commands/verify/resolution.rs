@@ -1,6 +1,8 @@
-//! Makes one result of the [candidates](super::candidates) of a history.
+//! Combines the [candidates](super::candidates) of a history into one result. A candidate is one
+//! way to read an ambiguous file, given by answers to its questions.
 //!
-//! If all agree, that is the verdict. Otherwise the user is told what each comes to, with the line to type.
+//! If all candidates agree, that is the verdict. Otherwise the user sees the verdict of each, with
+//! the command to type.
 
 use std::cmp::Reverse;
 
@@ -11,16 +13,16 @@ use super::candidates::{Candidate, Finding, Summary};
 use super::initial_values::AT_FIRST;
 use super::report::FlagVerdict;
 
-/// The most lines that are shown.
+/// The maximum number of commands that are shown.
 const LINES_MAX: usize = 6;
 
-/// What a candidate and all that follow from it come to.
+/// The combined result of a candidate and all that follow from it.
 #[derive(Default)]
 pub struct Resolution {
     pub ways: Vec<Way>,
-    /// What the verdict depends on.
+    /// The questions on which the verdict depends.
     pub topics: Vec<String>,
-    /// Set if it depends on nothing.
+    /// Set if the verdict depends on no question.
     pub settled: Option<Settled>,
 }
 
@@ -29,10 +31,11 @@ pub struct Resolution {
 pub struct Way {
     answer: Answer,
     pub verdict: Option<Conclusion>,
-    /// Why it has no verdict, or an unknown one.
+    /// The reason why this way has no verdict, or an unknown one.
     pub limit: Option<String>,
 }
 
+/// A verdict on which all ways agree, and the candidate to report for it.
 #[derive(Clone)]
 pub struct Settled {
     /// The position of the candidate that explains the most.
@@ -40,8 +43,9 @@ pub struct Settled {
     /// The answers without which the file cannot be read.
     pub answer: Answer,
     verdict: Conclusion,
+    /// The extent to which the best candidate explains the history. Higher is better.
     reach: Option<i64>,
-    /// Why that candidate is reported, or which one shows more.
+    /// A note on why that candidate is reported, or on which other one shows more.
     pub remark: Option<String>,
 }
 
@@ -51,8 +55,10 @@ struct Answered<'a> {
     resolution: Resolution,
 }
 
-/// The result of the first candidate. It is an error if the file cannot be read in any way.
+/// Resolves the tree of candidates, and returns the result of its root, the first. Fails if the
+/// file cannot be read in any way.
 pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
+    // A candidate that does not fit the file starts with its error as its result.
     let mut results: Vec<Option<anyhow::Result<Resolution>>> = Vec::new();
     for candidate in candidates.iter_mut() {
         let finding = std::mem::replace(&mut candidate.finding, Finding::Skipped);
@@ -65,7 +71,8 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
         });
     }
 
-    // The answers to a question come after it, so they are resolved before it.
+    // The answers to a question come after the candidate that asked it, so go backwards to resolve
+    // them first.
     for (position, candidate) in candidates.iter().enumerate().rev() {
         let mut answers_to = |question: usize| {
             let later = candidates.iter().zip(&mut results).skip(position);
@@ -107,7 +114,7 @@ fn sort_out<'a>(
     }
 }
 
-/// The result of a candidate that cannot be checked without an answer.
+/// Returns the result of a candidate that cannot be checked without an answer.
 fn settle(question: &Question, answers: &[Answered<'_>]) -> Resolution {
     if answers.is_empty() {
         return Resolution::of_way(None, None);
@@ -119,14 +126,15 @@ fn settle(question: &Question, answers: &[Answered<'_>]) -> Resolution {
     }
 }
 
-/// The best of the answers, if all have the same verdict.
+/// Returns the answer that explains the most, if all answers have the same verdict.
 fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settled> {
-    // One answer to a question that has no other would be a guess.
+    // A question's only answer, or a mere proposal, would be a guess.
     if question.is_open_ended || question.answers.len() < 2 {
         return None;
     }
 
-    // What a lock may do, a semaphore may, too, and what a queue may, one without an order.
+    // A semaphore allows whatever a lock does, and an unordered queue whatever a queue does. So
+    // these add nothing to a valid verdict.
     let verdict = answers.first()?.settled()?.verdict;
     let is_weaker = |it: &&Answered| match &it.answer.choices[..] {
         [Choice::Spec(name)] => name == "semaphore" || name == "total-queue",
@@ -140,7 +148,8 @@ fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settl
     all.into_iter().min_by_key(|it| Reverse(it.reach))
 }
 
-/// The result of a candidate that has a verdict. `answers` has the other answers to each of its questions.
+/// Returns the result of a candidate that has a verdict. `answers` has the other answers to each of
+/// its questions.
 fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) -> Resolution {
     let mut result = Resolution::of_way(Some(summary.verdict), summary.reason.clone());
     let mut settled = Settled {
@@ -153,6 +162,8 @@ fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) 
 
     for (question, answers) in summary.questions.iter().zip(answers).rev() {
         if question.is_open_ended || answers.iter().any(|it| result.differs_from(&it.resolution)) {
+            // The verdict depends on this question. The ways so far assumed its usual answer, so
+            // say that.
             for way in &mut result.ways {
                 let usual = question.answers.first().cloned().unwrap_or_default();
                 way.answer = usual.and(&way.answer);
@@ -169,12 +180,13 @@ fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) 
 }
 
 impl Settled {
-    /// Turns to an answer whose proof explains more, if there is one.
+    /// Switches to an answer whose proof explains more, if there is one.
     fn improve(&mut self, question: &Question, answers: &[Answered<'_>]) {
-        // A proof is not better because it doubts some operations.
+        // A proof is not better because it makes some outcomes unknown.
         let sure = answers.iter().filter(|it| !it.answer.casts_doubt());
 
-        // Nor because it drops equal lines that a coarse clock explains, which leaves gaps all over the log.
+        // Nor is it better because it drops equal lines that a coarse clock explains, which leaves
+        // gaps all over the log.
         let are_repeats_common = question.if_valid == Some(false);
         let drops_repeats =
             |it: &Answered<'_>| it.answer.choices.contains(&Choice::DropsRepeats(true));
@@ -227,7 +239,7 @@ impl Resolution {
         }
     }
 
-    /// Whether another answer changes what is known so far.
+    /// Returns whether the result of another answer differs from what is known so far.
     fn differs_from(&self, other: &Resolution) -> bool {
         let verdicts = |it: &Resolution| Vec::from_iter(it.ways.iter().map(|way| way.verdict));
         match (&other.settled, self.topics.is_empty()) {
@@ -245,13 +257,14 @@ impl Resolution {
         self.ways.iter().map(reading).collect()
     }
 
-    /// Whether some way has more answers than one of these.
+    /// Returns whether some way also answers further questions than `question`.
     pub fn has_further_answers(&self, question: &Question) -> bool {
         let mut ways = self.ways.iter();
         ways.any(|it| !question.answers.contains(&it.answer))
     }
 
-    /// Each way on a line that adds its flags to `command`. Of many, the first few with each verdict.
+    /// Returns a line for each way, with its flags added to `command`. If there are many, shows
+    /// only the first few with each verdict.
     pub fn command_lines(&self, command: &str) -> String {
         let has_many = self.ways.len() > LINES_MAX;
         let mut ways = Vec::from_iter(&self.ways);
@@ -277,7 +290,7 @@ impl Resolution {
     }
 }
 
-/// A new line with a command, and the verdict that it gives.
+/// Returns a new line with a command, and the verdict that it gives.
 pub fn command_line(verdict: Option<Conclusion>, command: &str) -> String {
     let verdict = verdict.map_or(String::new(), |it| format!("{}:", it.word()));
     format!("\n  {verdict:<8} {command}")

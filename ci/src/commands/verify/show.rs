@@ -93,6 +93,7 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
         rows.push_record(row);
     }
     let mut text = format!("{}\n", output::table(rows));
+    // After the table, show each file's counterexample and notes.
     for file in files {
         let name = file.name();
         if let Some(witness) = &file.shown {
@@ -152,7 +153,8 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
     text
 }
 
-/// For input from a pipe, which is gone, `…` stands for the command that produced it.
+/// Returns the `verify` command for these files. A pipe cannot be read again, so `…` stands for the
+/// command that fed it.
 pub fn command(files: &[PathBuf]) -> String {
     match files {
         [file] if file == Path::new("-") || file.starts_with("/dev") => {

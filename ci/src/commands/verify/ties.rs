@@ -1,9 +1,9 @@
-//! Histories whose times leave the order of some calls open.
+//! Checks histories in which equal times (*ties*) leave the order of some calls open.
 //!
-//! Such a file is read with more order than it proves, so that each session stays whole. The checker of
-//! linearizability takes that guess back by itself. For any other, only *valid* is a verdict in the guess, and
-//! only *invalid* in the proved order. If they disagree, every possible order is tried, as long as these are
-//! few.
+//! Such a file is first read in a *guessed* order, which is stricter than the order that its times
+//! *prove*, so that each session stays whole. The linearizability checker undoes that guess by
+//! itself. For any other checker, only *valid* counts in the guessed order, and only *invalid* in
+//! the proved order. If the two disagree, every possible order is tried, as long as there are few.
 //!
 //! So a log with equal times is read at least twice, unless it is valid in the first order that is tried.
 
@@ -25,10 +25,11 @@ use super::load::{FilePrompt, InputFile, load};
 use super::notice::EarlyNotice;
 use super::reading::Reading;
 
-/// Enough for six ticks in which two sessions take a turn.
+/// The maximum number of orders that are tried. It is enough for six clock ticks in which two
+/// sessions each take a turn.
 const GUESSES_MAX: usize = 64;
 
-/// The time for a better counterexample, once the verdict is known.
+/// The time allowed for finding a better counterexample, once the verdict is known.
 const COUNTEREXAMPLE_TIME: Duration = Duration::from_secs(10);
 
 const ASSUMES_ORDER: &str =
@@ -37,12 +38,13 @@ const ASSUMES_ORDER: &str =
 const KEYS_UNDECIDED: &str = "each key fits, but the search for one order of all keys has given up: too many \
                               calls have equal times, and each client must keep the order of its own";
 
-/// Whether a violation may rest on an order that the file does not prove.
+/// Returns whether a violation may depend on an order that the file does not prove.
 pub fn is_guessed(case: &InputFile) -> bool {
     let open = &case.history.open_order;
     open.is_guessed && (needs_times(case.judge) || open.about_sessions.is_some())
 }
 
+/// Returns whether the checker depends on the real-time order of operations.
 fn needs_times(judge: Judge) -> bool {
     use Property::{KAtomicity, Regular, Safe};
 
@@ -68,6 +70,7 @@ pub fn check_proved(
 
     let guessed = check_guessed(case, reading, notice)?;
     let mut readings = FurtherReadings { reading, budget };
+    // `ties` is set if the checker has undone the guess by itself.
     match (guessed.verdict(), guessed.ties) {
         (Invalid, Some(ties)) => readings.explain_violation(guessed, ties.blamed_process),
         (Invalid, None) => readings.confirm_violation(guessed),
@@ -78,6 +81,7 @@ pub fn check_proved(
     }
 }
 
+/// Reads a history again with its ties in other orders.
 struct FurtherReadings<'a> {
     reading: &'a Reading,
     budget: &'a mut Budget,
@@ -88,12 +92,13 @@ enum AllOrders {
     OneFits,
     NoneFits,
     TooMany,
-    /// A limit has ended the search for one that fits.
+    /// A limit ended the search for an order that fits.
     Undecided,
 }
 
 impl FurtherReadings<'_> {
-    /// The violation is certain, if clients are sessions. A reading with less order tells it as a story.
+    /// Looks for a clearer counterexample in the proved order. The violation is already certain,
+    /// provided that each client is one session.
     fn explain_violation(
         &mut self,
         mut guessed: Checked,
@@ -121,7 +126,8 @@ impl FurtherReadings<'_> {
         Ok(guessed)
     }
 
-    /// The guess is refuted, and the checker knows no other order.
+    /// Handles a violation in the guessed order from a checker that tried no other: checks the
+    /// proved order, and then every possible one.
     fn confirm_violation(&mut self, mut guessed: Checked) -> anyhow::Result<Checked> {
         let mut proved = self.check_with(&guessed, Ties::Proved)?;
         if proved.verdict() != Valid {
@@ -129,7 +135,7 @@ impl FurtherReadings<'_> {
         }
 
         let open = proved.case.history.open_order.clone();
-        // A checker that ignores times has failed in every guess.
+        // A checker that ignores times would fail in every guess.
         let orders = match needs_times(guessed.case.judge) {
             true => self.try_all_orders(&proved)?,
             false => AllOrders::NoneFits,
@@ -151,8 +157,8 @@ impl FurtherReadings<'_> {
         }
     }
 
-    /// Each key has an order, but not the guessed one. Two keys may then need two sessions to take their
-    /// turns of one tick in opposite orders.
+    /// Handles a history in which each key has a valid order, but not the guessed one. Two keys may
+    /// then need two sessions to take their turns of one tick in opposite orders.
     fn confirm_order(
         &mut self,
         mut valid: Checked,
@@ -219,11 +225,11 @@ impl FurtherReadings<'_> {
         )
     }
 
-    /// The end of a reason: how to get a verdict although the ties are too many.
+    /// Returns the end of a reason, which says how to get a verdict when there are too many ties.
     fn advise_on_ties(&self, case: &InputFile) -> String {
         let mut advice = "; record finer times".to_owned();
 
-        // Events that pair up by their client cannot do without it.
+        // Events that are paired by their client need that field, so it cannot always be left out.
         let field = case.history.client_field();
         if let Some(field) = field.filter(|_| case.history.open_order.tied_clients > 0) {
             let without = self.reading.with(&Choice::field(field, "none").into());
@@ -236,7 +242,8 @@ impl FurtherReadings<'_> {
     }
 }
 
-/// A valid verdict has ignored the order of lines with equal times, which may be real.
+/// Adds a question to a valid verdict, which has ignored the order of lines with equal times. That
+/// order may be real.
 fn ask_about_lines(valid: &mut Checked) {
     valid.question = valid.case.history.open_order.about_lines.clone();
     if let Some(question) = &mut valid.question {

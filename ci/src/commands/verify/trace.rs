@@ -1,4 +1,5 @@
-//! `verify RUN --trace`: checks the nodes against their machine; see [`tribunal_runtime::trace`].
+//! `verify RUN --trace`: checks the traces of a run's nodes against their state machine; see
+//! [`tribunal_runtime::trace`].
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -68,7 +69,8 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
         );
     }
 
-    // Earlier versions ran some protocols without instances.
+    // Earlier releases ran some protocols without instances, so use the plain server if it recorded
+    // the traces.
     let paths = traces::paths(plan.system.nodes, run);
     let plain = plan.system.info.own_protocol().map(|(own, _)| own.server);
     let has_recorded = |server: &&BuiltIn| paths.values().any(|path| server.has_recorded(path));
@@ -98,6 +100,7 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
     })
 }
 
+/// Lists the bug fixes that explain why an old trace differs from the current state machine.
 fn describe_fixed_bugs(row: &TraceReport) -> String {
     if row.fixed_bugs.is_empty() {
         return String::new();

@@ -1,4 +1,5 @@
-//! Files of transactions.
+//! The parts of `verify` that are specific to files of transactions: the fast reader, sessions
+//! without times, and certificates.
 
 use std::borrow::Cow;
 
@@ -19,7 +20,7 @@ use super::reading::Reading;
 const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
 
 /// Reads a file that contains only transactions. It can have millions, so no history is built.
-/// Returns none if the check needs a history, or if flags say how to read the file.
+/// Returns `None` if the check needs a history, or if flags say how to read the file.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let (reading, Some(path)) = (prompt.reading, prompt.subject.log.only_file()) else {
         return Ok(None);
@@ -68,6 +69,7 @@ pub fn put_reads_first(case: &mut InputFile) {
 /// Chooses the level for a history that has no times, only the order within each session. The tools
 /// for these formats include that order in every level.
 pub fn adapt_level(case: &mut InputFile, reading: &Reading) -> anyhow::Result<()> {
+    // `order` is the extra order that the user asked for, or `None` without `--level`.
     let (level, order) = match case.judge {
         _ if case.history.header.order == Order::Time => return Ok(()),
         Judge::History(Checker::Level(it)) => (it, reading.level.map(|_| it.keeps_to)),
@@ -101,6 +103,7 @@ fn session_level(mut level: Level) -> Level {
     level
 }
 
+/// Weakens the reported levels to the order that the history could really check.
 pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
     // Sessions that equal times have split were not checked whole.
     if history.open_order.tied_clients > 0 && !history.open_order.is_guessed {
@@ -123,8 +126,8 @@ pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
     levels
 }
 
-/// Writes an order that proves the level of transactions, for `--certificate`. First, code that is
-/// independent of the search replays it.
+/// Writes an order that proves the level of the transactions, for `--certificate`. Code that is
+/// independent of the search replays the order first.
 pub fn write_certificate(
     case: &InputFile,
     checker: Checker,

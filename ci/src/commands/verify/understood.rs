@@ -1,4 +1,5 @@
-//! Shows how a log in its user's own layout was read: the first line of each operation with each outcome.
+//! Shows how a log in a user's own layout was read, with the first line of each operation and
+//! outcome as an example.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -9,10 +10,11 @@ use tribunal_judge::streamed::Streamed;
 
 use super::load::InputFile;
 
-/// Enough for four operations with three outcomes each.
+/// The maximum number of examples: enough for four operations with three outcomes each.
 const LINES_MAX: usize = 12;
 
-/// Calls of one class are read alike. A response of nil or false is a class of its own.
+/// A class of calls that are read alike, and need only one example. A response of nil or false is a
+/// class of its own.
 #[derive(PartialEq, Eq, Hash)]
 struct Class<'a> {
     f: &'a str,
@@ -20,7 +22,7 @@ struct Class<'a> {
     is_negative: bool,
 }
 
-/// Sentences such as `line 4: a wrote 2 to x, ok`, in the order of the calls.
+/// Returns sentences such as `line 4: a wrote 2 to x, ok`, in the order of the calls.
 pub fn describe(case: &InputFile) -> Vec<String> {
     if !case.history.has_own_layout() {
         return Vec::new();
@@ -139,6 +141,7 @@ fn action(operation: &Operation) -> String {
             let mut text = format!("called {}", in_line(f));
             text.extend((*argument != Value::Null).then(|| format!(" {}", brief(argument))));
             text += &at("on");
+            // Omit a response that only repeats the argument.
             let told = answer.filter(|it| *it != argument || *argument == Value::Null);
             text.extend(told.map(|it| format!(" and got {}", brief(it))));
             text

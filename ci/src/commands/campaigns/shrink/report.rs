@@ -18,8 +18,9 @@ use tribunal_workload::Sizes;
 
 use crate::commands::campaigns::{ShrinkArgs, single};
 
-/// The default `timeout` of a suite's entry, and the margin for a slower host.
+/// The default `timeout` of a suite's entry.
 const SUITE_TIMEOUT: Duration = Duration::from_secs(600);
+/// The factor by which a suggested timeout allows for a slower host.
 const SLOW_HOST_FACTOR: u32 = 3;
 
 /// The smallest failing run, and what was reduced.
@@ -31,7 +32,7 @@ pub struct ShrinkReport {
     /// The time limit, if it ended the search.
     #[serde(skip)]
     pub ended_by: Option<Time>,
-    /// The text of its campaign file.
+    /// The text of the smallest run's campaign file.
     #[serde(skip)]
     pub campaign: String,
 }
@@ -40,7 +41,7 @@ pub struct ShrinkReport {
 pub struct ShrinkSummary {
     pub from: PathBuf,
     pub checker: String,
-    /// The kind of anomaly that was kept.
+    /// The kind of anomaly that the smaller run still has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     pub fails: u32,
@@ -56,7 +57,8 @@ pub struct ShrinkSummary {
     pub others: Vec<OtherFinding>,
 }
 
-/// The command that copies the file into the project, and the entry of a suite that runs the copy.
+/// Advice for keeping the test: the command that copies the campaign file into the project, and the
+/// suite entry that runs the copy.
 #[derive(Serialize)]
 pub struct SuiteAdvice {
     copy: String,
@@ -66,9 +68,10 @@ pub struct SuiteAdvice {
     has_known_rate: bool,
 }
 
+/// The size of a plan, for comparing it before and after shrinking.
 #[derive(Serialize)]
 pub struct PlanSize {
-    /// The load until the failure.
+    /// The seconds of load until the failure.
     seconds: f64,
     scenarios: usize,
     steps: usize,
@@ -97,7 +100,8 @@ impl SuiteAdvice {
             name = format!("{stem}-{number}");
         }
 
-        // A copy finds its system only within a checkout.
+        // A copied campaign file finds its system only within a checkout. Otherwise the command
+        // must name the system.
         let mut command = vec!["run".to_owned()];
         if let Some(system) = plan.system.path_outside_checkout() {
             command.extend([system, "--campaign".to_owned()]);
@@ -109,6 +113,7 @@ impl SuiteAdvice {
         if let Some(runs) = tally.runs_needed(plan) {
             let _ = write!(entry, "\nseeds = \"1..{runs}\"");
         }
+        // The timeout applies to each seed, and `time_to_pass` covers all seeds.
         let timeout = SLOW_HOST_FACTOR * time_to_pass / tally.runs_needed(plan).unwrap_or(1);
         if timeout > SUITE_TIMEOUT {
             let _ = write!(entry, "\ntimeout = \"{}m\"", timeout.as_secs().div_ceil(60));
@@ -171,7 +176,7 @@ impl fmt::Display for PlanSize {
     }
 }
 
-/// A run that violated another checker.
+/// A run that failed another check than the one being shrunk.
 #[derive(Serialize)]
 pub struct OtherFinding {
     pub checker: String,

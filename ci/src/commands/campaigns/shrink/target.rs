@@ -1,4 +1,5 @@
-//! The failure that a smaller campaign must still have.
+//! The failure that a smaller campaign must still have, for `tribunal shrink`: a failed checker
+//! and, if known, a kind of anomaly.
 
 use std::fmt;
 
@@ -15,7 +16,7 @@ pub struct Target {
 
 impl Target {
     pub fn of(check: &SavedCheck) -> Option<Target> {
-        // These may be any of the other kinds.
+        // These two kinds are too vague to require: either may really be any of the other kinds.
         let vague = [Anomaly::StaleRead.title(), Anomaly::WrongCas.title()];
         let kind = check.worst_anomaly().map(|it| it.kind.clone());
         Some(Target {
@@ -24,6 +25,8 @@ impl Target {
         })
     }
 
+    /// Returns whether `check` failed in the same checker, and with the same kind of anomaly if the
+    /// target has one.
     pub fn is_met_by(&self, check: &Check) -> bool {
         let mut kinds = check
             .anomalies
@@ -39,7 +42,7 @@ impl Target {
     }
 }
 
-/// The words after "the check".
+/// Formats the target as the words that follow "the check" in a message.
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.kind {
