@@ -58,8 +58,8 @@
 //!
 //! If a value was written to a key more than once, a read of it does not show which write it saw.
 //! `sequential`, `per-key-sequential` and `k-atomicity` then search, within limits. `regular` and
-//! `safe` do not need to know. The others check the history without such reads, and report any
-//! violation in it. If there is none, a history that is sequentially consistent (for
+//! `safe` do not need to know. The other properties check the history without such reads, and
+//! report any violation in it. If there is none, a history that is sequentially consistent (for
 //! monotonic-reads and read-your-writes: key by key) is valid, and any other is unknown.
 
 mod causal;
@@ -131,7 +131,7 @@ pub struct Report {
     pub sessions: usize,
     /// The staleness of reads, if the property is `k-atomicity`.
     pub staleness: Option<Staleness>,
-    /// True if the check reached a limit, so that a higher one could tell more.
+    /// True if the check reached a limit, so a higher limit might settle the verdict.
     pub limited: bool,
     /// The verdict.
     pub verdict: Verdict<Box<Witness>>,
@@ -143,7 +143,8 @@ enum Finding {
     Invalid(Box<Witness>),
     /// The check reached a limit.
     GaveUp,
-    /// This many reads do not reveal which write they saw. The others are fine.
+    /// The number of reads that do not reveal which write they saw. The other reads show no
+    /// violation.
     Ambiguous(usize),
 }
 
@@ -162,7 +163,7 @@ pub fn check(
     let nil = options.nil.unwrap_or(history.header.nil);
     let ops = OpTable::new(history, &operations, nil)?;
 
-    // Linearizability implies every property, so it can settle what a search would have to.
+    // Linearizability implies every property, so a linearizable history needs no search.
     let mut staleness = None;
     let found = match property {
         Property::KAtomicity => {
@@ -172,6 +173,7 @@ pub fn check(
         }
         _ if property.is_searched() && is_linearizable(history, nil, &budget)? => Finding::Valid,
         _ => match decide(&ops, property, &budget) {
+            // Ambiguous reads do not matter if a stronger property holds.
             Finding::Ambiguous(_) if is_linearizable(history, nil, &budget)? => Finding::Valid,
             Finding::Ambiguous(_) if has_stronger(&ops, property, &budget) => Finding::Valid,
             found => found,
@@ -194,6 +196,8 @@ pub fn check(
 
 /// Decides a property with its own checker only. For `k-atomicity`, k is 1.
 fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding {
+    // The first four cases have complete checkers. The others look for bad patterns in the
+    // reads-from relation.
     let judge: fn(&ReadsFrom, &Budget<'_>) -> PatternResult = match property {
         Property::Sequential => return sequential::check(ops, property, budget),
         Property::PerKeySequential => return sequential::check_per_key(ops, budget),
@@ -208,6 +212,7 @@ fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding
         Property::WritesFollowReads => sessions::writes_follow_reads,
     };
     with_sources(ops, property, &|sources| {
+        // Finding no bad pattern proves the property only if no read was left out.
         judge(sources, budget).map(|()| match sources.left_out {
             0 => Finding::Valid,
             reads => Finding::Ambiguous(reads),
@@ -215,7 +220,8 @@ fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding
     })
 }
 
-/// Runs `judge`, unless a read returned a value that nothing wrote.
+/// Builds the reads-from relation and runs `judge` on it, unless a read returned a value that
+/// nothing wrote.
 fn with_sources(
     ops: &OpTable<'_>,
     property: Property,
@@ -233,7 +239,7 @@ fn with_sources(
     })
 }
 
-/// Returns true if a search shows a stronger property. This settles a history whose reads do not
+/// Returns true if a search proves a stronger property. This settles a history whose reads do not
 /// reveal which write they saw.
 fn has_stronger(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> bool {
     let stronger = match property {
@@ -257,6 +263,7 @@ fn is_linearizable(history: &History, nil: Nil, budget: &Budget<'_>) -> Result<b
     Ok(prepared.check(&options).verdict == Verdict::Valid)
 }
 
+/// Converts a finding into a verdict. An unknown verdict mentions the `known` bounds on staleness.
 fn verdict(found: Finding, known: Option<Staleness>, budget: &Budget<'_>) -> Verdict<Box<Witness>> {
     let limit = budget.reason();
     let reason = match found {

@@ -30,7 +30,7 @@ use super::sessions::{
 };
 use crate::linearizability::budget::Budget;
 
-/// The graph of the order of each session, and of each write before its reads.
+/// Builds the graph of causal order: the order of each session, and each write before its reads.
 pub(super) fn causal_order(sources: &ReadsFrom) -> OpGraph {
     let mut graph = read_from(sources);
     for nodes in &sources.sessions {
@@ -41,8 +41,9 @@ pub(super) fn causal_order(sources: &ReadsFrom) -> OpGraph {
     graph
 }
 
-/// CC: no cycle of causal order (CyclicCO), no read of the initial value after a write
-/// (WriteCOInitRead), and no read of a write after another one that followed it (WriteCORead).
+/// Checks CC. Causal order must have no cycle (CyclicCO). No read may return the initial value
+/// after a write (WriteCOInitRead), or return a write that was overwritten before the read
+/// (WriteCORead).
 pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let graph = causal_order(sources);
     let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
@@ -53,9 +54,11 @@ pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
             return Err(EarlyExit::Limit);
         }
         for write in last_seen(sources, &clocks, &places, read) {
+            // The read returned the initial value, although a write to its key precedes it.
             let Some(source) = source else {
                 return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read)));
             };
+            // `write` lies between the read's source and the read, so it overwrote the source.
             if write != source && precedes(sources, &clocks, source, write) {
                 let broken = Pattern::Overwritten(graph, [source, write, read]);
                 return Err(EarlyExit::Broken(broken));
@@ -65,13 +68,14 @@ pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
     Ok(())
 }
 
-/// CCv: CC, and no cycle of causal order and "seen by a read that returned the other" (CyclicCF).
+/// Checks CCv: CC, and no cycle of causal order and conflicts (CyclicCF). A conflict puts one write
+/// before another if a read saw the first and returned the second.
 pub(super) fn check_convergence(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     check_arbitration(sources, causal_order(sources), SeenVia::Writes, budget)
 }
 
-/// CM: CC, and for each session no cycle in the order of writes that its reads imply (CyclicHB),
-/// and no read of the initial value after a write in that order (WriteHBInitRead).
+/// Checks CM: CC, and for each session no cycle in the order of writes that its reads imply
+/// (CyclicHB), and no read of the initial value after a write in that order (WriteHBInitRead).
 pub(super) fn check_memory(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
     let causal = causal_order(sources);
@@ -80,6 +84,8 @@ pub(super) fn check_memory(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
             .clone()
             .any(|node| sources.node(node).kind != NodeKind::Write);
         if has_read {
+            // Each session may order the writes differently, so each gets its own copy of the
+            // graph.
             check_session(sources, &places, nodes, causal.clone(), budget)?;
         }
     }
@@ -110,6 +116,7 @@ fn check_session(
                 let Some(source) = source else {
                     return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read)));
                 };
+                // The read saw `write` but returned `source`, so `write` must come first.
                 if write != source && !precedes(sources, &clocks, write, source) {
                     graph.add(write, source, Reason::Seen(read));
                 }
@@ -122,6 +129,7 @@ fn check_session(
     }
 }
 
+/// Returns true if node `one` comes before node `other` according to `clocks`.
 pub(super) fn precedes(sources: &ReadsFrom, clocks: &Clocks, one: u32, other: u32) -> bool {
     let one = sources.node(one);
     clocks.before(other)[one.session as usize] > one.place

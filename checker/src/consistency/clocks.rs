@@ -1,21 +1,27 @@
-//! Vector clocks over an acyclic graph: how many operations of each session precede a node.
+//! Vector clocks over an acyclic graph of operations. A node's clock counts the operations of each
+//! session that precede the node. The consistency checkers use the clocks to compare two operations
+//! without searching the graph.
 
 use super::graph::OpGraph;
 use super::reads_from::{OpNode, ReadsFrom};
 use super::sessions::{EarlyExit, toposort};
 use crate::linearizability::budget::Budget;
 
-/// The number of vertices between two checks of the budget, which cost more than a vertex does.
+/// The number of vertices between two checks of the budget. A check costs more than processing a
+/// vertex.
 const BUDGET_INTERVAL: usize = 4096;
 
-/// By node and session, the length of the shortest prefix that contains all earlier nodes.
+/// The vector clocks of all nodes. For each session, a clock has the length of the shortest prefix
+/// that contains all of that session's earlier nodes.
 pub(super) struct Clocks {
     sessions: usize,
+    /// The clocks in one flat table, with `sessions` entries for each vertex.
     counts: Vec<u32>,
 }
 
 impl Clocks {
-    /// The clocks of the nodes, unless they form a cycle. `counts` selects the counted nodes.
+    /// Computes the clocks, or fails if the graph has a cycle. `counts` selects the nodes that
+    /// advance a clock.
     pub(super) fn new(
         sources: &ReadsFrom,
         graph: &OpGraph,
@@ -40,6 +46,7 @@ impl Clocks {
                 return Err(EarlyExit::Limit);
             }
 
+            // A stored clock excludes its own vertex, but the vertex's successors must include it.
             own.copy_from_slice(clocks.before(vertex));
             let node = sources.node(vertex);
             if counts(&node) {
@@ -61,6 +68,7 @@ impl Clocks {
         self.counts.capacity() * size_of::<u32>()
     }
 
+    /// Returns the clock of `node`, indexed by session. The node itself is not counted.
     pub(super) fn before(&self, node: u32) -> &[u32] {
         &self.counts[node as usize * self.sessions..][..self.sessions]
     }

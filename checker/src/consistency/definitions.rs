@@ -1,5 +1,5 @@
-//! The definitions as they are written, decided by trying everything: what the
-//! checkers are held against. For histories of a few operations.
+//! The textbook definitions of the consistency models, decided by brute force. Tests compare the
+//! real checkers with them, on histories of a few operations.
 
 use tribunal_histories::{FailedCas, History, Operation, Outcome, Value};
 
@@ -12,18 +12,20 @@ struct ModelOp {
     key: Option<Value>,
     kind: ModelAccess,
     invoked: u64,
-    /// Never, of what may have happened.
+    /// The completion event, or `None` if the outcome is unknown.
     completed: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 enum ModelAccess {
     Read(Value),
+    /// A failed cas, which saw any value other than this one.
     ReadOther(Value),
     Write(Value),
     Cas(Value, Value),
 }
 
+/// Converts an operation. Returns `None` if it had no effect and observed nothing.
 fn op(operation: &Operation, failed_cas: FailedCas) -> Option<ModelOp> {
     let is_read = operation.f == "read";
     let mut completed = operation.completed;
@@ -49,7 +51,8 @@ fn op(operation: &Operation, failed_cas: FailedCas) -> Option<ModelOp> {
     })
 }
 
-/// Everything that may have happened: all that did, with any of the others.
+/// Returns every possible set of operations: all that certainly happened, with any subset of those
+/// whose outcome is unknown.
 fn possible_worlds(history: &History) -> Vec<Vec<ModelOp>> {
     let operations = history.operations().expect("operations");
     let failed_cas = history.header.failed_cas;
@@ -60,6 +63,7 @@ fn possible_worlds(history: &History) -> Vec<Vec<ModelOp>> {
     let unsure: Vec<usize> = (0..all.len())
         .filter(|&at| all[at].completed.is_none())
         .collect();
+    // `chosen` is a bit mask over `unsure`.
     (0..1_u32 << unsure.len())
         .map(|chosen| {
             let is_there = |at: usize| {
@@ -72,7 +76,7 @@ fn possible_worlds(history: &History) -> Vec<Vec<ModelOp>> {
         .collect()
 }
 
-/// Whether a history of null registers has a property.
+/// Returns whether a history has a property. All registers are initially nil.
 pub(super) fn has_property(history: &History, property: Property, k: usize) -> bool {
     match property {
         Property::Regular | Property::Safe => all_reads(history, property),
@@ -105,7 +109,7 @@ fn satisfies(ops: &[ModelOp], property: Property) -> bool {
     }
 }
 
-/// With each cas as a read and a write that follows it in its session.
+/// Splits each cas into a read, and a write that follows the read in its session.
 fn split_cas(ops: &[ModelOp]) -> Vec<ModelOp> {
     let of = |op: &ModelOp| match &op.kind {
         ModelAccess::Cas(from, to) => {
@@ -120,16 +124,17 @@ fn split_cas(ops: &[ModelOp]) -> Vec<ModelOp> {
     ops.iter().flat_map(of).collect()
 }
 
-/// Of one session, operations stand in the order in which they are given.
+/// Returns whether `one` precedes `other` in the same session.
 fn is_session(one: &ModelOp, other: &ModelOp) -> bool {
     one.session == other.session && one.invoked < other.invoked
 }
 
+/// Returns whether `one` completed before `other` began.
 fn is_real_time(one: &ModelOp, other: &ModelOp) -> bool {
     one.completed.is_some_and(|at| at < other.invoked)
 }
 
-/// Whether some order that has `before` is right.
+/// Returns whether `is_right` accepts some order of `ops` that respects `before`.
 fn any_order(
     ops: &[ModelOp],
     before: &dyn Fn(&ModelOp, &ModelOp) -> bool,
@@ -143,8 +148,8 @@ fn any_order(
     )
 }
 
-/// How stale the stalest read of an order is; none if one saw what was not
-/// there. A cas must find the newest value.
+/// Returns the staleness of the stalest read in `order`, where 1 means the newest value. Returns
+/// `None` if a read saw a value that was not yet written, or a cas did not find the newest value.
 fn max_staleness(order: &[&ModelOp]) -> Option<usize> {
     let mut stalest = 1;
     for (at, op) in order.iter().enumerate() {
@@ -166,7 +171,7 @@ fn max_staleness(order: &[&ModelOp]) -> Option<usize> {
     Some(stalest)
 }
 
-/// The smallest k for which it is k-atomic.
+/// Returns the smallest k for which the history is k-atomic.
 pub(super) fn staleness(history: &History) -> Option<usize> {
     let mut smallest = None::<usize>;
     for ops in possible_worlds(history) {
@@ -174,16 +179,18 @@ pub(super) fn staleness(history: &History) -> Option<usize> {
             if let Some(stale) = max_staleness(order) {
                 smallest = Some(smallest.map_or(stale, |it| it.min(stale)));
             }
+            // Reject the order, so that `any_order` tries them all.
             false
         });
     }
     smallest
 }
 
-/// Whether each read of a regular or safe register is explained by an order in
-/// real time of it and all writes.
+/// Checks a regular or safe register. Each read must be explained by some real-time order of that
+/// read and all writes.
 fn all_reads(history: &History, property: Property) -> bool {
     let worlds = possible_worlds(history);
+    // The smallest world has only the certain operations, and the largest has all.
     let surest = worlds.iter().min_by_key(|ops| ops.len()).expect("a world");
     let most = worlds.iter().max_by_key(|ops| ops.len()).expect("a world");
     surest.iter().all(|read| {
@@ -195,10 +202,12 @@ fn all_reads(history: &History, property: Property) -> bool {
             is_other(op) && matches!(op.kind, ModelAccess::Write(_) | ModelAccess::Cas(..))
         };
         let overlaps = |op: &ModelOp| !is_real_time(op, read) && !is_real_time(read, op);
+        // A safe register may return anything to a read that overlaps a write.
         if property == Property::Safe && most.iter().any(|op| is_write(op) && overlaps(op)) {
             return true;
         }
         worlds.iter().any(|ops| {
+            // Keep only the write half of every other cas, and the read half of this operation.
             let writes = ops
                 .iter()
                 .filter(|op| is_write(op))
@@ -224,8 +233,8 @@ fn all_reads(history: &History, property: Property) -> bool {
     })
 }
 
-/// Whether there are an order of all writes, and for each read writes that it
-/// sees, as a session guarantee asks.
+/// Returns whether some order of all writes, with some set of visible writes for each read,
+/// satisfies a session guarantee.
 fn has_guarantee(ops: &[ModelOp], guarantee: Property) -> bool {
     let is_read =
         |op: &ModelOp| matches!(op.kind, ModelAccess::Read(_) | ModelAccess::ReadOther(_));
@@ -236,11 +245,13 @@ fn has_guarantee(ops: &[ModelOp], guarantee: Property) -> bool {
     let is_own = |one: &ModelOp, other: &ModelOp| is_session(one, other) && one.key == other.key;
     any_order(&written, &is_own, &mut |order| {
         let place = |at: &ModelOp| order.iter().position(|it| it.invoked == at.invoked);
-        // Each write by its place in the order.
+        // The position of each write in the order.
         let places: Vec<usize> = numbered
             .iter()
             .filter_map(|&at| place(&written[at as usize]))
             .collect();
+        // `seen` is a bit mask over positions in the order. A read returns the last visible write
+        // to its key.
         let fits = |read: usize, seen: u32| {
             let of_key = (0..order.len())
                 .rev()
@@ -255,6 +266,7 @@ fn has_guarantee(ops: &[ModelOp], guarantee: Property) -> bool {
                 other => panic!("{other:?} is no read"),
             }
         };
+        // List the sets of visible writes that explain each read.
         let choices: Vec<Vec<u32>> = reads
             .iter()
             .map(|&read| {
@@ -275,17 +287,19 @@ fn has_guarantee(ops: &[ModelOp], guarantee: Property) -> bool {
     })
 }
 
+/// Searches for the writes that each read sees, given one order of all writes.
 struct ReadViews<'a> {
-    /// The operations that read, and that write.
+    /// The indices of the reads. `writes` has those of the writes.
     reads: &'a [usize],
     writes: &'a [usize],
-    /// By write, its place in the order.
+    /// The position of each write in the order.
     places: &'a [usize],
     guarantee: Property,
 }
 
 impl ReadViews<'_> {
-    /// Whether the guarantee holds for some choice of what each read sees.
+    /// Returns whether the guarantee holds for some choice of visible writes. `seen` has the
+    /// choices so far.
     fn any(&self, choices: &[Vec<u32>], seen: &mut Vec<u32>, ops: &[ModelOp]) -> bool {
         let Some(next) = choices.get(seen.len()) else {
             return self.holds(seen, ops);
@@ -298,12 +312,14 @@ impl ReadViews<'_> {
         })
     }
 
+    /// Returns whether the guarantee holds if each read sees the writes in its bit mask in `seen`.
     fn holds(&self, seen: &[u32], ops: &[ModelOp]) -> bool {
         let follows =
             |one: usize, other: usize| ops[one].session == ops[other].session && one < other;
         let reads = || self.reads.iter().copied().zip(seen.iter().copied());
         let writes = || self.writes.iter().copied().zip(self.places.iter().copied());
         let sees = |seen: u32, place: usize| seen >> place & 1 == 1;
+        // Monotonic reads: a later read of a session sees every write that an earlier read saw.
         let forwards = reads().all(|(one, first)| {
             reads().all(|(other, second)| !follows(one, other) || first & !second == 0)
         });
@@ -313,6 +329,8 @@ impl ReadViews<'_> {
             }),
             Property::MonotonicReads => forwards,
             Property::MonotonicWrites => {
+                // A session's writes keep their order, and a read that sees the later write also
+                // sees the earlier.
                 let in_order = |seen: u32, one: usize, other: usize| {
                     one < other && (!sees(seen, other) || sees(seen, one))
                 };
@@ -326,6 +344,8 @@ impl ReadViews<'_> {
                     })
             }
             Property::WritesFollowReads => {
+                // A write comes after all writes that its session has seen, and a read that sees it
+                // also sees those.
                 forwards
                     && reads().all(|(read, before)| {
                         writes().all(|(write, place)| {
@@ -341,13 +361,14 @@ impl ReadViews<'_> {
     }
 }
 
-/// Whether there is a causal order, which has that of each session, by which
-/// each operation is explained.
+/// Returns whether some causal order contains the order of each session and explains every
+/// operation.
 fn is_causal(ops: &[ModelOp], property: Property) -> bool {
     let count = ops.len();
     let follows = |one: usize, other: usize| ops[one].session == ops[other].session && one < other;
     let pairs = (0..count).flat_map(|other| (0..other).map(move |one| (one, other)));
     let (session, open): (Vec<_>, Vec<_>) = pairs.partition(|&(one, other)| follows(one, other));
+    // `before[op]` is a bit mask of the operations that precede `op`.
     let mut before = vec![0_u32; count];
     for (one, other) in session {
         before[other] |= 1 << one;
@@ -356,6 +377,7 @@ fn is_causal(ops: &[ModelOp], property: Property) -> bool {
         let comes = |one: usize, other: usize| before[other] >> one & 1 == 1;
         match property {
             Property::CausalConvergence => {
+                // One total order must explain all operations.
                 let numbers: Vec<usize> = (0..count).collect();
                 any_permutation(&numbers, &comes, &mut |order| {
                     (0..count).all(|op| {
@@ -364,11 +386,14 @@ fn is_causal(ops: &[ModelOp], property: Property) -> bool {
                     })
                 })
             }
+            // Each operation may have its own order of its causal past.
             _ => (0..count).all(|op| {
                 let past: Vec<usize> = (0..count).filter(|&it| comes(it, op) || it == op).collect();
                 any_permutation(&past, &comes, &mut |order| {
                     (0..order.len()).all(|at| {
                         let other = order[at];
+                        // Causal memory must also explain the session's earlier reads by the same
+                        // order.
                         let is_asked = match property {
                             Property::CausalMemory => other == op || follows(other, op),
                             _ => other == op,
@@ -381,7 +406,7 @@ fn is_causal(ops: &[ModelOp], property: Property) -> bool {
     })
 }
 
-/// Whether what an operation saw is the last written before it.
+/// Returns whether `op` saw the last value that the operations in `before` wrote to its key.
 fn is_legal(ops: &[ModelOp], before: impl Iterator<Item = usize>, op: usize) -> bool {
     let written = before.filter(|&it| ops[it].key == ops[op].key);
     let written = written.filter_map(|it| match &ops[it].kind {
@@ -396,8 +421,8 @@ fn is_legal(ops: &[ModelOp], before: impl Iterator<Item = usize>, op: usize) -> 
     }
 }
 
-/// Whether some partial order is right that has at least what is in `before`:
-/// for each open pair, one before the other or neither.
+/// Returns whether `is_right` accepts some partial order that contains `before`. Each open pair is
+/// tried unordered and in both directions.
 fn causal_orders(
     before: &mut [u32],
     open: &[(usize, usize)],
@@ -424,7 +449,7 @@ fn causal_orders(
     false
 }
 
-/// Whether some order of `all` is right that has `comes`.
+/// Returns whether `is_right` accepts some order of `all` that respects `comes`.
 fn any_permutation(
     all: &[usize],
     comes: &dyn Fn(usize, usize) -> bool,

@@ -1,25 +1,30 @@
-//! A graph of operations that must come before others, with the reasons.
+//! A graph of ordering constraints between operations. Each edge has a reason why its first
+//! operation must precede its second.
 //!
 //! Edges are added in the order of their discovery. Each is justified by its reason and by earlier
 //! edges, so a cycle can be explained by facts from the history.
 
 use crate::digraph::{self, Digraph};
 
+/// The reason why the first operation of an edge must precede the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// The order of their session.
+    /// The two operations are in this order in their session.
     Session,
-    /// The second read returned the first write.
+    /// The second operation is a read that returned the first, a write.
     ReadFrom,
-    /// This read returned the second write, and comes after the first, which has the same key.
+    /// Both operations write the same key. The given read comes after the first write, and returned
+    /// the second.
     Seen(u32),
-    /// The first read returned this write, which comes before the second write to the same key.
+    /// The first operation read the given write, which precedes the second operation, a write to
+    /// the same key.
     Overwritten(u32),
-    /// The first read returned the initial value, and the second wrote the key.
+    /// The first operation read the initial value, and the second wrote the key.
     Initial,
 }
 
 pub(super) type OpEdge = digraph::LabeledEdge<Reason>;
 
-/// The vertices are nodes, and additional ones between several nodes.
+/// The graph of constraints. Its vertices are the nodes of operations, and auxiliary vertices that
+/// link groups of nodes.
 pub(super) type OpGraph = Digraph<Reason>;

@@ -1,7 +1,7 @@
-//! Converts a history to reads and writes in sessions.
+//! Converts a history to reads and writes in sessions, the input of all checkers in `consistency`.
 //!
 //! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
-//! are left out, and each value of a key becomes a *slot* with a number.
+//! are left out. Each pair of a key and a value is a *slot*, and gets a number.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Nil, Operation, Outcome, Value};
@@ -12,25 +12,26 @@ use crate::linearizability::calls::registers::RegisterParser;
 use crate::spec::Spec;
 use crate::specification::{KvCall, RawCall, RegisterCall, RegisterReturn};
 
-/// The number of a value of a key.
+/// The number of a slot, which is a pair of a key and a value.
 pub(super) type ValueId = u32;
 
-/// The operations of clients that reveal something.
+/// The reads and writes of a history that reveal something, indexed by session and by slot.
 #[derive(Default)]
 pub(super) struct OpTable<'a> {
     pub(super) operations: &'a [Operation],
-    /// By invocation.
+    /// The reads and writes, in order of invocation.
     pub(super) list: Vec<SessionOp>,
-    /// By session, in order.
+    /// For each session, the indices in `list` of its operations, in order.
     pub(super) sessions: Vec<Vec<u32>>,
     /// The initial slot of each key.
     pub(super) initial: Vec<ValueId>,
     /// The key of each slot.
     pub(super) key_of: Vec<u32>,
-    /// Failed operations that would have written a slot.
+    /// For a slot, a failed operation that would have written it, as an index into `operations`.
     pub(super) failed: FxHashMap<ValueId, u32>,
 }
 
+/// A read, write or cas, with its session and key as numbers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SessionOp {
     /// The position among the operations of the whole history.
@@ -38,7 +39,7 @@ pub(super) struct SessionOp {
     pub(super) session: u32,
     pub(super) key: u32,
     pub(super) invoked: u64,
-    /// `None` if it may not have happened.
+    /// The completion event, or `None` if the operation may not have happened.
     pub(super) completed: Option<u64>,
     pub(super) kind: RwKind,
 }
@@ -46,7 +47,7 @@ pub(super) struct SessionOp {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RwKind {
     Read(ValueId),
-    /// A failed cas, which found any other value.
+    /// A failed cas, which found any value other than this one.
     ReadOther(ValueId),
     Write(ValueId),
     Cas {
@@ -70,6 +71,7 @@ impl RwKind {
         }
     }
 
+    /// Replaces each slot with its entry in `slots`.
     fn renumber(self, slots: &[ValueId]) -> Self {
         let slot = |slot: ValueId| slots[slot as usize];
         match self {
@@ -105,6 +107,8 @@ impl<'a> OpTable<'a> {
         };
         for (number, operation) in (0..).zip(operations) {
             let (begin, end) = (operation.invoked, operation.completed);
+            // Report an error at the event that has the bad value: the invocation or the
+            // completion.
             let malformed = |error| match error {
                 DecodeError::InCall(expected) => history.malformed(begin, expected),
                 DecodeError::InAnswer(expected) => {
@@ -127,7 +131,7 @@ impl<'a> OpTable<'a> {
         self.initial.len()
     }
 
-    /// The operations of each key, as if there were no other.
+    /// Splits the table into one table for each key.
     pub(super) fn by_key(&self) -> Vec<OpTable<'a>> {
         // Each part numbers its slots from 0.
         let mut local = vec![0; self.key_of.len()];
@@ -168,6 +172,7 @@ impl<'a> OpTable<'a> {
     }
 }
 
+/// Builds an `OpTable`, and numbers keys, slots and sessions as they first appear.
 struct OpsBuilder<'a> {
     ops: OpTable<'a>,
     parser: RegisterParser,
@@ -186,6 +191,7 @@ impl<'a> OpsBuilder<'a> {
 
         let completed = match (&operation.outcome, kind.writes()) {
             (Outcome::Info, _) => None,
+            // A failed write has no effect. Remember it, to explain a read that returns its value.
             (Outcome::Fail, Some(slot)) => {
                 self.ops.failed.insert(slot, number);
                 return Ok(());
@@ -206,7 +212,7 @@ impl<'a> OpsBuilder<'a> {
         Ok(())
     }
 
-    /// The effect of an operation; `None` for a read without information.
+    /// Returns the effect of an operation, or `None` for a read that reveals nothing.
     fn kind_of(&mut self, key: u32, operation: &Operation) -> Result<Option<RwKind>, DecodeError> {
         let Some(f) = Spec::CasRegister.function(&operation.f) else {
             let known = "an operation of registers (read, write, cas; get, put)";
@@ -250,6 +256,7 @@ impl<'a> OpsBuilder<'a> {
         })
     }
 
+    /// Returns the number of a key. A new key also gets a slot for its initial value.
     fn key(&mut self, key: Option<&'a Value>) -> u32 {
         if let Some(&known) = self.keys.get(&key) {
             return known;

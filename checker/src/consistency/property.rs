@@ -94,7 +94,7 @@ impl Property {
         )
     }
 
-    /// Whether a check is so slow that a test for linearizability comes first.
+    /// Returns true if the check is so slow that it pays to test for linearizability first.
     pub(super) const fn is_searched(self) -> bool {
         matches!(
             self,

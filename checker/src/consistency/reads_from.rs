@@ -1,8 +1,8 @@
-//! Finds the write that each read returned.
+//! Finds the write that each read returned, which is the read's *source*.
 //!
 //! A value identifies its write if it is written once to its key, and is not the initial value.
-//! Reads of other values are left out, and so is a cas that failed on any value other than the
-//! expected one. If the rest is refuted, so is the whole history.
+//! Reads of other values are left out. So is a failed cas, which shows only that the key did not
+//! hold the expected value. If the remaining operations are refuted, so is the whole history.
 //!
 //! For example, after `write x=1, write x=2, write x=2`, a read of 1 has the first write as its
 //! source, a read of 2 is left out, and a read of 3 is unexplained.
@@ -11,9 +11,10 @@ use std::ops::Range;
 
 use super::operations::{OpTable, RwKind, SessionOp};
 
-/// A read or a write. A cas consists of one of each.
+/// A read or a write, as a vertex of the graph of constraints. A cas has one node of each kind.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OpNode {
+    /// The index of the node's operation in `OpTable::list`.
     pub(super) op: u32,
     pub(super) session: u32,
     /// The position among the nodes of its session.
@@ -25,7 +26,7 @@ pub(super) struct OpNode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NodeKind {
     Write,
-    /// The node that wrote the value; `None` for the initial value.
+    /// A read, with the node that wrote its value; `None` for the initial value.
     Read(Option<u32>),
 }
 
@@ -37,20 +38,21 @@ pub(super) struct ReadsFrom {
     pub(super) keys: usize,
     /// The number of operations that do not reveal which write they saw.
     pub(super) left_out: usize,
-    /// An operation that returned a value without a write.
+    /// The first operation that returned a value that nothing wrote.
     pub(super) unexplained: Option<u32>,
 }
 
 const NONE: u32 = u32::MAX;
 
-/// The possible writers of each slot.
+/// The possible writers of each slot, which is a pair of a key and a value.
 struct ValueWriters {
     count: Vec<u32>,
-    /// Two of them, in case a cas writes the value that it read, and cannot be its own source.
+    /// The first two writers. A cas may write the value that it read, and cannot be its own source.
     some: Vec<[u32; 2]>,
     is_initial: Vec<bool>,
 }
 
+/// The origin of the value that an operation read.
 enum ReadSource {
     Nobody,
     Initial,
@@ -82,8 +84,10 @@ impl ValueWriters {
         writers
     }
 
+    /// Returns the source of `op`, whose index is `number`, or `None` if `op` read no known value.
     fn source(&self, number: u32, op: &SessionOp) -> Option<ReadSource> {
         let slot = op.kind.reads()? as usize;
+        // A cas that writes the value that it read does not count as its own writer.
         let is_own = op.kind.writes() == op.kind.reads();
         let others = self.count[slot] - u32::from(is_own);
         Some(match (others, self.is_initial[slot]) {
@@ -113,12 +117,14 @@ impl ReadsFrom {
         let mut unexplained = None;
         while let Some(number) = open.pop() {
             let op = &ops.list[number as usize];
+            // A failed cas does not show which value it saw.
             left_out += usize::from(matches!(op.kind, RwKind::ReadOther(_)));
             match writers.source(number, op) {
                 Some(ReadSource::Nobody) => {
                     unexplained = Some(unexplained.map_or(number, |it: u32| it.min(number)));
                 }
                 Some(ReadSource::Ambiguous) => left_out += 1,
+                // The write happened. If it is a cas, its own source happened too, so visit it.
                 Some(ReadSource::Op(write)) if !happened[write as usize] => {
                     happened[write as usize] = true;
                     open.push(write);
@@ -147,7 +153,7 @@ impl ReadsFrom {
                 let op = &ops.list[number as usize];
                 let read = match writers.source(number, op) {
                     Some(ReadSource::Initial) => Some(NodeKind::Read(None)),
-                    // Still the number of the operation, because its node may not exist yet.
+                    // Store the number of the operation, because its node may not exist yet.
                     Some(ReadSource::Op(write)) => Some(NodeKind::Read(Some(write))),
                     _ => None,
                 };
@@ -169,7 +175,8 @@ impl ReadsFrom {
             self.sessions.push(first..self.nodes.len() as u32);
         }
 
-        // Now every write has its node.
+        // Every write has its node at this point, so replace the numbers of operations with those
+        // of nodes.
         for node in &mut self.nodes {
             if let NodeKind::Read(Some(write)) = &mut node.kind {
                 *write = written_by[*write as usize];
@@ -177,7 +184,7 @@ impl ReadsFrom {
         }
     }
 
-    /// All reads, each with the write that it returned; `None` for the initial value.
+    /// Returns all reads, each with the write that it returned; `None` for the initial value.
     pub(super) fn reads(&self) -> impl Iterator<Item = (u32, Option<u32>)> {
         let nodes = (0..).zip(&self.nodes);
         nodes.filter_map(|(number, node)| match node.kind {
@@ -191,13 +198,14 @@ impl ReadsFrom {
     }
 }
 
-/// The sessions that have nodes of a certain kind on each key, with their positions.
+/// An index of selected nodes: for each key, the sessions that have such nodes, with the nodes'
+/// positions in the session.
 pub(super) struct KeyPositions {
     keys: Vec<Vec<(u32, Vec<u32>)>>,
 }
 
 impl KeyPositions {
-    /// The nodes for which `of` returns true, which must be sorted by session.
+    /// Indexes the nodes for which `of` returns true. The nodes must be sorted by session.
     pub(super) fn new(sources: &ReadsFrom, of: &dyn Fn(&OpNode) -> bool) -> Self {
         let mut keys: Vec<Vec<(u32, Vec<u32>)>> = vec![Vec::new(); sources.keys];
         for node in sources.nodes.iter().filter(|node| of(node)) {
@@ -210,7 +218,8 @@ impl KeyPositions {
         KeyPositions { keys }
     }
 
-    /// The sessions with such nodes on a key, with their positions.
+    /// Returns the sessions that have selected nodes on `key`, each with the positions of those
+    /// nodes.
     pub(super) fn of_key(&self, key: u32) -> impl Iterator<Item = (u32, &[u32])> {
         let sessions = self.keys[key as usize].iter();
         sessions.map(|(session, places)| (*session, places.as_slice()))

@@ -4,9 +4,9 @@
 //! Lamport has a single writer. With several, a read of a **regular** register returns the value of
 //! an overlapping write, or of an earlier one if no other write lies completely between them. The
 //! initial value counts as the first write. This is MWRegWeak of Shao, Welch, Pierce and Lee
-//! (2011): for each read, there is an order in real time of it and all writes. A read of a **safe**
-//! register may return anything if it overlaps a write. Otherwise, it is the same as for a regular
-//! one.
+//! (2011): for each read, there is a real-time order of that read and all writes. A read of a
+//! **safe** register may return anything if it overlaps a write. Otherwise, it follows the rule for
+//! a regular register.
 //!
 //! A write with unknown outcome never ends: it overlaps every read that ends after it began. So a
 //! safe register promises nothing after such a write. A successful cas is a write, and also a read
@@ -39,11 +39,13 @@ pub(super) fn check(ops: &OpTable<'_>, property: Property) -> Finding {
     Finding::Valid
 }
 
-/// The end of a write with unknown outcome.
+/// The completion time of a write with unknown outcome.
 const NEVER: u64 = u64::MAX;
-/// The end of the write of the initial value. The events are counted from 1 here.
+/// The time at which the initial value is written. This file adds 1 to the index of each event, so
+/// that all events come later.
 const BEGINNING: u64 = 0;
-/// The number of the write of the initial value, which is not in the history.
+/// The operation number that represents the write of the initial value, which is not in the
+/// history.
 const INITIAL_OP: u32 = u32::MAX;
 
 #[derive(Clone, Copy)]
@@ -57,13 +59,14 @@ struct TimedWrite {
 /// The two latest completions of writes to different slots.
 type LatestTwo = [Option<(u64, ValueId)>; 2];
 
-/// The writes to a key, sorted for searches.
+/// The writes to one key, sorted in three ways for binary searches.
 struct WriteIndex {
-    /// By slot and invocation, each with the latest completion up to it.
+    /// For each slot, its writes in order of invocation, each with the latest completion time so
+    /// far.
     by_slot: Vec<Vec<(TimedWrite, u64)>>,
-    /// By invocation, each with the latest completions up to it.
+    /// All writes in order of invocation, each with the two latest completions so far.
     begun: Vec<(TimedWrite, LatestTwo)>,
-    /// By completion, each with the write up to it that began last.
+    /// The completed writes in order of completion, each with the write that began last so far.
     ended: Vec<(TimedWrite, TimedWrite)>,
 }
 
@@ -103,7 +106,8 @@ impl WriteIndex {
         }
     }
 
-    /// Sorts the writes that ended, and pairs each with the write up to it that began last.
+    /// Sorts the completed writes by completion. Pairs each with the write that began last among it
+    /// and its predecessors.
     fn by_completion(initial: TimedWrite, writes: &[TimedWrite]) -> Vec<(TimedWrite, TimedWrite)> {
         let mut ended = writes.to_vec();
         ended.retain(|write| write.completed != NEVER);
@@ -119,12 +123,13 @@ impl WriteIndex {
         pairs.collect()
     }
 
-    /// The write that began last among those that ended before `op` began.
+    /// Returns the write that began last among those that ended before `op` began.
     fn last_before(&self, op: &SessionOp) -> Option<TimedWrite> {
         let count = self.ended_before(op);
         Some(self.ended[count.checked_sub(1)?].1)
     }
 
+    /// Counts the writes that ended before `op` began.
     fn ended_before(&self, op: &SessionOp) -> usize {
         self.ended
             .partition_point(|(write, _)| write.completed < op.invoked + 1)
@@ -139,9 +144,11 @@ impl WriteIndex {
 
         // A safe register may return anything to a read that overlaps a write.
         if property == Property::Safe {
-            // Without the write of the initial value.
+            // Subtract the write of the initial value.
             let begun = self.begun.partition_point(|(write, _)| has_begun(write)) - 1;
             let own = usize::from(op.kind.writes().is_some());
+            // Some write other than `op` began before `op` ended, and had not ended when `op`
+            // began.
             if begun - own > self.ended_before(op) {
                 return true;
             }
@@ -151,16 +158,22 @@ impl WriteIndex {
         let least = self.last_before(op).map_or(BEGINNING, |last| last.invoked);
         match op.kind {
             RwKind::Write(_) => true,
+            // This cas must not count its own write, so scan the list instead of using its running
+            // maximum.
             RwKind::Cas { from, to } if from == to => {
                 let mut list = self.by_slot[from as usize].iter().map(|(write, _)| write);
                 list.any(|it| it.op != number && has_begun(it) && it.completed >= least)
             }
             RwKind::Read(slot) | RwKind::Cas { from: slot, .. } => {
+                // Some write of the value must have begun in time, and must not have been
+                // overwritten.
                 let list = &self.by_slot[slot as usize];
                 let begun = list.partition_point(|(write, _)| has_begun(write));
                 begun > 0 && list[begun - 1].1 >= least
             }
             RwKind::ReadOther(slot) => {
+                // A failed cas needs such a write of any other value. Of the two latest, at most
+                // one has the expected value.
                 let begun = self.begun.partition_point(|(write, _)| has_begun(write));
                 let latest = self.begun[begun - 1].1.into_iter().flatten();
                 let mut others = latest.filter(|(_, other)| *other != slot);
@@ -169,7 +182,7 @@ impl WriteIndex {
         }
     }
 
-    /// A write that `op` may have returned, and one that overwrote it before `op` began.
+    /// Finds a write that `op` may have returned, and a write that overwrote it before `op` began.
     fn find_overwrite(&self, op: &SessionOp) -> Overwrite {
         let completed = op.completed.map_or(NEVER, |at| at + 1);
         let source = op.kind.reads().and_then(|slot| {
@@ -186,7 +199,7 @@ impl WriteIndex {
     }
 }
 
-/// Adds a completion, and keeps the two slots different.
+/// Adds a completion to the two latest ones, which must stay on different slots.
 fn add_latest([first, second]: LatestTwo, new: (u64, ValueId)) -> LatestTwo {
     let is_same = |latest: Option<(u64, ValueId)>| latest.is_some_and(|(_, slot)| slot == new.1);
     if is_same(first) {

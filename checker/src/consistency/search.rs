@@ -1,7 +1,9 @@
 //! Searches for an order in which each read returns one of the k newest values of its key.
+//! `sequential` and `staleness` both use this search, each with its own `Precedence`.
 //!
-//! A state consists of the placed operations, and of the values that may still be read. None is
-//! visited twice. Three rules reduce the search:
+//! The search *places* operations by appending them to a partial order. A *slot* is a pair of a key
+//! and a value. A state consists of the placed operations, and of the values that may still be
+//! read. No state is visited twice. Three rules reduce the search:
 //!
 //! - A read that is possible now is placed at once, because it changes nothing.
 //! - A value that a later operation must read becomes too old only if it will be written again.
@@ -17,17 +19,18 @@ use super::witness::{self, Witness};
 use crate::linearizability::budget::Budget;
 use crate::sort::sort_by_u64;
 
-/// The completion of an operation that may never end.
+/// The completion time of an operation with unknown outcome.
 const NEVER: u64 = u64::MAX;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SearchOp {
+    /// The index of the operation in `OpTable::list`.
     pub(super) id: u32,
     pub(super) key: usize,
     pub(super) kind: RwKind,
     pub(super) invoked: u64,
     pub(super) completed: u64,
-    /// True if it must be in the order.
+    /// True if the operation must be in the order.
     pub(super) needed: bool,
 }
 
@@ -45,44 +48,50 @@ impl SearchOp {
     }
 }
 
-/// The rule for which operations must come before which, with those that are placed.
+/// The rule that says which operations must come before which. An implementation also tracks the
+/// placed operations.
 pub(super) trait Precedence {
-    /// The remaining operations that may be next.
+    /// Returns the unplaced operations that may come next.
     fn candidates(&self) -> Vec<u32>;
     /// Returns true if everything that is known to come before a candidate is placed.
     fn is_ready(&self, _op: u32) -> bool {
         true
     }
     fn place(&mut self, op: u32);
-    /// Takes back the last placed operation.
+    /// Removes `op`, the last placed operation.
     fn undo(&mut self, op: u32);
     /// Appends numbers that identify the placed operations.
     fn write_state(&self, row: &mut Vec<u32>);
 }
 
+/// The outcome of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StaleStatus {
-    /// There is an order in which the stalest read has this staleness.
+    /// An order exists, and its stalest read has this staleness.
     Found(usize),
     Refuted,
+    /// The search used up its moves or its budget.
     Paused,
 }
 
+/// A depth-first search for an order in which no read is staler than `k`.
 pub(super) struct StaleSearch<'a> {
     history: &'a OpTable<'a>,
-    /// By invocation.
+    /// The operations to order, sorted by invocation.
     ops: &'a [SearchOp],
     k: usize,
     precedence: Box<dyn Precedence + 'a>,
     placed: Vec<u32>,
     /// The values of each key so far, oldest first.
     values: Vec<Vec<ValueId>>,
-    /// By slot, the last position in `values`, each with the previous one.
+    /// For each slot, its last position in `values`.
     latest: Vec<Option<usize>>,
+    /// For each placed write, the entry of `latest` that it replaced, so that `undo` can restore
+    /// it.
     replaced: Vec<Option<usize>>,
-    /// By slot, the number of remaining operations that must see it.
+    /// For each slot, the number of unplaced operations that must read it.
     readers: Vec<u32>,
-    /// By slot, the number of remaining operations that may write it.
+    /// For each slot, the number of unplaced operations that may write it.
     writers: Vec<u32>,
     /// True if a cas failed, so that a value without reads may matter.
     has_failed_cas: bool,
@@ -91,17 +100,20 @@ pub(super) struct StaleSearch<'a> {
     /// For each number of placed operations, the staleness of their stalest read.
     stalest: Vec<usize>,
     seen: VisitedSet,
-    /// The maximum number of placed operations, and the operations that could not follow them.
+    /// The length of the longest partial order so far.
     furthest: usize,
+    /// The required operations that could not follow the longest partial order.
     stuck: Vec<u32>,
 }
 
+/// One level of the search: the number of placed operations, and the writes that remain to be
+/// tried.
 struct MoveFrame {
     placed: usize,
     next: Vec<u32>,
 }
 
-/// A slot that does not matter.
+/// A placeholder in a state's key, for a slot that does not matter.
 const NONE: ValueId = ValueId::MAX;
 
 impl<'a> StaleSearch<'a> {
@@ -148,7 +160,7 @@ impl<'a> StaleSearch<'a> {
         search
     }
 
-    /// Makes at most this many moves. `base` is the size of the caller's data in bytes.
+    /// Runs the search for at most `moves` moves. `base` is the size of the caller's data in bytes.
     pub(super) fn run(&mut self, moves: u64, base: usize, budget: &Budget<'_>) -> StaleStatus {
         let mut frames = Vec::new();
         frames.extend(self.expand());
@@ -158,6 +170,7 @@ impl<'a> StaleSearch<'a> {
                 return StaleStatus::Refuted;
             };
             let next = frame.next.pop();
+            // Backtrack to this frame's state before trying its next write.
             self.undo(frame.placed);
             let Some(op) = next else {
                 frames.pop();
@@ -169,6 +182,7 @@ impl<'a> StaleSearch<'a> {
             }
             made += 1;
             self.place(op);
+            // Prune the branch if the write pushed out a value that a read still needs.
             if !self.has_lost_a_value(self.op(op).key) {
                 frames.extend(self.expand());
             }
@@ -176,14 +190,15 @@ impl<'a> StaleSearch<'a> {
         StaleStatus::Found(self.stalest.last().copied().unwrap_or(1))
     }
 
-    /// The evidence after a refutation. `scope` describes the operations or the orders.
+    /// Builds the counterexample after a refutation. `scope` describes the operations or the
+    /// orders.
     pub(super) fn witness(&self, property: Property, scope: &str) -> Box<Witness> {
         let needed = self.ops.iter().filter(|op| op.needed).count();
         let of = format!("the {needed} operations{scope}");
         witness::no_order(self.history, property, &of, self.furthest, &self.stuck)
     }
 
-    /// The size in bytes, without the operations.
+    /// Returns the size of the search in bytes, without the operations.
     fn bytes(&self, frames: &[MoveFrame]) -> usize {
         let next = frames.last().map_or(0, |frame| frame.next.capacity());
         self.seen.bytes() + frames.len() * (size_of::<MoveFrame>() + next * size_of::<u32>())
@@ -198,6 +213,7 @@ impl<'a> StaleSearch<'a> {
             return None;
         }
 
+        // Remember the furthest point for the counterexample.
         if self.placed.len() >= self.furthest && self.needed > 0 {
             self.furthest = self.placed.len();
             let needed = next.iter().map(|&op| self.op(op)).filter(|op| op.needed);
@@ -205,6 +221,8 @@ impl<'a> StaleSearch<'a> {
         }
 
         next.retain(|&op| self.may_write(self.op(op)) && self.precedence.is_ready(op));
+        // Sort in descending order, so that `pop` yields the earliest completion. Ties go to the
+        // earliest invocation.
         sort_by_u64(&mut next, |&op| (!op).into());
         sort_by_u64(&mut next, |&op| !self.op(op).completed);
         let placed = self.placed.len();
@@ -217,6 +235,7 @@ impl<'a> StaleSearch<'a> {
 
     /// Places all possible reads, and returns the candidates that remain.
     fn place_reads(&mut self) -> Vec<u32> {
+        // Placing a read can make further reads possible, so repeat until none is placed.
         loop {
             let (candidates, placed) = (self.precedence.candidates(), self.placed.len());
             for &op in &candidates {
@@ -230,7 +249,8 @@ impl<'a> StaleSearch<'a> {
         }
     }
 
-    /// The staleness of a read that is possible now: 1 for the newest value.
+    /// Returns the staleness that `op` would have if it were placed now: 1 for the newest value.
+    /// Returns `None` for a write, or for a read that is not possible now.
     fn staleness(&self, op: SearchOp) -> Option<usize> {
         let values = &self.values[op.key];
         let age = match op.kind {
@@ -244,8 +264,10 @@ impl<'a> StaleSearch<'a> {
         (age <= self.k).then_some(age)
     }
 
+    /// Returns true if `op` is a write or cas that is possible now, and worth trying.
     fn may_write(&self, op: SearchOp) -> bool {
         let newest = self.values[op.key].last().copied();
+        // For k = 1, an optional write of the current value changes nothing.
         let is_useless = self.k == 1 && !op.needed && op.kind.writes() == newest;
         let is_possible = op.kind.reads().is_none_or(|from| Some(from) == newest);
         op.kind.writes().is_some() && is_possible && !is_useless
@@ -253,6 +275,7 @@ impl<'a> StaleSearch<'a> {
 
     /// Returns true if a value of `key` is now too old for an operation that must still see it.
     fn has_lost_a_value(&self, key: usize) -> bool {
+        // Only the value that has just left the k newest can be lost.
         let Some(place) = self.values[key].len().checked_sub(self.k.saturating_add(1)) else {
             return false;
         };
@@ -260,7 +283,7 @@ impl<'a> StaleSearch<'a> {
         self.latest[slot] == Some(place) && self.readers[slot] > 0 && self.writers[slot] == 0
     }
 
-    /// The placed operations, and the values that may still be seen.
+    /// Encodes the current state: the placed operations, and the values that may still be read.
     fn state_key(&self) -> Vec<u32> {
         let mut state = Vec::new();
         self.precedence.write_state(&mut state);
@@ -269,6 +292,7 @@ impl<'a> StaleSearch<'a> {
         let ages = if self.k == usize::MAX { 1 } else { self.k };
         for values in &self.values {
             let newest = values.iter().rev().take(ages).enumerate();
+            // Mask the old values that no read needs, so that equivalent states get equal keys.
             state.extend(newest.map(|(age, &slot)| {
                 let is_seen = self.has_failed_cas || age == 0 || self.readers[slot as usize] > 0;
                 if is_seen { slot } else { NONE }
@@ -300,6 +324,7 @@ impl<'a> StaleSearch<'a> {
         }
     }
 
+    /// Removes operations from the order until only `placed` remain.
     fn undo(&mut self, placed: usize) {
         while self.placed.len() > placed
             && let Some(number) = self.placed.pop()

@@ -1,5 +1,5 @@
-//! Sequential consistency: whether a single order of all operations respects every session, and
-//! every read returns the last write before it (Lamport 1979).
+//! Checks sequential consistency: a single order of all operations must respect every session, and
+//! every read must return the last write before it (Lamport 1979).
 //!
 //! This is NP-complete, even for one key if values repeat (Gibbons and Korach 1997; Cantin, Lipasti
 //! and Smith 2003). So everything that can be inferred is inferred first (`saturation`), which
@@ -45,19 +45,22 @@ pub(super) fn check_per_key(history: &OpTable<'_>, budget: &Budget<'_>) -> Findi
         match check(history, property, budget) {
             Finding::Valid => {}
             Finding::Invalid(witness) => return Finding::Invalid(witness),
+            // Carry on, because another key may still show a violation.
             gave_up => found = gave_up,
         }
     }
     found
 }
 
-/// The order of each session, and what saturation has inferred.
+/// The precedence rule of sequential consistency: the order of each session, and the constraints
+/// that saturation has inferred.
 struct SessionOrder<'a> {
     history: &'a OpTable<'a>,
     clocks: &'a Clocks,
-    /// The first node of each operation, if anything is known about it.
+    /// The first node of each operation; `None` if the operation has no node in the graph.
     nodes: Vec<Option<u32>>,
-    /// By session and number of nodes, the number of operations with these nodes.
+    /// Converts a clock entry to a number of operations: `counts[session][n]` operations cover the
+    /// session's first `n` nodes.
     counts: Vec<Vec<u32>>,
     /// The number of placed operations in each session.
     positions: Vec<u32>,
@@ -67,6 +70,7 @@ impl<'a> SessionOrder<'a> {
     fn new(history: &'a OpTable<'a>, sources: &ReadsFrom, clocks: &'a Clocks) -> Self {
         let mut nodes = vec![None; history.list.len()];
         let mut counts = vec![vec![0]; history.sessions.len()];
+        // Find the position of each operation in its session.
         let mut place = vec![0; history.list.len()];
         for list in &history.sessions {
             for (at, &op) in (0..).zip(list) {
@@ -102,6 +106,7 @@ impl Precedence for SessionOrder<'_> {
         let Some(node) = self.nodes[op as usize] else {
             return true;
         };
+        // Every other session must have placed all operations that the node's clock counts.
         let clock = self.clocks.before(node).iter().zip(&self.counts);
         let (session, mut others) = (self.session(op), clock.zip(&self.positions).enumerate());
         others.all(|(other, ((&nodes, counts), &position))| {

@@ -1,11 +1,11 @@
 //! The session guarantees (Terry et al., "Session Guarantees for Weakly Consistent Replicated
 //! Data", 1994).
 //!
-//! The paper defines them by the writes that a server has when it answers, and by the order in
-//! which servers apply them. A history contains only values, so this follows Viotti and Vukolić
-//! ("Consistency in Non-Transactional Distributed Storage Systems", 2016, §3): **there must be a
-//! single total order of all writes, and for each read a set of writes that it sees**. The read
-//! returns the last write to its key in this set, or the initial value. Also:
+//! The paper defines them by the writes that a server has when it responds, and by the order in
+//! which servers apply them. A history contains only values, so this file follows Viotti and
+//! Vukolić ("Consistency in Non-Transactional Distributed Storage Systems", 2016, §3): **there must
+//! be a single total order of all writes, and for each read a set of writes that it sees**. The
+//! read returns the last write to its key in this set, or the initial value. Also:
 //!
 //! - read-your-writes: a read sees the earlier writes of its session;
 //! - monotonic-reads: a read sees everything that earlier reads of its session saw;
@@ -15,8 +15,8 @@
 //!   its session, and a read that sees such a write sees that, too.
 //!
 //! In all four, the order contains the writes of a session to the same key in their order.
-//! Otherwise, a client that wrote 1 and then 2 could read 1 and see its own writes, and one that
-//! reads 2 and then 1 would read forwards.
+//! Otherwise, a client that wrote 1 and then 2 could read 1 and still satisfy read-your-writes, and
+//! a client that read 2 and then 1 would satisfy monotonic-reads.
 //!
 //! A single read reveals one value of one key, and nothing about other writes that it sees. So no
 //! history could break the last two guarantees. Here, they include monotonic-reads, as for a client
@@ -42,7 +42,7 @@ use crate::linearizability::budget::Budget;
 
 /// A violation, with the graph that proves it.
 pub(super) enum Pattern {
-    /// Nodes that each come before the next, as edges of the graph.
+    /// A cycle, as a list of the graph's edges.
     Cycle(OpGraph, Vec<u32>),
     /// A write that comes before a read of the initial value.
     Initial(OpGraph, u32, u32),
@@ -50,7 +50,7 @@ pub(super) enum Pattern {
     Overwritten(OpGraph, [u32; 3]),
 }
 
-/// The reason why a check ends before it has shown its property.
+/// The reason why a check ends before it has proved its property.
 pub(super) enum EarlyExit {
     Limit,
     Broken(Pattern),
@@ -58,7 +58,7 @@ pub(super) enum EarlyExit {
 
 pub(super) type PatternResult = Result<(), EarlyExit>;
 
-/// The nodes that prove that a write to their key was seen.
+/// The kind of node that shows that a write was seen.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SeenVia {
     /// The writes themselves.
@@ -78,6 +78,7 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
     let mut graph = read_from(sources);
     let mut seen = Vec::new();
     for nodes in &sources.sessions {
+        // `last` has the session's latest read of each key.
         let mut last: FxHashMap<u32, u32> = FxHashMap::default();
         for number in nodes.clone() {
             let OpNode { key, kind, .. } = sources.node(number);
@@ -92,6 +93,7 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
             let NodeKind::Read(Some(write)) = sources.node(before).kind else {
                 continue;
             };
+            // The session has already seen `write`, so this read must return it or a later write.
             match source {
                 None => return Err(EarlyExit::Broken(Pattern::Initial(graph, write, number))),
                 Some(source) if source != write => seen.push((write, source, number)),
@@ -110,6 +112,7 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
 /// Checks that no read returns a write that comes before an earlier write of its session.
 pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
     let mut graph = OpGraph::new(sources.nodes.len());
+    // A read's source must follow all other writes of the read's session to the same key.
     for nodes in &sources.sessions {
         let mut by_key: FxHashMap<u32, Vec<OwnWrite>> = FxHashMap::default();
         for number in nodes.clone() {
@@ -140,7 +143,8 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
 /// One of a session's writes to a key.
 struct OwnWrite {
     node: u32,
-    /// A vertex after this write and all earlier ones, so that one edge can stand for all of them.
+    /// An auxiliary vertex that follows this write and all earlier ones, so that one edge can
+    /// represent all of them.
     prefix: u32,
 }
 
@@ -155,7 +159,7 @@ impl OwnWrite {
     }
 }
 
-/// The vertices that stand for all of a session's writes except `source`.
+/// Returns the vertices that represent all of a session's writes except `source`.
 fn all_except(own: &[OwnWrite], source: u32) -> impl Iterator<Item = u32> {
     let (earlier, later) = match own.iter().rposition(|write| write.node == source) {
         Some(place) => (&own[..place], &own[place + 1..]),
@@ -167,6 +171,7 @@ fn all_except(own: &[OwnWrite], source: u32) -> impl Iterator<Item = u32> {
 
 pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let mut graph = read_from(sources);
+    // Chain each session's writes, and separately its reads.
     add_session_order(sources, &mut graph, |node| {
         Some(u32::from(node.kind == NodeKind::Write))
     });
@@ -175,6 +180,7 @@ pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> Patt
 
 pub(super) fn writes_follow_reads(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let mut graph = read_from(sources);
+    // Order each operation after the latest read of its session.
     for nodes in &sources.sessions {
         let mut read = None;
         for number in nodes.clone() {
@@ -189,7 +195,7 @@ pub(super) fn writes_follow_reads(sources: &ReadsFrom, budget: &Budget<'_>) -> P
     check_arbitration(sources, graph, SeenVia::Reads, budget)
 }
 
-/// The graph in which each write comes before its reads.
+/// Builds the graph in which each write comes before its reads.
 pub(super) fn read_from(sources: &ReadsFrom) -> OpGraph {
     let mut graph = OpGraph::new(sources.nodes.len());
     for (read, source) in sources.reads() {
@@ -227,8 +233,8 @@ pub(super) fn check_arbitration(
     toposort(&graph).map(drop)
 }
 
-/// Adds the order of each session's writes to each key. It does not mean that a write is seen, so
-/// it is added after everything that depends on that.
+/// Adds the order of each session's writes to each key. This order does not make a write visible,
+/// so call this function after everything that derives visibility from the graph.
 fn add_own_writes(sources: &ReadsFrom, graph: &mut OpGraph) {
     add_session_order(sources, graph, |node| {
         (node.kind == NodeKind::Write).then_some(node.key)
@@ -248,7 +254,7 @@ fn add_session_order(sources: &ReadsFrom, graph: &mut OpGraph, group: fn(OpNode)
     }
 }
 
-/// The last write of each session to the key of `read` that the read must see.
+/// Returns, for each session, the last write to the key of `read` that `read` must see.
 pub(super) fn last_seen(
     sources: &ReadsFrom,
     clocks: &Clocks,
@@ -261,6 +267,7 @@ pub(super) fn last_seen(
         let count = places.partition_point(|&place| place < before[session as usize]);
         let place = places[count.checked_sub(1)?];
         let number = sources.sessions[session as usize].start + place;
+        // If `places` indexes reads, the visible write is the one that the indexed read returned.
         match sources.node(number).kind {
             NodeKind::Write => Some(number),
             NodeKind::Read(source) => source,
@@ -268,6 +275,7 @@ pub(super) fn last_seen(
     })
 }
 
+/// Sorts the graph topologically, and reports a cycle as a violation.
 pub(super) fn toposort(graph: &OpGraph) -> Result<Vec<u32>, EarlyExit> {
     let broken = |cycle| EarlyExit::Broken(Pattern::Cycle(graph.clone(), cycle));
     graph.toposort().map_err(broken)

@@ -38,7 +38,7 @@ pub struct Staleness {
 }
 
 impl Staleness {
-    /// Every read returns some value, and nothing else is known.
+    /// The trivial bounds: k is at least 1, and nothing else is known.
     pub(super) const UNKNOWN: Staleness = Staleness::between(Some(1), None);
 
     const fn between(at_least: Option<usize>, at_most: Option<usize>) -> Staleness {
@@ -65,7 +65,7 @@ pub(super) struct StaleBounds {
 }
 
 impl StaleBounds {
-    /// The bounds of a history for which no k is large enough.
+    /// Returns the bounds of a history for which no k is large enough.
     fn unbounded(proof: Box<Witness>) -> Self {
         StaleBounds {
             staleness: Staleness::between(None, None),
@@ -80,7 +80,7 @@ impl StaleBounds {
             return Finding::Valid;
         }
         let is_too_stale = at_least.is_none_or(|least| least > allowed);
-        // The bound that k is at least one has no proof, but is always allowed.
+        // A lower bound of 1 has no proof, but never exceeds `allowed`.
         let Some(mut witness) = self.proof.filter(|_| is_too_stale) else {
             return Finding::GaveUp;
         };
@@ -89,7 +89,7 @@ impl StaleBounds {
     }
 }
 
-/// Measures the staleness. `is_atomic` says that there is none.
+/// Measures the staleness. `is_atomic` is true if the history is already known to be linearizable.
 pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_>) -> StaleBounds {
     let mut all = StaleBounds {
         staleness: Staleness::between(Some(1), Some(1)),
@@ -102,12 +102,14 @@ pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_
     // The stalest key decides.
     for part in &history.by_key() {
         if !budget.allows(0) {
+            // The unchecked keys could be staler, so no upper bound is known.
             all.staleness.at_most = None;
             break;
         }
         let StaleBounds { staleness, proof } = KeyStaleness::new(part).measure(budget);
         let most = all.staleness.at_most.zip(staleness.at_most);
         all.staleness.at_most = most.map(|(one, other)| one.max(other));
+        // A lower bound of `None` means that no k is large enough, which is the stalest case.
         let is_staler = |known| staleness.at_least.is_none_or(|least| least > known);
         if all.staleness.at_least.is_some_and(is_staler) {
             all.staleness.at_least = staleness.at_least;
@@ -132,9 +134,10 @@ struct ReadWithSource {
 /// The operations of one key, prepared for searches.
 struct KeyStaleness<'a> {
     history: &'a OpTable<'a>,
-    /// A write ends with the first read that returned it, at the latest.
+    /// The operations. A write's completion is moved up to the end of the first read that returned
+    /// it, if that is earlier.
     ops: Vec<SearchOp>,
-    /// The reads that reveal their write, with it.
+    /// The reads whose source is known, each with that source.
     sources: Vec<ReadWithSource>,
     /// An operation that returned a value that no operation can have written.
     impossible: Option<u32>,
@@ -185,6 +188,8 @@ impl<'a> KeyStaleness<'a> {
                 }
             }
 
+            // Try each k between the bounds. A refutation raises the lower bound only if k is that
+            // bound.
             let mut k = least;
             while most.is_none_or(|most| k < most) && k <= self.ops.len() && budget.allows(0) {
                 let mut search = self.search(k);
@@ -212,7 +217,8 @@ impl<'a> KeyStaleness<'a> {
         StaleSearch::new(self.history, &self.ops, k, precedence)
     }
 
-    /// One more than the maximum number of writes that lie completely between a read and its write.
+    /// Returns a lower bound on k, with its proof: one more than the maximum number of writes that
+    /// lie completely between a read and its write.
     fn lower_bound(&self, budget: &Budget<'_>) -> (usize, Option<Box<Witness>>) {
         let is_write = |op: &&SearchOp| op.needed && op.kind.writes().is_some();
         let mut ended: Vec<&SearchOp> = self.ops.iter().filter(is_write).collect();
@@ -226,6 +232,7 @@ impl<'a> KeyStaleness<'a> {
             }
             let read = &self.ops[read];
             let source = source.map(|source| &self.ops[source]);
+            // Count the writes that began after the source ended, and ended before the read began.
             let after = source.map_or(0, |source| source.completed + 1);
             let before = ended.partition_point(|op| op.completed < read.invoked);
             let lately = ended[..before].iter().rev();
@@ -244,11 +251,12 @@ impl<'a> KeyStaleness<'a> {
     }
 }
 
-/// Makes each write that a read returned necessary, and ends it with that read at the latest.
+/// Marks each write that a read returned as required, and makes it end no later than that read.
 fn shorten_writes(ops: &mut [SearchOp], sources: &[ReadWithSource]) {
     loop {
         let mut has_changed = false;
-        // Late reads first, so that a series of cas with unknown outcome is shortened from its end.
+        // Visit late reads first, so that a chain of cas operations with unknown outcome is
+        // shortened from its end.
         for &ReadWithSource { read, source } in sources.iter().rev() {
             let Some(source) = source else { continue };
             let end = ops[read].completed;
@@ -301,7 +309,8 @@ fn without_unseen_writes(
     kept
 }
 
-/// The evidence that there is no order in which reads return one of the `k` newest values, or any.
+/// Builds the counterexample that says that no order lets reads return one of the `k` newest
+/// values. Without `k`, no order exists at all.
 fn no_order_witness(search: &StaleSearch<'_>, k: Option<usize>) -> Box<Witness> {
     let newest = match k {
         Some(1) => " in which reads return the newest value".to_owned(),
@@ -311,14 +320,15 @@ fn no_order_witness(search: &StaleSearch<'_>, k: Option<usize>) -> Box<Witness> 
     search.witness(Property::KAtomicity, &format!(" of the key{newest}"))
 }
 
-/// An operation comes after all that ended before it began.
+/// The real-time precedence rule: an operation comes after all operations that ended before it
+/// began.
 struct RealTime<'a> {
     ops: &'a [SearchOp],
-    /// A linked list of the remaining operations: the next and the previous one of each. After the
-    /// last operation is the list's head, with the first and the last one.
+    /// A circular linked list of the unplaced operations: `next` and `before` are the links in both
+    /// directions. The extra entry at index `ops.len()` is the list's head.
     next: Vec<u32>,
     before: Vec<u32>,
-    /// For each number of placed operations, one more than the last of them.
+    /// For each number of placed operations, one more than the highest index among them.
     reached: Vec<u32>,
 }
 
@@ -342,7 +352,7 @@ impl<'a> RealTime<'a> {
 }
 
 impl Precedence for RealTime<'_> {
-    /// The remaining operations that began before any remaining one ended.
+    /// Returns the unplaced operations that began before any unplaced one ended.
     fn candidates(&self) -> Vec<u32> {
         let mut end = u64::MAX;
         let mut open = Vec::new();
@@ -352,6 +362,7 @@ impl Precedence for RealTime<'_> {
                 break;
             }
             open.push(number);
+            // An optional operation may be skipped, so its end holds no other operation back.
             if op.needed {
                 end = end.min(op.completed);
             }
@@ -369,13 +380,15 @@ impl Precedence for RealTime<'_> {
     }
 
     fn undo(&mut self, op: u32) {
+        // `place` left the operation's own links intact, so they still point to its neighbours.
         let (before, next) = (self.before[op as usize], self.next[op as usize]);
         self.next[before as usize] = op;
         self.before[next as usize] = op;
         self.reached.pop();
     }
 
-    /// The remaining operations up to the last placed one.
+    /// Encodes the placed operations as the highest placed index, followed by the unplaced
+    /// operations below it.
     fn write_state(&self, row: &mut Vec<u32>) {
         let last = self.reached.last().copied().unwrap_or(0);
         row.push(last);
@@ -395,7 +408,7 @@ mod tests {
     use super::*;
     use crate::linearizability::Limits;
 
-    /// Many clients at once that write few values and read them.
+    /// Builds a history in which many concurrent clients write and read a few values.
     fn hard() -> History {
         let mut events = Vec::new();
         for round in 0..50_u64 {
@@ -469,7 +482,7 @@ mod tests {
                 memory: Some(1),
                 ..Limits::default()
             };
-            // One for each k: none may try as much as a move.
+            // There is one search for each k, and none may make even one move.
             assert_eq!(judged(&limits).1, 0);
         }
     }

@@ -1,18 +1,21 @@
-//! A compact set of visited states, which are compared completely.
+//! A compact set of the states that `search` has visited. States are compared in full, and not only
+//! by hash.
 
 use crate::hash_index::{HashIndex, hash_of};
 
 /// A set of states, each a row of numbers.
 #[derive(Default)]
 pub(super) struct VisitedSet {
+    /// All states, concatenated.
     numbers: Vec<u32>,
-    /// The end of each state's numbers.
+    /// The offset in `numbers` at which each state ends.
     ends: Vec<usize>,
     by_hash: HashIndex,
 }
 
 impl VisitedSet {
-    /// Adds a state. Returns whether it is new, which is always true after 2^32 - 1 states.
+    /// Adds a state, and returns whether it is new. After 2^32 - 1 states, further states are not
+    /// stored, so they always count as new.
     pub(super) fn insert(&mut self, state: &[u32]) -> bool {
         let hash = hash_of(&state);
         let is_same = |it| self.get(it as usize) == state;

@@ -1,4 +1,4 @@
-//! The evidence that a history does not have a property, as data and in words.
+//! Counterexamples to the consistency models of registers, as data and in words.
 
 use std::fmt;
 
@@ -23,16 +23,17 @@ pub struct Witness {
     pub pattern: Option<&'static str>,
     /// The violation in one sentence, in which the operations are O1, O2, ….
     pub why: String,
-    /// The proof of that sentence, unless it is obvious: what comes before what, and why.
+    /// The proof of that sentence, unless it is obvious. Each step says why one operation precedes
+    /// another.
     pub steps: Vec<String>,
-    /// The operations O1, O2, …, by invocation.
+    /// The operations O1, O2, …, in order of invocation.
     pub operations: Vec<InvolvedOp>,
-    /// The staleness of reads, if the property is about it.
+    /// The staleness of reads, if the property is k-atomicity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub staleness: Option<Staleness>,
 }
 
-/// An operation in the evidence.
+/// An operation in a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InvolvedOp {
     /// The process, which is also the session.
@@ -44,9 +45,9 @@ pub struct InvolvedOp {
     pub key: Option<Value>,
     /// The value that was read or written; for a cas, the expected one and the new one.
     pub value: Value,
-    /// The index of the event that began it.
+    /// The index of the operation's invocation event.
     pub invoked: u64,
-    /// The index of the event that ended it, if there is one.
+    /// The index of the operation's completion event, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub completed: Option<u64>,
     /// The type of the completion: `ok`, `fail` or `info`.
@@ -65,7 +66,7 @@ impl fmt::Display for Witness {
 }
 
 impl Witness {
-    /// The operations and steps, without the sentence.
+    /// Returns the operations and steps as text, without the summary sentence.
     pub(crate) fn details(&self, names: ClientNames<'_>) -> String {
         let mut text = String::new();
         for (number, operation) in (1..).zip(&self.operations) {
@@ -86,7 +87,7 @@ impl fmt::Display for InvolvedOp {
 }
 
 impl InvolvedOp {
-    /// The operation in one line, with the name of its client.
+    /// Formats the operation in one line, with the name of its client.
     pub(crate) fn with_names(&self, names: ClientNames<'_>) -> impl fmt::Display {
         fmt::from_fn(move |f| self.write(f, names))
     }
@@ -98,7 +99,7 @@ impl InvolvedOp {
         }
         let value = match &self.value {
             Value::Null => "nil".to_owned(),
-            // The sentence above names the elements that matter.
+            // Shorten a long list. The counterexample's sentence names the elements that matter.
             Value::List(all) if self.f == "read" && all.len() > 20 => {
                 format!("{} elements", all.len())
             }
@@ -117,6 +118,7 @@ impl InvolvedOp {
             Outcome::Fail => ("fail", None),
             Outcome::Info => ("info", None),
         };
+        // Show the result of a read, and the argument of any other operation.
         let is_read =
             matches!(operation.f.as_str(), "read" | "get") || operation.argument == Value::Null;
         let value = match seen {
@@ -135,10 +137,10 @@ impl InvolvedOp {
     }
 }
 
-/// The names O1, O2, … of the operations in a witness.
+/// The names O1, O2, … of the operations in a counterexample.
 struct OpLabels<'a> {
     operations: &'a [Operation],
-    /// By invocation.
+    /// The indices of the involved operations, in order of invocation.
     involved: Vec<u32>,
 }
 
@@ -152,7 +154,7 @@ impl<'a> OpLabels<'a> {
         }
     }
 
-    /// The name of an operation, which must be one of those involved.
+    /// Returns the name of an operation, which must be in `involved`.
     fn name(&self, operation: u32) -> String {
         let place = self.involved.partition_point(|&other| other < operation);
         format!("O{}", place + 1)
@@ -178,7 +180,7 @@ const fn is_causal(property: Property) -> bool {
     )
 }
 
-/// An operation returned a value that no operation wrote.
+/// Builds the counterexample for an operation that returned a value that no operation wrote.
 pub(super) fn thin_air(ops: &OpTable<'_>, property: Property, op: u32) -> Box<Witness> {
     let read = ops.list[op as usize];
     let slot = read.kind.reads();
@@ -206,7 +208,7 @@ pub(super) struct Overwrite {
     pub(super) later: Option<u32>,
 }
 
-/// A read returned a value that was overwritten, or not written yet.
+/// Builds the counterexample for a read of a value that was overwritten, or not written yet.
 pub(super) fn overwritten(
     ops: &OpTable<'_>,
     property: Property,
@@ -244,7 +246,7 @@ pub(super) fn overwritten(
     labels.witness(property, why)
 }
 
-/// A read returned a value that was written later, or never.
+/// Builds the counterexample for a read of a value that was written only later, or never.
 pub(super) fn thin_air_or_early(ops: &OpTable<'_>, property: Property, op: u32) -> Box<Witness> {
     let read = ops.list[op as usize];
     let (slot, mut writes) = (read.kind.reads(), ops.list.iter());
@@ -258,7 +260,8 @@ pub(super) fn thin_air_or_early(ops: &OpTable<'_>, property: Property, op: u32) 
     labels.witness(property, why)
 }
 
-/// All orders of `of` were tried, and none of `next` can follow the longest partial one.
+/// Builds the counterexample for an exhausted search. `of` describes the operations. The longest
+/// partial order has `placed` operations, and none of `next` can follow it.
 pub(super) fn no_order(
     ops: &OpTable<'_>,
     property: Property,
@@ -277,7 +280,7 @@ pub(super) fn no_order(
     labels.witness(property, why)
 }
 
-/// A read missed too many writes.
+/// Builds the counterexample for a read that missed too many writes.
 pub(super) fn stale_read(
     ops: &OpTable<'_>,
     op: u32,
@@ -301,13 +304,14 @@ pub(super) fn stale_read(
     labels.witness(Property::KAtomicity, why)
 }
 
-/// The longest list of operations in a witness. This and its proof should fit on a screen.
+/// The maximum length of a list of operations in a counterexample. The list and its proof should
+/// fit on a screen.
 const INVOLVED_MAX: usize = 16;
 
 /// The number of steps after which a proof stops justifying its edges.
 const STEPS_MAX: usize = 24;
 
-/// A violation that a graph proves.
+/// Builds the counterexample for a violation that a graph proves.
 pub(super) fn bad_pattern(
     ops: &OpTable<'_>,
     sources: &ReadsFrom,
@@ -341,7 +345,7 @@ pub(super) fn bad_pattern(
     witness
 }
 
-/// The nodes that the description of an edge mentions.
+/// Returns the nodes that the description of an edge mentions.
 fn nodes_of(edge: &OpEdge) -> impl Iterator<Item = u32> + use<> {
     let third = match edge.label {
         Reason::Seen(node) | Reason::Overwritten(node) => Some(node),
@@ -350,7 +354,7 @@ fn nodes_of(edge: &OpEdge) -> impl Iterator<Item = u32> + use<> {
     [edge.from, edge.to].into_iter().chain(third)
 }
 
-/// The violation in one sentence.
+/// Describes the violation in one sentence.
 fn describe_pattern(broken: &Pattern, proof: &Proof, name: &dyn Fn(u32) -> String) -> String {
     match broken {
         Pattern::Cycle(..) => {
@@ -381,7 +385,7 @@ fn describe_pattern(broken: &Pattern, proof: &Proof, name: &dyn Fn(u32) -> Strin
     }
 }
 
-/// The name of a bad pattern in the paper that `causal` follows.
+/// Returns the name of a bad pattern in the paper that `causal` follows.
 fn pattern_name(broken: &Pattern, proof: &Proof, property: Property) -> &'static str {
     match broken {
         Pattern::Cycle(..) if is_in_causal_order(proof.claim()) => "CyclicCO",
@@ -418,7 +422,7 @@ fn describe_edge(edge: &OpEdge, name: &dyn Fn(u32) -> String) -> String {
     format!("{from} before {to}: {why}")
 }
 
-/// The nodes that a violation names, each of which comes before the next. A cycle has none.
+/// Returns the nodes that a violation names, each of which comes before the next. A cycle has none.
 fn chain_of(broken: &Pattern) -> Vec<u32> {
     match broken {
         Pattern::Cycle(..) => Vec::new(),
@@ -427,10 +431,10 @@ fn chain_of(broken: &Pattern) -> Vec<u32> {
     }
 }
 
-/// The edges of a violation, followed by those that justify them.
+/// The edges of a violation, followed by the edges that justify them.
 struct Proof {
     steps: Vec<OpEdge>,
-    /// The number of steps that are the violation itself.
+    /// The number of leading steps that form the violation itself.
     claimed: usize,
     /// True if more steps were left out.
     is_cut: bool,
@@ -466,6 +470,7 @@ impl Proof {
 /// Collects the edges of a proof, each only once.
 struct ProofBuilder<'a> {
     graph: &'a OpGraph,
+    /// The number of vertices that are reads or writes. Later vertices are auxiliary.
     nodes: u32,
     /// The edges with their positions in the graph.
     steps: Vec<(OpEdge, u32)>,
@@ -479,12 +484,13 @@ impl ProofBuilder<'_> {
         }
     }
 
-    /// Adds the edges of a path or a cycle. Vertices that are not nodes are skipped, because the
-    /// edge that leaves them contains the reason.
+    /// Adds the edges of a path or a cycle. The two edges at an auxiliary vertex are merged into
+    /// one, which takes the reason of the edge that leaves the vertex.
     fn add(&mut self, row: &[u32]) {
         let is_node = |vertex: u32| vertex < self.nodes;
         let edges = row.iter().map(|&at| (self.graph.edges[at as usize], at));
         let mut edges: Vec<(OpEdge, u32)> = edges.collect();
+        // A cycle may begin at an auxiliary vertex, so rotate it to begin at a node.
         let first = edges.iter().position(|(edge, _)| is_node(edge.from));
         edges.rotate_left(first.unwrap_or(0));
 
@@ -508,6 +514,7 @@ impl ProofBuilder<'_> {
         let claimed = self.steps.len();
         let most = claimed.max(STEPS_MAX);
         let mut steps = Vec::new();
+        // `self.steps` works as a queue: justifying a step appends more steps.
         while steps.len() < most
             && let Some(&(edge, place)) = self.steps.get(steps.len())
         {
