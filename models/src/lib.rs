@@ -108,7 +108,7 @@
 //! [`registry`] has all systems by name, and [`clusterless`] has models without a cluster.
 //! `observed.rs` judges properties in the states of a real run.
 //!
-//! Decisions that belong to a machine never belong here.
+//! Protocol decisions belong in a state machine, never in this crate.
 
 mod checking;
 pub mod clusterless;
