@@ -1,4 +1,8 @@
-//! The attempts at one search. A reduction that verifies itself may make it begin again.
+//! Runs one search, and restarts it if a reduction turns out to be unsound or worth adding.
+//!
+//! A reduction skips states that other states represent. Three reductions are verified during the
+//! search: symmetry, dropping dead messages (which the system declares harmless), and shortcuts
+//! (skipped steps that no property could notice). Each run of the search is an *attempt*.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,31 +21,34 @@ use crate::reductions::HeldMessages;
 use crate::reductions::symmetry::{Renaming, Symmetry, SymmetryProbe, USUAL_STATES_BEFORE};
 use crate::state::read_tracking::Parts;
 
-/// What an attempt does about symmetry.
+/// The way in which an attempt uses symmetry.
 #[derive(Clone)]
 enum SymmetryUse {
-    /// It stops once it is large, if some nodes are alike.
+    /// No symmetry yet. Once the search is large, it stops if some nodes are interchangeable.
     Undecided,
+    /// Symmetry under these renamings of the nodes.
     With(Vec<Renaming>),
-    /// With the reason, if that is the protocol.
+    /// No symmetry. Contains the reason if the protocol turned out to be asymmetric.
     Without(Option<String>),
 }
 
+/// The result of an attempt: an outcome, or the reason for another attempt.
 enum AttemptEnd {
     Final(Box<SearchOutcome>),
-    /// The next attempt must differ in this way.
+    /// The next attempt must use symmetry in this way.
     Needs(SymmetryUse),
+    /// A dropped message could have had an effect, so the next attempt must keep all messages.
     NeedsDeadMessages,
-    /// A judgement has read these parts, and could have noticed a shortcut.
+    /// A property or a goal read these parts of a state, and could have noticed a shortcut.
     Revealed(Parts),
 }
 
-/// What the earlier attempts have shown about the system.
+/// The facts that earlier attempts have learnt about the system.
 #[derive(Clone, Copy)]
 pub(super) struct Lessons {
     /// False once a message that the system calls dead has had an effect.
     pub(super) judges_dead: bool,
-    /// The parts that its judgements read.
+    /// The parts of a state that the system's properties and goals read.
     pub(super) read: Parts,
 }
 
@@ -52,16 +59,18 @@ impl Lessons {
     };
 }
 
+/// The state that carries over from one attempt to the next.
 struct Attempts<'a> {
     spec: &'a SystemSpec,
     extras: &'a SearchExtras,
     options: CheckOptions,
     symmetry: SymmetryUse,
     lessons: Lessons,
-    /// The states of the attempts that were given up.
+    /// The number of states that abandoned attempts visited.
     wasted: u64,
 }
 
+/// Runs attempts at a search until one has a final outcome.
 pub(crate) fn check_cluster(
     spec: &SystemSpec,
     options: &CheckOptions,
@@ -76,6 +85,7 @@ pub(crate) fn check_cluster(
         lessons: Lessons::NONE,
         wasted: 0,
     };
+    // A resumed search must use the same shortcuts as the saved search.
     if let Some(file) = &options.checkpoint {
         attempts.lessons.read = read_by_saved_search(file);
     }
@@ -91,17 +101,20 @@ pub(crate) fn check_cluster(
             AttemptEnd::NeedsDeadMessages => attempts.keep_dead_messages()?,
             AttemptEnd::Revealed(read) => attempts.drop_shortcuts(read)?,
         }
+        // All attempts share one time limit.
         time_before = began.elapsed();
         attempts.options.timeout = options.timeout.map(|all| all.saturating_sub(time_before));
     }
 }
 
+/// Chooses how the first attempt uses symmetry.
 fn first_symmetry(options: &CheckOptions, extras: &SearchExtras) -> SymmetryUse {
     let states_before = extras.states_before_symmetry.unwrap_or(USUAL_STATES_BEFORE);
+    // A restart with symmetry pays only if the limit on states is well above the point of restart.
     let has_room = extras
         .states_max
         .is_none_or(|most| most / 4 >= states_before);
-    // A saved search has no images.
+    // A checkpoint does not store the renamed values (images) that symmetry needs.
     if has_room && options.order == Order::DepthFirst && options.checkpoint.is_none() {
         return SymmetryUse::Undecided;
     }
@@ -129,6 +142,7 @@ impl Attempts<'_> {
             }
             SymmetryUse::Without(_) => {}
         }
+        // The search consumes the model, so keep handles to its observers.
         let (probe, symmetry, stats) = (
             model.probe.clone(),
             model.symmetry.clone(),
@@ -136,13 +150,15 @@ impl Attempts<'_> {
         );
         let outcome = check.check(model, extras, progress);
 
-        // A violation was replayed without any reduction, so it stands.
+        // A violation was replayed without any reduction, so it needs no further attempt.
         let is_refuted = (outcome.as_ref()).is_ok_and(|it| it.report.violated().next().is_some());
         if let Some(read) = stats.revealing().filter(|_| !is_refuted && outcome.is_ok()) {
             self.wasted += stats.judged_count();
             return Ok(AttemptEnd::Revealed(read));
         }
 
+        // Restart with symmetry if the probe found interchangeable nodes, or without symmetry if
+        // nodes that seemed interchangeable behaved differently.
         let finding = probe.and_then(|it| it.finding());
         let difference = symmetry.as_deref().and_then(Symmetry::difference);
         let next = match (&finding, difference) {
@@ -159,7 +175,8 @@ impl Attempts<'_> {
         }
 
         let mut outcome = outcome?;
-        // A search that is saved may become complete later, when these drops are forgotten.
+        // A saved search needs the audit even if it was cut short: it may be completed later, when
+        // these drops are forgotten.
         let is_given_up = outcome.report.is_cut_short && options.checkpoint.is_none();
         if !is_refuted && !is_given_up && audit.is_some_and(|it| it.finds_effect(&check.model)) {
             return Ok(AttemptEnd::NeedsDeadMessages);
@@ -176,6 +193,7 @@ impl Attempts<'_> {
         Ok(AttemptEnd::Final(Box::new(outcome)))
     }
 
+    /// Chooses how the network stores the messages in flight.
     fn held(&self) -> HeldMessages {
         let bounds = self.options.bounds;
         // With a limit on the messages in flight, each copy takes room.
@@ -187,7 +205,7 @@ impl Attempts<'_> {
         }
     }
 
-    /// A late message is not harmless after all, so the next attempt keeps them all.
+    /// Makes the next attempt keep all messages, because a dead message was not harmless after all.
     fn keep_dead_messages(&mut self) -> CheckResult<()> {
         // The saved search must go, or resuming it would find it complete.
         if let Some(file) = self.options.checkpoint.take() {
@@ -201,7 +219,7 @@ impl Attempts<'_> {
         Ok(())
     }
 
-    /// The next attempt does without the shortcuts that a judgement of these parts could notice.
+    /// Makes the next attempt avoid the shortcuts that a reader of these parts could notice.
     fn drop_shortcuts(&mut self, read: Parts) -> CheckResult<()> {
         self.lessons.read |= read;
         match &self.options.checkpoint {

@@ -54,17 +54,17 @@ use crate::steps::model::{AnyModel, Settings};
 pub struct CheckOptions {
     /// The name of a seeded bug.
     pub bug: Option<String>,
-    /// When persists complete.
+    /// The point at which persists complete.
     pub granularity: Granularity,
     /// The bounds of the model.
     pub bounds: Bounds,
     /// The name of the prefix to start from.
     pub from: Option<String>,
-    /// The name of the only property to judge; `None` means all.
+    /// The name of the only property to check; `None` means all.
     pub property: Option<String>,
     /// The time limit.
     pub timeout: Option<Duration>,
-    /// The memory limit for the process, in bytes. `None` means most of the machine's memory.
+    /// The memory limit for the process, in bytes. `None` means most of the host's memory.
     pub memory: Option<u64>,
     /// The number of threads.
     pub threads: usize,
@@ -76,15 +76,15 @@ pub struct CheckOptions {
     /// ends it. An existing file is resumed.
     pub checkpoint: Option<PathBuf>,
     /// The folder for fingerprints that [`Engine::Compact`] moves out of memory, once the process
-    /// uses `memory` bytes or half of the machine's memory.
+    /// uses `memory` bytes or half of the host's memory.
     pub spill: Option<PathBuf>,
     /// The order in which states are expanded.
     pub order: Order,
     /// A salt for fingerprints. Two states whose fingerprints collide, so that one is never
     /// visited, do not collide with another salt.
     pub salt: u64,
-    /// Whether to intern the components of states and remember steps. The plain form gives the same
-    /// result more slowly, and serves as a reference.
+    /// True if the components of states are interned and steps are cached. The plain form gives the
+    /// same result more slowly, and serves as a reference.
     pub interned: bool,
 }
 
@@ -128,6 +128,7 @@ pub fn check<S: ModelSystem>(
     Ok(outcome.report)
 }
 
+/// One search of a cluster: builds the model, runs the search, and writes the report.
 pub(crate) struct ClusterCheck<'a> {
     spec: &'a SystemSpec,
     options: &'a CheckOptions,
@@ -136,12 +137,14 @@ pub(crate) struct ClusterCheck<'a> {
     prefix: Option<PrefixRun>,
 }
 
+/// A prefix that has been played: the fixed steps that come before the search.
 struct PrefixRun {
     name: &'static str,
     walk: StatePath,
     model: AnyModel,
 }
 
+/// A violation with its replayed path.
 struct PathViolation {
     broken: Violation,
     walk: StatePath,
@@ -172,6 +175,7 @@ impl<'a> ClusterCheck<'a> {
     ) -> CheckResult<Self> {
         let bounds = options.bounds;
         check_nodes(bounds.nodes)?;
+        // Refuse bounds that ask for faults which the system does not have.
         if let (1.., Some(why)) = (bounds.get(Limit::Damages), spec.lacks(Limit::Damages)) {
             return Err(CheckError::Bounds(format!("{why}; leave out --damages")));
         }
@@ -200,6 +204,7 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
+    /// Applies the extras that skip recovery properties and free the states after the search.
     pub(super) fn with_extras(mut self, extras: &SearchExtras) -> Self {
         if extras.skips_liveness && self.model.only.is_none() {
             self.model.recoveries.clear();
@@ -215,7 +220,7 @@ impl<'a> ClusterCheck<'a> {
         self
     }
 
-    /// The model of the main search, with its limit and its observers.
+    /// Returns the model for the main search, with its limit on states and its observers.
     pub(super) fn observed_model(
         &self,
         extras: &SearchExtras,
@@ -231,7 +236,7 @@ impl<'a> ClusterCheck<'a> {
             model.meetings = Some(Arc::new(Meetings::of(&extras.watched)));
         }
 
-        // The prefix has dropped messages too. Asking about them lets the audit know.
+        // The prefix dropped messages too. Calling `is_dead` on them reports them to the audit.
         for sent in self.prefix_actions().flat_map(Action::sent) {
             let sent = model.intern(|cache| &cache.envelopes, (**sent).clone());
             model.is_dead(&sent, model.start.node(sent.to));
@@ -258,6 +263,7 @@ impl<'a> ClusterCheck<'a> {
         let stats = Arc::clone(&model.stats);
         let (system, config) = (self.spec.name, self.run.search_config(self.model.read)?);
         let depth_max = config.depth_max;
+        // Stop the search as soon as the system reports a flaw, such as nondeterminism.
         let watch = FlawWatch::begin((system, self.run.bug));
         let mut until_flaw = |now| match watch.has_flaw() {
             true => ControlFlow::Break(()),
@@ -270,12 +276,15 @@ impl<'a> ClusterCheck<'a> {
             self.require_lasting_hashes()?;
         }
 
-        // A violation stands, unless its judgement may have been misled.
+        // A search with unlimited duplicates or crashes fails if the system needs their numbers. A
+        // violation still counts, unless the missing numbers may have misled a property.
         if let Some(why) = stats.needs_numbers()
             && (path.is_none() || why == NeedsNumbers::JudgementCounts)
         {
             return Err(CheckError::Bounds(why.to_string()));
         }
+        // A trial ignores a violation that takes very many duplicates or crashes, such as an
+        // overflow. The search counts as too deep instead.
         let repeats_too_often =
             |path: &mut ReplayPath| extras.is_trial && count_repeats(path) > TRIAL_REPEATS_MAX;
         let dismissed = path.take_if(repeats_too_often);
@@ -290,6 +299,7 @@ impl<'a> ClusterCheck<'a> {
             false => end.counts.depth > depth_max,
         };
         let is_endless = end.stop.is_some() && is_deep;
+        // Very long paths suggest infinitely many states. Try to name the value that keeps growing.
         if is_endless
             && path.is_none()
             && let Some(what) = growth::find_growth(&self.model.uncached())
@@ -314,7 +324,8 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
-    /// A saved search knows its states only by their hashes, so another process must get the same ones.
+    /// Fails if the search is saved but unequal values share a hash. A saved search knows its
+    /// states only by their hashes, so another process must compute the same hashes.
     fn require_lasting_hashes(&self) -> CheckResult<()> {
         let is_partial = (self.model.cache.as_ref()).is_some_and(|it| it.has_partial_hash());
         let Some(file) = self.options.checkpoint.as_ref().filter(|_| is_partial) else {
@@ -346,6 +357,7 @@ impl<'a> ClusterCheck<'a> {
         omissions
     }
 
+    /// Returns the names of the reductions that apply to this search.
     fn reduction_names(&self, audit: Option<&DeadAudit>) -> BTreeSet<&'static str> {
         use Shortcut::*;
         let model = &self.model;
@@ -369,14 +381,15 @@ impl<'a> ClusterCheck<'a> {
         applied.map(|(name, _)| name).collect()
     }
 
-    /// The violation at the end of a path, with the path shortened. If another property breaks
-    /// nearer to the start, that violation comes first.
+    /// Returns the violation at the end of a path, with the path shortened. If another property is
+    /// violated nearer to the start, that violation comes first.
     fn violations(
         &self,
         path: ReplayPath,
         progress: OnProgress<'_>,
     ) -> CheckResult<Vec<PathViolation>> {
         let broken = self.verify_path(&path)?.broken;
+        // First drop the steps that the violation does not need.
         let shortening = self.model.fresh_copy();
         let short = with_timeout(SHORTENING_TIME_MAX, &shortening.stats, || {
             shortening.shorten(path, broken.property)
@@ -389,8 +402,9 @@ impl<'a> ClusterCheck<'a> {
         if short.is_empty() {
             return Ok(vec![known]);
         }
-        // Allow paths as long as the known one: if several properties can break in that many steps,
-        // the report then always names the same one, whichever the first search found.
+        // Then search breadth first. Allow paths as long as the known path: if several properties
+        // can fail in that many steps, the report always names the same one, whichever the first
+        // search found.
         let model = self.model.fresh_copy();
         let (_, Some(path)) = self.run.search_shortest(model, short.len(), progress)? else {
             return Ok(vec![known]);
@@ -403,6 +417,7 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
+    /// Replays a path without caches, and fails unless it ends in a violation.
     fn verify_path(&self, path: &ReplayPath) -> CheckResult<PathViolation> {
         let (walk, broken) = self.model.verify_path(path).ok_or_else(replay_error)?;
         Ok(PathViolation {
@@ -412,8 +427,10 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
-    /// Replays the walk of a seeded bug on the correct version, as far as that can follow.
+    /// Replays the counterexample of a seeded bug without the bug, as far as its steps are
+    /// possible.
     fn replay_without_bug(&self, walk: &StatePath) -> Option<(AnyModel, StatePath)> {
+        // Without a seeded bug, there is nothing to compare.
         self.run.bug?;
         let lessons = Lessons {
             read: self.model.read,
@@ -432,6 +449,7 @@ impl<'a> ClusterCheck<'a> {
         if let Some(cache) = &self.model.cache {
             report.messages = cache.handled_kinds().into_values().collect();
         }
+        // An undecided recovery property turns a valid verdict into an unknown one.
         let undecided = self.recoveries().find(|recovery| recovery.open_count() > 0);
         if let (Verdict::Valid, Some(recovery)) = (&report.verdict, undecided) {
             let (name, open) = (recovery.property, recovery.open_count());
@@ -441,6 +459,7 @@ impl<'a> ClusterCheck<'a> {
         report
     }
 
+    /// Returns the result of each property and each goal.
     fn properties(&self, end: &SearchEnd, violations: &[PathViolation]) -> Vec<PropertyReport> {
         let exhausted = end.stop.is_none() && violations.is_empty();
         let mut reports = Vec::new();
@@ -455,6 +474,7 @@ impl<'a> ClusterCheck<'a> {
                     .map(str::to_owned),
                 ..PropertyReport::always(name, about, exhausted && !is_open)
             };
+            // A property that nothing could have violated is reported as not tested.
             let is_queried = recovery.is_none_or(|it| it.query_count() > 0);
             if report.result == PropertyResult::Holds && !(is_queried && self.is_tested(name, end))
             {
@@ -462,6 +482,8 @@ impl<'a> ClusterCheck<'a> {
             }
             if let Some(violation) = violation {
                 let path = self.describe_path(&violation.walk);
+                // The path begins with the prefix. `first` is the number of the first step after
+                // it.
                 let first = path.len() + 1 - violation.walk.steps.len();
                 let correct = self.replay_without_bug(&violation.walk);
                 let hint = find_hint(&self.model, &violation.walk, first, correct.as_ref());
@@ -481,7 +503,8 @@ impl<'a> ClusterCheck<'a> {
         reports
     }
 
-    /// The goals that the bounds allow. One that no comparable search has may be out of reach.
+    /// Reports the goals that the bounds allow. A missed goal counts as not tested if no comparable
+    /// search allows it, because it may be out of reach.
     fn goals(
         &self,
         end: &SearchEnd,
@@ -509,8 +532,8 @@ impl<'a> ClusterCheck<'a> {
         reports
     }
 
-    /// Whether a default search has more timeouts for a goal. Nobody wrote those searches for this
-    /// protocol, which may do nothing before an election.
+    /// Returns whether a default search allows more timeouts for a goal than this search does.
+    /// Default searches are not tailored to the protocol, which may do nothing before an election.
     fn may_lack_timeouts(&self, needs: &[(Limit, u8)]) -> bool {
         let timers = self.options.bounds.get(Limit::Timers);
         let mut defaults = (self.spec.profiles)()
@@ -519,18 +542,21 @@ impl<'a> ClusterCheck<'a> {
         defaults.any(|it| it.bounds.allows(needs) && it.bounds.get(Limit::Timers) > timers)
     }
 
-    /// Whether a default search limits the messages in flight. A broadcast of this protocol may not fit.
+    /// Returns whether the system has default searches and the messages in flight are limited. A
+    /// broadcast of this protocol may not fit.
     fn may_lack_room(&self) -> bool {
         let has_defaults = || (self.spec.profiles)().iter().any(|it| it.is_on_request);
         self.options.bounds.get(Limit::InFlight) > 0 && has_defaults()
     }
 
-    /// Whether anything happened that could have contradicted the property.
+    /// Returns whether anything happened that could have contradicted the property.
     fn is_tested(&self, name: &str, end: &SearchEnd) -> bool {
         let mut properties = self.model.properties.iter();
         let check = properties.find(|property| property.name == name);
         match check.map(|property| property.check) {
             Some(CheckKind::History(check)) => {
+                // A history tests nothing without a result. Checks other than the order also need a
+                // refusal.
                 let [has_result, refused] = self.model.system.answer_flags();
                 has_result && (refused || check == HistoryCheck::Order)
             }
@@ -547,8 +573,9 @@ impl<'a> ClusterCheck<'a> {
         }
     }
 
-    /// Whether the limit was used, in the search or in its prefix.
+    /// Returns whether an event of this kind happened, in the search or in its prefix.
     fn is_limit_used(&self, end: &SearchEnd, limit: Limit) -> bool {
+        // Operations follow a plan and spend no budget, so look at the counted events.
         if let Limit::Operations | Limit::Reads = limit {
             return (end.coverage.most_events.iter()).any(|events| events.get(limit) > 0);
         }
@@ -561,6 +588,7 @@ impl<'a> ClusterCheck<'a> {
         steps.map(|(_, action)| action)
     }
 
+    /// Returns the kinds of events that the system supports but that never happened.
     fn unused_limits(&self, end: &SearchEnd) -> Vec<Limit> {
         let can_happen = |limit: Limit| match limit {
             Limit::InFlight => false,
@@ -571,7 +599,7 @@ impl<'a> ClusterCheck<'a> {
         Limit::ALL.into_iter().filter(is_unused).collect()
     }
 
-    /// Goals that every kind of event happened: a fault that never struck proves nothing.
+    /// Reports a goal for each kind of event, because a fault that never happened proves nothing.
     fn action_goals(
         &self,
         end: &SearchEnd,
@@ -580,7 +608,7 @@ impl<'a> ClusterCheck<'a> {
     ) -> Vec<PropertyReport> {
         let count = |kind: ActionKind| {
             let actions = end.coverage.actions.iter();
-            // In a set, every delivery leaves a copy.
+            // If the network is a set, every delivery leaves a copy, so it counts as a duplicate.
             let is_copy = |other| (kind, other) == (ActionKind::Deliver, ActionKind::Duplicate);
             let is_meant = |other| other == kind || is_copy(other) && self.model.allows_set();
             let searched = actions.filter(|(other, _)| is_meant(*other));
@@ -588,6 +616,8 @@ impl<'a> ClusterCheck<'a> {
             let before = self.prefix_actions().filter(|action| action.kind() == kind);
             searched + before.count() as u64
         };
+        // Report a goal if the bounds allow its event, and either the event happened or a
+        // comparable search allows it too.
         let goals = ACTION_GOALS.into_iter().filter(|(kind, _, nodes, limits)| {
             let allows = |bounds: &Bounds| {
                 let mut needs = limits.iter().chain(&[Limit::Elections]);
@@ -606,6 +636,7 @@ impl<'a> ClusterCheck<'a> {
         self.model.recoveries.iter().flatten().map(Arc::as_ref)
     }
 
+    /// Returns the name and the description of each property that this search checks.
     fn judged_properties(&self) -> Vec<(&'static str, &'static str)> {
         let own = self.model.properties.iter().map(|it| (it.name, it.about));
         let judges_dead = self.model.judges_dead && !self.options.reductions.dead;
@@ -615,6 +646,7 @@ impl<'a> ClusterCheck<'a> {
         all
     }
 
+    /// Returns the script of a path, with the prefix in front.
     fn script(&self, walk: &StatePath) -> Script {
         let mut script = self.model.script(walk);
         if let Some(prefix) = &self.prefix {
@@ -637,7 +669,7 @@ impl<'a> ClusterCheck<'a> {
     }
 }
 
-/// Does some work and stops the search when the time is up.
+/// Runs `work`, and sets the stop flag in `stats` if that takes longer than `time`.
 fn with_timeout<T>(time: Duration, stats: &SearchStats, work: impl FnOnce() -> T) -> T {
     let (done, is_done) = mpsc::channel::<()>();
     thread::scope(|scope| {
@@ -647,6 +679,7 @@ fn with_timeout<T>(time: Duration, stats: &SearchStats, work: impl FnOnce() -> T
             }
         });
         let worked = work();
+        // Closing the channel wakes the timer thread, which the scope waits for.
         drop(done);
         worked
     })
@@ -676,6 +709,7 @@ pub(crate) fn check_nodes(nodes: u8) -> CheckResult<()> {
     Ok(())
 }
 
+/// Looks up a seeded bug by name, and fails if the system does not have it.
 pub(crate) fn known_bug(
     name: Option<&str>,
     system: &'static str,
@@ -694,6 +728,7 @@ pub(crate) fn known_bug(
     }
 }
 
+/// Looks up a property by name, ignoring case, and fails if the system does not have it.
 pub(crate) fn known_property(
     name: Option<&str>,
     system: &'static str,
@@ -724,6 +759,7 @@ pub(crate) fn unknown_prefix(name: &str, system: &'static str, known: &[&str]) -
     }
 }
 
+/// Builds the model. If the options name a prefix, the model starts where the prefix ends.
 fn build_model(
     spec: &SystemSpec,
     options: &CheckOptions,

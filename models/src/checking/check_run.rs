@@ -1,5 +1,5 @@
-//! The part of a check that all kinds of models share: limits, and the report that follows from
-//! the end of the search.
+//! The part of a check that all kinds of models share: turns the options into the configuration of
+//! a search, and the end of the search into a report.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -18,17 +18,20 @@ use crate::results::growth::depth_max;
 use crate::results::report::{PropertyReport, Report, Verdict};
 use crate::state::read_tracking::Parts;
 
+/// The usual time limit for each way of shortening a counterexample.
 pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
-/// A search for a shortest path gets this many states even after its time is over, up to
-/// `SHORTENING_DEADLINE`. So the path of a small model does not depend on how busy the machine is.
+/// The number of states that a search for a shortest path may visit even after its time is over, up
+/// to `SHORTENING_DEADLINE`. A small model's path thus does not depend on how busy the host is.
 const SHORTENING_STATES_MIN: u64 = 50_000;
 const SHORTENING_DEADLINE: Duration = Duration::from_secs(15);
+/// The memory that a search for a shortest path may add to the process, in bytes.
 const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
 
-/// The name under which a saved search keeps the parts that its judgements read.
+/// The key under which a checkpoint records the parts of a state that the properties read.
 const READ_OPTION: &str = "what the properties read";
 
-/// The parts that the judgements of a saved search have read. None if there is no such search.
+/// Returns the parts of a state that the properties of a saved search have read, or no parts if
+/// there is no such search.
 pub(super) fn read_by_saved_search(file: &Path) -> Parts {
     let saved = Checkpoint::saved_option(file, READ_OPTION);
     saved
@@ -36,6 +39,7 @@ pub(super) fn read_by_saved_search(file: &Path) -> Parts {
         .map_or(Parts::NONE, Parts)
 }
 
+/// A check in progress, with its validated options and its start time.
 pub(crate) struct CheckRun<'a> {
     options: &'a CheckOptions,
     system: &'static str,
@@ -68,7 +72,8 @@ impl<'a> CheckRun<'a> {
         })
     }
 
-    /// `read` is what the judgements are known to read, which decides the shortcuts of the search.
+    /// Returns the configuration of the main search. `read` has the parts of a state that the
+    /// properties are known to read, which decide the shortcuts of the search.
     pub(crate) fn search_config(&self, read: Parts) -> CheckResult<SearchConfig> {
         let file = self.options.checkpoint.clone();
         let checkpoint = file.map(|file| Checkpoint::new(file, self.named_options(read)));
@@ -85,7 +90,8 @@ impl<'a> CheckRun<'a> {
         })
     }
 
-    /// The memory limit for fingerprints defaults to half of the machine's memory.
+    /// Returns the configuration for moving fingerprints to disk, if the options ask for that. The
+    /// memory limit defaults to half of the host's memory.
     fn spill(&self) -> CheckResult<Option<SpillConfig>> {
         let Some(folder) = self.options.spill.clone() else {
             return Ok(None);
@@ -104,6 +110,7 @@ impl<'a> CheckRun<'a> {
         Ok(Some(spill))
     }
 
+    /// Returns the options that a checkpoint records, and that a resumed search must match.
     fn named_options(&self, read: Parts) -> Vec<(String, String)> {
         let options = self.options;
         let named = |name: &Option<String>| name.clone().unwrap_or_else(|| "none".into());
@@ -152,6 +159,7 @@ impl<'a> CheckRun<'a> {
             phase: Phase::Shortening,
             limits: Limits {
                 deadline: Some(mine.deadline.map_or(deadline, |mine| mine.min(deadline))),
+                // The lower of the two limits, or the only one that is known.
                 memory: mine.memory.or(memory).min(memory.or(mine.memory)),
             },
             depth_max: u64::MAX,
@@ -172,7 +180,7 @@ impl<'a> CheckRun<'a> {
         self.options.memory.or_else(default_memory_limit)
     }
 
-    /// Says that the memory limit ended the search, and what helps.
+    /// Returns the message for a search that hit the memory limit, with a remedy if there is one.
     fn out_of_memory(&self) -> String {
         let mebibytes = self.memory_limit().unwrap_or_default() >> 20;
         let can_spill = self.options.spill.is_none() && self.options.order == Order::DepthFirst;
@@ -184,7 +192,7 @@ impl<'a> CheckRun<'a> {
         format!("the memory limit of {mebibytes} MiB ended the search{remedy}")
     }
 
-    /// The report of a search, without what only a cluster has.
+    /// Builds the report of a search. The fields that only apply to clusters stay empty.
     pub(crate) fn report(&self, end: &SearchEnd, properties: Vec<PropertyReport>) -> Report {
         Report {
             system: self.system,
@@ -220,6 +228,7 @@ impl<'a> CheckRun<'a> {
             return Verdict::Invalid;
         }
         let why = match end.stop {
+            // A search that only saw the initial state proves nothing.
             None if end.counts.unique < 2 => "nothing can happen within these bounds",
             None => return Verdict::Valid,
             Some(Stop::Time) => "the time limit ended the search",

@@ -1,12 +1,13 @@
 //! Verifies that the messages which a search dropped as dead could not have had an effect.
 //!
-//! A system declares them dead by an argument about its correct version, which a mistake can undo.
-//! So the search notes each dropped message with the state of its receiver, and each step of a node.
-//! Afterwards, every state that the receiver could reach from there gets the message. If none reacts,
-//! keeping the message would have added no behaviour: its first effect would be in such a state.
+//! A system declares messages dead (harmless forever) by an argument about its correct version,
+//! which a bug can undo. So the search records each dropped message with the state of its receiver,
+//! and each step of a node. Afterwards, the message is delivered to every state that the receiver
+//! could reach from there. If no state reacts, keeping the message would have added no behaviour,
+//! because its first effect would be in such a state.
 //!
-//! If one reacts, the search is repeated with all messages. A search that is paused and resumed
-//! verifies each stretch by itself.
+//! If a state reacts, the search is repeated with all messages. A search that is paused and resumed
+//! verifies each stretch separately.
 
 use parking_lot::Mutex;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -21,13 +22,14 @@ use crate::steps::model::AnyModel;
 
 type NodeStates = FxHashSet<Shared<AnyNode>>;
 
+/// The dropped messages and the steps of nodes that a search has recorded.
 #[derive(Default)]
 pub(crate) struct DeadAudit {
     /// For each message, the states of its receiver in which it was dropped.
     dropped: Mutex<FxHashMap<Shared<AnyEnvelope>, NodeStates>>,
-    /// For each state of a node, those that follow it.
+    /// The states that follow each state of a node.
     successors: Mutex<FxHashMap<(NodeId, Shared<AnyNode>), NodeStates>>,
-    /// The reactions that this thread has noted, which spares it the lock.
+    /// The reactions that this thread has already recorded, so that it can skip the lock.
     noted: FactCache,
 }
 
@@ -44,6 +46,7 @@ impl DeadAudit {
         !self.dropped.lock().is_empty()
     }
 
+    /// Records the state that follows `before`, if the reaction has an effect.
     pub(crate) fn note_reaction(
         &self,
         (id, before): (NodeId, &Shared<AnyNode>),
@@ -67,10 +70,12 @@ impl DeadAudit {
         };
     }
 
-    /// Whether a dropped message has an effect in a later state of its receiver.
+    /// Returns whether a dropped message has an effect in a later state of its receiver.
     pub(crate) fn finds_effect(&self, model: &AnyModel) -> bool {
         let successors = self.successors.lock();
         for (message, receivers) in self.dropped.lock().iter() {
+            // Visit every state that the receiver reached from the states in which the message was
+            // dropped.
             let mut waiting: Vec<_> = receivers.iter().collect();
             let mut seen: FxHashSet<_> = receivers.iter().collect();
             while let Some(node) = waiting.pop() {

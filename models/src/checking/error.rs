@@ -37,7 +37,7 @@ pub enum CheckError {
     PrefixNeeds {
         /// The prefix.
         prefix: &'static str,
-        /// The missing part.
+        /// The bounds that the prefix needs.
         what: String,
     },
     /// A step of the prefix is impossible.
@@ -49,7 +49,7 @@ pub enum CheckError {
         prefix: &'static str,
         /// The number of the step.
         number: usize,
-        /// Its description.
+        /// The description of the step.
         cue: String,
     },
     /// Bounds that no cluster can have.
@@ -67,7 +67,7 @@ pub enum CheckError {
     /// The operating system does not report memory usage.
     #[error("cannot limit memory: this operating system does not report how much a process uses")]
     NoMemoryFigures,
-    /// The machine breaks its contract: its behaviour depends on more than its inputs.
+    /// The state machine breaks its contract: its behaviour depends on more than its inputs.
     #[error("{system} cannot be checked: {flaw}")]
     Flaw {
         /// The system.
@@ -119,7 +119,7 @@ pub enum CheckError {
 pub(crate) type CheckResult<T> = Result<T, CheckError>;
 
 impl CheckError {
-    /// Whether the request was invalid, rather than the checker at fault.
+    /// Returns whether the request was invalid, rather than the checker at fault.
     pub fn is_usage(&self) -> bool {
         !matches!(self, CheckError::Search(_))
     }

@@ -1,4 +1,5 @@
-//! The events that really happen on the paths of a search. Its bounds only say what may.
+//! Counts the events that really happen on the paths of a search, such as crashes and elections.
+//! The bounds of a search only say how many may happen.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,7 @@ impl EventCounts {
         self.0[limit as usize]
     }
 
+    /// Returns whether this path has at least as many events of every kind as `other`.
     #[inline]
     fn covers(self, other: EventCounts) -> bool {
         // Without an early exit, this is a single vector instruction.
@@ -24,12 +26,13 @@ impl EventCounts {
     }
 }
 
-/// The counts of those paths that no other path exceeds in every kind of event.
+/// The event counts of the maximal paths: the paths that no other path exceeds in every kind of
+/// event.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct MostEvents(Vec<EventCounts>);
 
 impl MostEvents {
-    /// Returns whether no known path had as many events.
+    /// Adds the counts of a path. Returns whether no known path had as many events.
     #[inline]
     pub(crate) fn add(&mut self, counts: EventCounts) -> bool {
         if self.0.iter().any(|known| known.covers(counts)) {
@@ -44,11 +47,12 @@ impl MostEvents {
         self.0.iter()
     }
 
-    /// The bounds of a search, lowered to the events of each of these paths. No state counts the
-    /// events of which there may be any number, so those stay if they are among `spent`.
+    /// Returns the bounds of a search once for each path, lowered to the events of that path.
+    /// States do not count unlimited events, so their bounds stay unlimited if they are among
+    /// `spent`.
     pub(crate) fn lower(&self, bounds: Bounds, spent: &[Limit]) -> Vec<Bounds> {
         let mut paths = self.0.clone();
-        // Threads find them in any order.
+        // Threads find the paths in any order, so sort them for a stable result.
         paths.sort_by_key(|counts| counts.0);
 
         let lowered = |counts: EventCounts| {
@@ -63,7 +67,8 @@ impl MostEvents {
 }
 
 impl AnyModel {
-    /// The events on the path to a state. Of a prefix, only the requests count, as in the bounds.
+    /// Counts the events on the path to a state. In a prefix, only the requests count, as in the
+    /// bounds.
     #[inline]
     pub(crate) fn events_before(&self, state: &AnyCluster) -> EventCounts {
         // In the middle of a step, a request may yet be refused.
@@ -74,7 +79,7 @@ impl AnyModel {
         let spent = |limit: Limit| self.settings.bounds.get(limit) - state.budget.left(limit);
         let mut counts = Limit::ALL.map(spent);
 
-        // Operations follow a plan, and spend no budget. One that was refused has tested nothing.
+        // Operations follow a plan, and spend no budget. A refused operation has tested nothing.
         for (progress, planned) in state.ops().iter().zip(&*self.plan) {
             let limit = if planned.read {
                 Limit::Reads

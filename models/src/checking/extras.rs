@@ -9,25 +9,27 @@ use crate::results::report::Report;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SearchExtras {
-    /// Whether recovery properties are left out, unless the options name one.
+    /// True if recovery properties are left out, unless the options name one.
     pub skips_liveness: bool,
-    /// The search is cut after this many states, including those of costly recoveries. With one
-    /// thread, they are always the same ones.
+    /// The number of states after which the search stops, including the states of costly recovery
+    /// searches. With one thread, the search always visits the same states.
     pub states_max: Option<u64>,
-    /// After this many states, the search begins again with symmetry, if some nodes are alike. `None`
-    /// means a number from which that usually pays.
+    /// The number of states after which the search restarts with symmetry, if some nodes are
+    /// interchangeable. `None` means a default at which the restart usually pays.
     pub states_before_symmetry: Option<u64>,
-    /// Whether it only tries any number of some event, and gives up at the first sign of endless states.
+    /// True if the search is only a trial of an unlimited bound on some event. A trial gives up at
+    /// the first sign of infinitely many states.
     pub(crate) is_trial: bool,
-    /// Whether costly steps count towards `states_max` too.
+    /// True if costly steps count towards `states_max` too.
     pub(crate) has_surcharge: bool,
+    /// The features whose occurrences the search records.
     pub(crate) watched: Vec<WatchedFeature>,
     pub(crate) frees_states: bool,
 }
 
 impl SearchExtras {
     /// Frees the components of all states after the search. A search with one thread does that
-    /// anyway. With more, they otherwise stay until the process ends.
+    /// anyway. With more threads, the components otherwise stay until the process ends.
     ///
     /// # Safety
     ///
@@ -37,7 +39,7 @@ impl SearchExtras {
     }
 }
 
-/// A feature whose occurrences a search notes.
+/// A feature whose occurrences a search records.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchedFeature {
     pub(crate) name: String,
@@ -55,15 +57,16 @@ pub struct SearchOutcome {
     pub report: Report,
     /// The things that the search has left out.
     pub omissions: Omissions,
-    /// Whether the search was cut for its size or its depth, rather than by time, memory or a user.
+    /// True if the search was stopped for its size or its depth, rather than by time, memory or a
+    /// user.
     pub is_too_large: bool,
-    /// The events that have happened together on one path: the bounds, lowered to each of the paths
-    /// that no other exceeds. Empty for a model without a cluster.
+    /// The events that happened together on one path, as the bounds lowered to each path that no
+    /// other path exceeds. Empty for a model without a cluster.
     pub reached: Vec<Bounds>,
     /// A property that a generated search has violated only after dozens of duplicates or crashes, as
     /// when a counter overflows. The search counts as too large instead.
     pub dismissed: Option<&'static str>,
-    /// The further states that its costly steps count as.
+    /// The extra states that costly steps are charged against the budget.
     pub(crate) surcharge: u64,
     /// Sets of watched features that occurred in one state.
     pub(crate) meetings: Vec<u64>,
@@ -103,7 +106,7 @@ pub struct Omissions {
 }
 
 impl Omissions {
-    /// Adds those of a further search.
+    /// Adds the omissions of another search.
     pub fn add(&mut self, other: Omissions) {
         self.own_bound = self.own_bound.or(other.own_bound);
         self.unsearched = self.unsearched.or(other.unsearched);

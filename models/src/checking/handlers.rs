@@ -1,7 +1,8 @@
-//! Notices a handler that does not return.
+//! Detects a handler (a state machine's code for one input) that does not return.
 //!
-//! A thread cannot be stopped from outside, so all limits of a search wait for such a handler. Each
-//! thread therefore shows which one it runs, and a [`HandlerWatch`] on another thread can name it.
+//! A thread cannot be stopped from outside, so no limit of a search can interrupt such a handler.
+//! Each thread therefore publishes the handler that it runs, and a [`HandlerWatch`] on another
+//! thread can name that handler.
 
 use std::sync::{Arc, Weak};
 
@@ -10,18 +11,20 @@ use parking_lot::Mutex;
 /// A system and its seeded bug. Tests check several of them in one process.
 pub(crate) type Version = (&'static str, Option<&'static str>);
 
-/// Names a node and its input. It is called only if the handler is slow.
+/// A function that names a node and its input. It is called only if the handler is slow.
 type Describe<'a> = dyn Fn() -> String + Sync + 'a;
 
 /// The handler that a thread runs.
 #[derive(Default)]
 struct Slot {
-    /// Its lifetime is that of the call, after which [`Leave`] removes it.
+    /// The running handler. The reference is only valid during the call, after which [`Leave`]
+    /// removes it.
     running: Option<(Version, &'static Describe<'static>)>,
     /// The number of times that a watch has seen this call.
     polls: u32,
 }
 
+/// The slots of all threads that have run a handler.
 static SLOTS: Mutex<Vec<Weak<Mutex<Slot>>>> = Mutex::new(Vec::new());
 
 thread_local!(static OWN_SLOT: Arc<Mutex<Slot>> = new_slot());
@@ -29,12 +32,13 @@ thread_local!(static OWN_SLOT: Arc<Mutex<Slot>> = new_slot());
 fn new_slot() -> Arc<Mutex<Slot>> {
     let slot = Arc::default();
     let mut slots = SLOTS.lock();
+    // Forget the slots of threads that have ended.
     slots.retain(|other| other.strong_count() > 0);
     slots.push(Arc::downgrade(&slot));
     slot
 }
 
-/// Empties a slot, also after a panic.
+/// A guard that empties a slot when it is dropped, even after a panic.
 struct Leave<'a>(&'a Mutex<Slot>);
 
 impl Drop for Leave<'_> {
@@ -75,8 +79,8 @@ impl HandlerWatch {
         }
     }
 
-    /// Call this at regular intervals. Returns the node and the input of a handler that has run
-    /// for `polls_max` of them. Unlike time, polls do not pass while the process is suspended.
+    /// Returns the node and the input of a handler that has run for `polls_max` polls. Call this at
+    /// regular intervals. Unlike time, polls do not pass while the process is suspended.
     pub fn poll(&self, polls_max: u32) -> Option<String> {
         let slots: Vec<_> = SLOTS.lock().iter().filter_map(Weak::upgrade).collect();
         slots.iter().find_map(|slot| {
@@ -90,7 +94,8 @@ impl HandlerWatch {
             if slot.polls < polls_max {
                 return None;
             }
-            // The thread is given up, and a later check has nothing to do with it.
+            // The thread is abandoned. Clear its slot, so that a later check does not report it
+            // again.
             slot.running = None;
             Some(describe())
         })

@@ -1,10 +1,12 @@
-//! The outcomes of finished searches in a file, so that a check that starts again need not repeat them.
+//! Saves the outcomes of finished searches in a file, so that a restarted check need not repeat
+//! them.
 //!
-//! The same program gets the same outcome from the same search. So a check that takes the outcomes from here
-//! chooses the same further searches, and has the same report. A violation is not kept: its search runs again.
+//! The same program gets the same outcome from the same search. So a check that reads the outcomes
+//! from the file chooses the same further searches, and has the same report. A violation is not
+//! saved: its search runs again.
 //!
-//! The file begins with the build of the program. Each record after that has its length and its hash, so
-//! that one that was cut short is noticed, and dropped.
+//! The file begins with the build of the program. Each record after that has its length and its
+//! hash, so a truncated record is detected and dropped.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -25,17 +27,19 @@ use crate::results::coverage::ActionKind;
 use crate::results::report::{PropertyKind, PropertyReport, PropertyResult, Report, Verdict};
 use crate::state::shared::content_hash;
 
-/// The searches that a check has finished, in this start and in earlier ones.
+/// The searches that a check has finished, in this process and in earlier ones.
 pub struct SearchJournal {
     path: PathBuf,
     file: Mutex<File>,
+    /// The outcomes that earlier processes saved, by the key of their search.
     earlier: BTreeMap<String, SavedOutcome>,
 }
 
-/// Its texts are borrowed from the content of the file, which is never freed.
+/// A search outcome as the file stores it. The strings borrow from the content of the file, which
+/// is never freed.
 #[derive(Clone, Serialize, Deserialize)]
 struct SavedOutcome {
-    /// The reason for an unknown verdict. Any other follows from the properties.
+    /// The reason for an unknown verdict. Other verdicts follow from the properties.
     unknown: Option<String>,
     from: Option<&'static str>,
     states_generated: u64,
@@ -75,7 +79,7 @@ struct SavedProperty {
 }
 
 impl SearchJournal {
-    /// Opens or creates the file. What another program has left there is dropped.
+    /// Opens or creates the file. Records from another build of the program are dropped.
     pub fn open(path: &Path) -> io::Result<Self> {
         let mut file = File::options()
             .read(true)
@@ -84,9 +88,11 @@ impl SearchJournal {
             .open(path)?;
         let mut content = Vec::new();
         file.read_to_end(&mut content)?;
+        // Reports hold `&'static str`, so the content must live until the process ends.
         let content: &'static [u8] = content.leak();
 
-        // A program that cannot read its own file trusts no record.
+        // A program that cannot read its own executable does not know its build, and trusts no
+        // record.
         let head = format!(
             "tribunal searches of {}\n",
             BUILD.as_deref().unwrap_or("unknown")
@@ -101,6 +107,7 @@ impl SearchJournal {
                     earlier.insert(key, outcome);
                     records = rest;
                 }
+                // Cut off a damaged tail, so that new records follow the last good one.
                 file.set_len((content.len() - records.len()) as u64)?;
             }
             None => {
@@ -116,12 +123,12 @@ impl SearchJournal {
         })
     }
 
-    /// The number of searches that earlier starts have finished.
+    /// The number of searches that earlier processes have finished.
     pub fn earlier_count(&self) -> usize {
         self.earlier.len()
     }
 
-    /// Like [`System::search`], unless an earlier start has the outcome.
+    /// Runs [`System::search`], unless an earlier process has saved the outcome.
     pub fn search(
         &self,
         system: &dyn System,
@@ -137,6 +144,7 @@ impl SearchJournal {
         }
 
         let outcome = system.search(options, extras, progress)?;
+        // A search that ended on time, on memory or by request could go further next time.
         let has_ended_by_itself = !outcome.report.is_cut_short || outcome.is_too_large;
         if has_ended_by_itself && outcome.report.violated().next().is_none() {
             self.append(&(key, SavedOutcome::of(&outcome)))
@@ -156,6 +164,7 @@ impl SearchJournal {
     }
 }
 
+/// Parses the first record, and returns it with the remaining bytes. `None` if it is damaged.
 fn read_record(records: &'static [u8]) -> Option<((String, SavedOutcome), &'static [u8])> {
     let ((hash, bytes), rest): ((u64, &[u8]), _) = postcard::take_from_bytes(records).ok()?;
     if content_hash(0, bytes) != hash {
@@ -164,7 +173,7 @@ fn read_record(records: &'static [u8]) -> Option<((String, SavedOutcome), &'stat
     Some((postcard::from_bytes(bytes).ok()?, rest))
 }
 
-/// All that decides the outcome of a search that no limit of the user ends.
+/// Hashes everything that decides the outcome of a search, provided that no user's limit ends it.
 fn key_of(system: &dyn System, options: &CheckOptions, extras: &SearchExtras) -> String {
     let unlimited = CheckOptions {
         timeout: None,
@@ -225,7 +234,7 @@ impl SavedOutcome {
         }
     }
 
-    /// `empty` has the parts of the report that follow from the options.
+    /// Rebuilds the outcome. `empty` has the parts of the report that follow from the options.
     fn restore(self, empty: Report) -> SearchOutcome {
         let limits = |names: Vec<&str>| names.into_iter().filter_map(Limit::named).collect();
         let action = |(name, count)| Some((ActionKind::named(name)?, count));
@@ -262,6 +271,7 @@ impl SavedOutcome {
         };
         SearchOutcome {
             report,
+            // A search that was cut short is only saved if it was too large.
             omissions,
             is_too_large: self.is_cut_short,
             reached: self.reached,

@@ -1,8 +1,8 @@
-//! Judges states.
+//! Judges the states of a search: evaluates the system's properties and goals in each.
 //!
 //! A state is judged once, when it is expanded. Its predecessor was judged before, and states with
-//! a violation are never expanded. So only the nodes that the last action touched need a judgement, if
-//! the system vouches that a check of nodes reads no others.
+//! a violation are never expanded. So only the nodes that the last action touched need to be
+//! judged, if the system vouches that a check of nodes reads no other nodes.
 
 use tribunal_machine::NodeId;
 
@@ -13,11 +13,12 @@ use crate::erased::dyn_system::{AnyProperty, CheckKind};
 use crate::state::cluster::AnyCluster;
 use crate::steps::model::AnyModel;
 
-/// Machines never panic.
+/// The property that state machines never panic.
 pub const NO_PANIC: &str = "No Panic";
-/// Something can happen whenever something should.
+/// The property that a step is possible whenever one is due.
 pub const NO_STUCK_STATE: &str = "No Stuck State";
-/// Messages that the system declares dead have no effect. Only judged if they stay in the network.
+/// The property that messages which the system declares dead have no effect. It is only checked if
+/// they stay in the network.
 pub const DEAD_MESSAGES: &str = "Dead Messages Have No Effect";
 
 /// The names and descriptions of the properties that every check judges.
@@ -57,6 +58,7 @@ impl AnyModel {
         reached.fold(0, |bits, goal| bits | 1 << goal)
     }
 
+    /// Returns the first violation in a state, if any.
     pub(crate) fn judge(&self, state: &AnyCluster) -> Option<Violation> {
         self.judge_all(state, |_| true)
     }
@@ -77,6 +79,7 @@ impl AnyModel {
         state.broken().cloned().into_iter().chain(judged).collect()
     }
 
+    /// Returns the first violation among the properties that `which` selects.
     fn judge_all(&self, state: &AnyCluster, which: fn(&CheckKind) -> bool) -> Option<Violation> {
         if let Some(broken) = state.broken() {
             return Some(broken.clone());
@@ -89,6 +92,7 @@ impl AnyModel {
         broken.unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
     }
 
+    /// Evaluates the property at `index` in a state.
     pub(crate) fn judge_one(&self, index: usize, state: &AnyCluster) -> Option<Violation> {
         let property = &self.properties[index];
         if !self.may_break(property.name) {
@@ -96,6 +100,7 @@ impl AnyModel {
         }
         let system = &self.system;
         let why = match property.check {
+            // These properties are checked during a step, which marks the state as broken.
             CheckKind::Observed | CheckKind::History(_) => None,
             CheckKind::Recoverable(_) => {
                 let recovery = self.recoveries.get(index)?.as_ref()?;
@@ -109,6 +114,8 @@ impl AnyModel {
             CheckKind::Pair if !self.is_vouched_for => node_pairs(state.size())
                 .find_map(|(a, b)| system.judge(property.index, state, &[a, b]).err()),
             CheckKind::Pair => {
+                // Only pairs with a touched node can have changed. The cache stores no reasons, so
+                // a failing pair is judged again to get its reason.
                 let touched =
                     |(a, b): &(NodeId, NodeId)| state.is_touched(*a) || state.is_touched(*b);
                 let mut wrong = node_pairs(state.size())
@@ -120,6 +127,7 @@ impl AnyModel {
         why.map(|why| Violation::new(property.name, why))
     }
 
+    /// Evaluates a property of two nodes, and caches the result by their states.
     fn is_pair_valid(&self, index: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> bool {
         let judge = || self.system.judge(index, state, &[a, b]).is_ok();
         let Some(cache) = &self.cache else {
@@ -129,15 +137,18 @@ impl AnyModel {
         cache.pairs.get((one, other), index as u32, judge)
     }
 
+    /// Returns whether this search checks the property.
     pub(crate) fn may_break(&self, property: &'static str) -> bool {
         self.only.is_none_or(|only| only == property)
     }
 }
 
+/// The way in which a check of a history treats failed operations and real time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryMode {
     /// Leave out failed operations. This verifies [`crate::clients::History::is_linearizable`].
     Strict,
+    /// Treat failed operations as still open, so that they may have taken effect.
     FailedAreOpen,
     /// Leave out failed operations and ignore real-time order.
     Timeless,

@@ -11,8 +11,8 @@ pub(crate) use self::resident::installed_memory;
 pub use self::resident::resident;
 pub use crate::checking::handlers::HandlerWatch;
 
-/// Without a limit of the user's, a search may take this many percent of the machine's memory. The
-/// rest is for a table that doubles its size; the kernel would end the process without a word.
+/// The percentage of the host's memory that a search may use if the user sets no limit. The rest is
+/// for a table that doubles its size; without it, the kernel would kill the process silently.
 const MEMORY_PERCENT: u64 = 80;
 
 /// The limit on memory if the user gives none, in bytes. `None` if the host does not report its size.
@@ -25,7 +25,7 @@ pub fn default_memory_limit() -> Option<u64> {
 pub struct Limits {
     /// The time at which the search must end.
     pub deadline: Option<Instant>,
-    /// The most memory of the process, in bytes.
+    /// The memory limit for the process, in bytes.
     pub memory: Option<u64>,
 }
 
@@ -36,12 +36,13 @@ pub enum Stop {
     Time,
     /// The process used too much memory.
     Memory,
-    /// The observer of its progress stopped it.
+    /// The progress callback stopped the search.
     Asked,
     /// Paths became longer than a finite state space allows.
     Depth,
 }
 
+/// Compares time and memory use with the limits, and records the peak memory use.
 #[derive(Debug)]
 pub(crate) struct LimitMonitor {
     limits: Limits,
@@ -61,13 +62,14 @@ impl LimitMonitor {
         }
     }
 
-    /// The time until the next check, longer each time.
+    /// Returns the time until the next check. The pause doubles each time, up to `PAUSE_MAX`.
     pub(crate) fn next_pause(&mut self) -> Duration {
         let pause = self.pause;
         self.pause = (pause * 2).min(PAUSE_MAX);
         pause
     }
 
+    /// Returns the limit that has been exceeded, if any.
     pub(crate) fn check(&mut self) -> Option<Stop> {
         let memory = resident();
         self.memory_peak = self.memory_peak.max(memory);

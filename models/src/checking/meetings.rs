@@ -1,5 +1,6 @@
-//! Notes what happens in a generated search: which features occur together, and which kinds of steps are
-//! taken.
+//! Records what happens in a generated search: which features occur together in one state (a
+//! *meeting*), and which kinds of steps are taken. The generator uses this to choose further
+//! searches.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +17,14 @@ use crate::state::shared::content_hash;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
+/// The meetings of features and the kinds of steps that one search has seen.
 pub(crate) struct Meetings {
     watched: Vec<WatchedFeature>,
     /// Bit sets of features that occurred in one state.
     sets: Mutex<Vec<u64>>,
     /// The hashes of the kinds of steps.
     step_kinds: Mutex<FxHashSet<u64>>,
-    /// The reactions that this thread has noted, which spares it the lock.
+    /// The reactions that this thread has already recorded, so that it can skip the lock.
     noted: FactCache,
 }
 
@@ -44,7 +46,7 @@ impl Meetings {
         self.step_kinds.lock().len() as u32
     }
 
-    /// Call it for a step that the search takes.
+    /// Records the kind of a step that the search takes.
     pub(crate) fn note_step(&self, state: &AnyCluster, action: &Action) {
         // Only interned reactions have numbers.
         let reaction = action
@@ -57,6 +59,7 @@ impl Meetings {
         }
     }
 
+    /// Records which watched features occur together in a state.
     pub(crate) fn note(&self, model: &AnyModel, state: &AnyCluster) {
         let mut occurring = 0;
         for feature in &self.watched {
@@ -69,14 +72,16 @@ impl Meetings {
         }
 
         let mut sets = self.sets.lock();
+        // A subset of a known set adds nothing.
         if !sets.iter().any(|known| known & occurring == occurring) {
             sets.push(occurring);
         }
     }
 }
 
-/// The number of such events on the path from the start of the search to this state. Unlike the frontier, it
-/// counts an operation that has failed, because an abort can be the very feature that is watched.
+/// Counts the events of one kind on the path from the start of the search to this state. Unlike the
+/// frontier, this counts a failed operation, because an abort can be the very feature that is
+/// watched.
 fn event_count(model: &AnyModel, state: &AnyCluster, limit: Limit) -> u8 {
     if !matches!(limit, Limit::Operations | Limit::Reads) {
         return model.settings.bounds.get(limit) - state.budget.left(limit);
@@ -90,9 +95,9 @@ fn event_count(model: &AnyModel, state: &AnyCluster, limit: Limit) -> u8 {
     (0..model.plan.len()).filter(is_counted).count() as u8
 }
 
-/// Tells steps apart by what an observer could see without knowing the protocol: the kind of input, the
-/// kinds of outputs, and the timers before and after. A node that steps down differs in these from one
-/// that only votes, but the hundredth write does not differ from the first.
+/// Classifies a step by what an observer could see without knowing the protocol: the kind of input,
+/// the kinds of outputs, and the timers before and after. A node that steps down differs in these
+/// from a node that only votes, but the hundredth write does not differ from the first.
 fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
     let Some(outcome) = action.outcome() else {
         return 0;
@@ -100,12 +105,12 @@ fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
     let before = state.node(outcome.id);
     let input = match action.step {
         ModelStep::Deliver { slot, .. } => Some(state.network.at(slot).kind),
-        // A timeout that leaves its node as it is only sends something again.
+        // A timeout that leaves its node unchanged only resends something.
         ModelStep::Expire { .. } if before == outcome.node => return 0,
         ModelStep::Expire { timer, .. } => Some(content_hash(0, &timer)),
         ModelStep::Request { .. } => None,
         ModelStep::Choose { case, .. } => Some(case.into()),
-        // Faults and disk writes have their own prices.
+        // The generator prices faults and disk writes separately.
         _ => return 0,
     };
 

@@ -1,7 +1,7 @@
 //! Panics as values.
 //!
-//! A machine panics when one of its assertions fails. In a model that is a finding with a path, so
-//! the panic is caught and its message and location are kept instead of printed.
+//! A state machine panics when one of its assertions fails. In a model that is a finding with a
+//! path, so the panic is caught and its message and location are kept instead of printed.
 
 use std::cell::{Cell, RefCell};
 use std::panic::{self, AssertUnwindSafe};
@@ -15,6 +15,7 @@ thread_local! {
 /// Runs `work` and returns the message if it panics.
 pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     install_hook();
+    // Calls can nest, so restore the flag afterwards.
     let outer = CATCHING.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(work));
     CATCHING.set(outer);

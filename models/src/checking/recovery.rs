@@ -1,25 +1,27 @@
-//! Judges [`crate::system::Recovery`]: can a cluster reach its target from a state once faults
+//! Checks [`crate::system::Recovery`]: can a cluster reach its target from a state once faults
 //! stop?
 //!
-//! The property is judged in every state that the search visits, so a state without a recovery path
-//! gets an ordinary path as its counterexample. Each judgement is a search of its own for one such
-//! path. It ends at the first state known to have one, and remembers its findings, so the searches
-//! from millions of states expand each state only once.
+//! The property is checked in every state that the search visits, so a state without a recovery
+//! path gets an ordinary path as its counterexample. Each such *query* is a separate search for one
+//! recovery path. A query ends at the first state known to have a path, and remembers its findings,
+//! so the queries from millions of states expand each state only once.
 //!
-//! The budget of that search grows step by step. [`calm`] tries the paths on which the cluster comes
-//! to rest before each timeout, with ever more timeouts. If it finds none, [`exhaustive`] tries all
-//! paths with one timeout of each kind, then two, up to the grant. Only that can refute a property.
+//! The budget of a query grows step by step. [`calm`] tries the paths on which the cluster comes to
+//! rest before each timeout, with ever more timeouts. If it finds none, [`exhaustive`] tries all
+//! paths with one timeout of each kind, then two, up to the *grant*: the bounds that the property
+//! allows a recovery. Only the exhaustive search can refute a property.
 //!
 //! # Steps of a recovery path
 //!
 //! Deliveries, timer expiries, completed persists, client requests, session reports and clock
 //! ticks, with budgets of their own. There are no crashes, broken sessions, duplicates, losses,
-//! lost answers or operator requests. A path to a property of the end has no client requests either.
+//! lost responses or operator requests. For a property of the final state, there are no client
+//! requests either.
 //!
 //! # Why reductions stay sound
 //!
-//! These arguments are for a system that vouches for them. Any other gets only the shortcuts that its
-//! conditions cannot notice ([`crate::reductions::shortcuts`]).
+//! These arguments apply to a system that vouches for them. Any other system gets only the
+//! shortcuts that its conditions cannot notice ([`crate::reductions::shortcuts`]).
 //!
 //! - *loss*: an undelivered message represents a lost one, but a recovery path could still deliver
 //!   it. So each path starts with an empty bag. Of all states that differ only in lost messages,
@@ -76,43 +78,48 @@ const ZERO_LIMITS: [Limit; 8] = [
     Limit::Damages,
 ];
 
-/// The states that a property may spend on judgements that end undecided, some seconds' work. From
-/// then on, it stays undecided in every state that is not known to recover.
+/// The number of states that a property may spend on undecided queries, which is some seconds'
+/// work. After that, the property stays undecided in every state that is not known to recover.
 const UNDECIDED_STATES_MAX: u64 = 4_000_000;
 
-/// A system may need other orders than the calm one. After a few whole searches in vain, calm paths
-/// are tried last.
+/// The number of states that calm searches may waste before calm paths are tried last. It equals a
+/// few whole searches. A system may need other orders of steps than the calm order.
 const FUTILE_STATES_MAX: u64 = 200_000;
 
-/// A recovery that took more states to find counts towards the limit of the main search. Otherwise a
-/// few thousand such states could take minutes and all memory. Most take a few dozen.
+/// The number of states that a query may take for free. A costlier query counts towards the limit
+/// of the main search, because a few thousand of them could take minutes and all memory. Most
+/// queries take a few dozen states.
 const FREE_STATES_MAX: u64 = 300;
 
+/// The check of one recovery property, with the findings that all its queries share.
 pub(crate) struct RecoveryCheck {
     pub(crate) property: &'static str,
     index: usize,
     rules: RecoveryRules,
+    /// The model of recovery paths, which has the grant as its bounds and no faults.
     model: AnyModel,
-    /// Whether the judged states have the same kind of handles as `model`.
+    /// True if the queried states have the same kind of handles as `model`, and need no interning.
     is_own: bool,
-    /// Whether a path exists, by the hash of the state.
+    /// For the hash of each decided state, whether a recovery path exists.
     known: Arc<ShardedMap<bool>>,
-    /// The verdicts of the starts without a calm path. Shortening asks for them again and again.
+    /// The verdicts of the start states without a calm path. Shortening asks for them repeatedly.
     hard_cases: Arc<ShardedMap<PathVerdict>>,
     queries: AtomicU64,
+    /// The number of queries that stayed undecided.
     open: AtomicU64,
-    /// The states of the searches that ended undecided.
+    /// The number of states in the queries that ended undecided.
     wasted: AtomicU64,
-    /// The states of the calm searches that found no path, although there is one.
+    /// The number of states in the calm searches that missed an existing path.
     futile: AtomicU64,
-    /// The states of costly recoveries that the main search has not counted yet.
+    /// The number of states of costly queries that the main search has not counted yet.
     unpaid: AtomicU64,
-    /// The parts of states that its conditions have read.
+    /// The parts of states that the property's conditions have read.
     read: AtomicU16,
     /// A description of the first state that stayed undecided.
     first_open: OnceLock<String>,
 }
 
+/// The part of a recovery check that a checkpoint stores.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SavedRecovery {
     queries: u64,
@@ -120,15 +127,19 @@ pub(crate) struct SavedRecovery {
     known: Vec<(u64, bool)>,
 }
 
+/// The result of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PathVerdict {
+    /// The property does not apply to the state.
     Skipped,
     Holds,
     Violated,
+    /// The query was cut short, so the property is undecided.
     Open,
 }
 
 impl AnyModel {
+    /// Adds a check for each recovery property that the search judges.
     pub(crate) fn with_recoveries(mut self, spec: &SystemSpec, bug: Option<&'static str>) -> Self {
         let check = |property: &AnyProperty| match property.check {
             CheckKind::Recoverable(rules) if self.may_break(property.name) => {
@@ -159,6 +170,7 @@ impl AnyModel {
     }
 }
 
+/// Returns the bounds of a recovery path: the grant, with no faults and no limit on messages.
 fn path_bounds(rules: RecoveryRules, bounds: Bounds) -> Bounds {
     let bounds = (rules.grant)(bounds).with(Limit::InFlight, 0);
     let limits = ZERO_LIMITS.into_iter();
@@ -166,7 +178,8 @@ fn path_bounds(rules: RecoveryRules, bounds: Bounds) -> Bounds {
 }
 
 impl RecoveryCheck {
-    /// Drops the cache, but not the known statuses: excluding a path can take minutes.
+    /// Returns a copy for states without a cache. It shares the known results, because excluding a
+    /// path can take minutes.
     pub(crate) fn uncached(&self) -> Self {
         RecoveryCheck {
             model: self.model.clone(),
@@ -212,11 +225,12 @@ impl RecoveryCheck {
         self.known.len() as u64 + self.wasted.load(Ordering::Relaxed)
     }
 
-    /// The nodes of the first state whose judgement was cut, one in each line.
+    /// Describes the nodes of the first undecided state, one per line.
     pub(crate) fn first_open(&self) -> Option<&str> {
         self.first_open.get().map(String::as_str)
     }
 
+    /// Runs and counts a query. Returns the violation, if there is one.
     pub(crate) fn judge(
         &self,
         state: &AnyCluster,
@@ -239,7 +253,7 @@ impl RecoveryCheck {
         match self.known.get(hash) {
             Some(true) => return self.verdict(true),
             Some(false) if !self.rules.exists => return self.verdict(false),
-            // A calm path may still go beyond the grant.
+            // No path exists within the grant, but a calm path may go beyond the grant.
             Some(false) | None => {}
         }
 
@@ -258,7 +272,7 @@ impl RecoveryCheck {
         self.ask(|| self.model.system.is_to(self.index, state))
     }
 
-    /// Asks one of the property's conditions, and notes what it reads.
+    /// Evaluates one of the property's conditions, and records which parts of the state it reads.
     fn ask(&self, condition: impl FnOnce() -> bool) -> bool {
         let (holds, read) = track_reads(condition);
         // Threads share the set, so the usual case only reads it.
@@ -268,19 +282,21 @@ impl RecoveryCheck {
         holds
     }
 
-    /// The parts that its conditions have read so far.
+    /// The parts of states that the property's conditions have read so far.
     pub(crate) fn parts_read(&self) -> Parts {
         Parts(self.read.load(Ordering::Relaxed))
     }
 
     fn verdict(&self, has_path: bool) -> PathVerdict {
+        // A property either demands a path or forbids one.
         if has_path == self.rules.exists {
             return PathVerdict::Holds;
         }
         PathVerdict::Violated
     }
 
-    /// `None` if the search was stopped from outside.
+    /// Searches for a path, first among the calm paths and then among all. Returns `None` if the
+    /// search was stopped from outside.
     fn search(
         &self,
         start: &AnyCluster,
@@ -299,7 +315,7 @@ impl RecoveryCheck {
             return Some(PathVerdict::Holds);
         }
 
-        // Half is left for other states, of which one may be easier to refute.
+        // Leave half of the budget for other states, one of which may be easier to refute.
         let (status, states) = self.try_all_paths(start, states_left / 2, is_stopped)?;
         if status == PathStatus::Reaches {
             self.futile.fetch_add(calm.state_count(), Ordering::Relaxed);
@@ -307,10 +323,12 @@ impl RecoveryCheck {
             self.note_cost(states + calm.state_count());
             return Some(self.verdict(true));
         }
+        // A calm search that was put off still runs, because it may go beyond the grant.
         if self.rules.exists && !is_calm_first && calm.finds_path(start.clone(), is_stopped) {
             self.note_cost(states + calm.state_count());
             return Some(PathVerdict::Holds);
         }
+        // An interrupted search proves nothing, so its verdict must not be cached.
         if is_stopped() {
             return None;
         }
@@ -339,7 +357,8 @@ impl RecoveryCheck {
         }
     }
 
-    /// The status of the start within the grant, and the states that it took to find out.
+    /// Tries all paths within the grant. Returns the status of the start and the number of states
+    /// visited.
     fn try_all_paths(
         &self,
         start: &AnyCluster,
@@ -361,12 +380,13 @@ impl RecoveryCheck {
         Some((status, states))
     }
 
-    /// Budgets with one more timeout of each kind than the one before. The last is the grant.
+    /// Returns bounds that each allow one more timeout of each kind than the previous. The last is
+    /// the grant.
     fn growing_bounds(&self) -> impl Iterator<Item = Bounds> {
         let grant = self.model.settings.bounds;
         let [elections, timers] = [Limit::Elections, Limit::Timers].map(|limit| grant.get(limit));
         let last = elections.max(timers);
-        // To exclude a path takes the whole grant anyway.
+        // Excluding a path takes the whole grant anyway.
         let first = if self.rules.exists { last.min(1) } else { last };
         (first..=last).map(move |most| {
             grant
@@ -422,18 +442,22 @@ impl RecoveryCheck {
         Violation::new(self.property, why)
     }
 
-    /// What a property of the end finds wrong, once all messages from this state have arrived.
+    /// Returns the complaint of a property of the final state, once all messages from this state
+    /// have arrived.
     fn reason_at_rest(&self, state: &AnyCluster) -> Option<String> {
         let end = self.rules.is_of_end.then(|| self.start_state(state))?;
         let end = calm::at_rest(&self.model, end);
         self.model.system.judge(self.index, &end, &[]).err()
     }
 
+    /// Turns a state of the main search into the start of a recovery path.
     fn start_state(&self, state: &AnyCluster) -> AnyCluster {
         let mut start = match self.is_own {
             true => state.clone(),
             false => self.model.intern_state(state),
         };
+        // In the main search, an undelivered message also represents a lost one. Assume that all
+        // are lost.
         if self.model.links == Links::Lossy {
             start.network.lose_all();
         }
@@ -441,7 +465,7 @@ impl RecoveryCheck {
             start = self.restart_halted(start);
         }
         start.reset_budget(&self.model.settings.bounds);
-        // Nothing depends on it from here on.
+        // Nothing depends on this flag from here on, so give it one value in all states.
         start.had_faults = true;
         start.touched = ALL_TOUCHED;
         start
@@ -454,6 +478,7 @@ impl RecoveryCheck {
         let stopped: Vec<NodeId> = stopped.collect();
         state.halted = 0;
         for node in stopped {
+            // A restart is modelled as a crash, which needs a budget.
             let once = self.model.settings.bounds.with(Limit::Crashes, 1);
             state.reset_budget(&once);
             let restart = self.model.action(&state, ModelStep::crash(node, 0, false));
@@ -462,7 +487,8 @@ impl RecoveryCheck {
         state
     }
 
-    /// The actions for a recovery path, timers last, because paths are shorter without them.
+    /// Lists the actions for a recovery path. Timers come last, because paths are shorter without
+    /// them.
     fn steps(&self, state: &AnyCluster) -> Vec<Action> {
         let mut actions = Vec::new();
         self.model.list_enabled(state, &mut actions);

@@ -1,4 +1,4 @@
-//! Runs searches and reports honestly how they ended.
+//! Runs a search on one of the engines, enforces its limits, and reports how it ended.
 //!
 //! stateright calls a search done even after a time-out, and ignores panics of threads that nobody
 //! joins. Here a search is exhaustive only if every thread ended normally and no limit was reached.
@@ -37,24 +37,26 @@ pub(crate) struct SearchConfig {
     pub(crate) threads: usize,
     /// The longest path of [`Order::BreadthFirst`]. Only sound with one thread.
     pub(crate) actions_max: Option<usize>,
-    /// What its progress is shown as.
+    /// The phase that progress reports show.
     pub(crate) phase: Phase,
     pub(crate) limits: Limits,
-    /// A longer path means that the state space is infinite.
+    /// The limit on the length of a path. A longer path means that the state space is infinite.
     pub(crate) depth_max: u64,
     pub(crate) checkpoint: Option<Checkpoint>,
     pub(crate) spill: Option<SpillConfig>,
 }
 
+/// The result of evaluating the properties and goals in one state.
 #[derive(Clone, Copy)]
 pub(crate) struct StateVerdict {
     pub(crate) is_valid: bool,
-    /// A bit set of the goals that it reaches.
+    /// A bit set of the goals that the state reaches.
     pub(crate) goals: u16,
-    /// A bit set of the recovery properties that need a path from it.
+    /// A bit set of the recovery properties that need a path from the state.
     pub(crate) queries: u32,
 }
 
+/// A stateright model with the further methods that our engines need.
 pub(crate) trait SearchModel:
     stateright::Model<
         State: Clone + Debug + Hash + PartialEq + Send + Sync,
@@ -77,12 +79,14 @@ pub(crate) trait SearchModel:
 
     fn stats(&self) -> &Arc<SearchStats>;
 
+    /// Converts an action into a step that can be replayed.
     fn replay_step(state: &Self::State, action: &Self::Action) -> Self::Step;
 
     fn fingerprint(&self, state: &Self::State) -> StateHash;
 
     fn judge(&self, cache: &mut Self::Cache, state: &Self::State, hash: StateHash) -> StateVerdict;
 
+    /// Adds a judged state to the counters.
     fn count(&self, cache: &mut Self::Cache, verdict: StateVerdict);
 
     fn list_actions(
@@ -105,6 +109,7 @@ pub(crate) trait SearchModel:
         each: impl FnMut(StateHash, Self::Change),
     );
 
+    /// Builds the successor of `state` from a change that `changes` reported.
     fn build(
         &self,
         cache: &mut Self::Cache,
@@ -121,12 +126,14 @@ pub(crate) trait SearchModel:
     fn resume(&self, facts: Self::Facts);
 }
 
+/// A search whose threads are running, on any engine.
 pub(crate) trait RunningSearch<M: SearchModel> {
-    /// The threads that were not returned yet.
+    /// Takes the handles of the threads that were not returned yet.
     fn threads(&mut self) -> Vec<JoinHandle<()>>;
 
     fn counts(&self) -> StateCounts;
 
+    /// Returns the path to a violation, if one was found.
     fn path(&self) -> Option<Vec<M::Step>>;
 
     fn check_memory(&self) {}
@@ -134,6 +141,7 @@ pub(crate) trait RunningSearch<M: SearchModel> {
     /// Called once, after all threads have ended.
     fn finish(&self) {}
 
+    /// Returns the time that a resumed search took before it was saved.
     fn time_before(&self) -> Duration {
         Duration::ZERO
     }
@@ -150,7 +158,7 @@ pub(crate) struct StateCounts {
     pub(crate) depth: u64,
 }
 
-/// A breadth-first search by stateright, which gets the model as it is.
+/// A breadth-first search by stateright, which gets the model without a wrapper.
 struct BreadthFirstSearch<C>(C);
 
 impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for BreadthFirstSearch<C> {
@@ -174,10 +182,11 @@ impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for BreadthFirstSearch<C> {
     }
 }
 
-/// How a search ended.
+/// The counts and the stop reason of a finished search.
 pub(crate) struct SearchEnd {
     pub(crate) counts: StateCounts,
     pub(crate) memory_peak: Option<u64>,
+    /// The reason why the search was stopped early, if it was.
     pub(crate) stop: Option<Stop>,
     pub(crate) coverage: Coverage,
     pub(crate) time_before: Duration,
@@ -201,7 +210,7 @@ pub struct Progress {
     pub rate: f64,
     /// The memory use of the process, in bytes.
     pub memory: Option<u64>,
-    /// Whether the last attempt to save the search failed.
+    /// True if the last attempt to save the search failed.
     pub is_unkept: bool,
 }
 
@@ -217,6 +226,7 @@ pub enum Phase {
     Shortening,
 }
 
+/// Searches a model with the configured engine, and waits for the end.
 pub(crate) fn search<M: SearchModel>(
     model: M,
     config: SearchConfig,
@@ -275,6 +285,7 @@ fn supervise<M: SearchModel>(
         });
         let asked = flow.is_break().then_some(Stop::Asked);
         let deep = (counts.depth > config.depth_max).then_some(Stop::Depth);
+        // Keep the first reason, and keep looping until the threads have ended.
         stop = stop.or(limit).or(asked).or(deep);
         if stop.is_some() {
             stats.set_stopped(true);
@@ -289,6 +300,7 @@ fn supervise<M: SearchModel>(
     }
 
     search.finish();
+    // Update the peak memory use one last time.
     monitor.check();
     if let Some(why) = search.save_error() {
         return Err(CheckError::Search(why));
@@ -306,8 +318,9 @@ fn supervise<M: SearchModel>(
     Ok((end, path))
 }
 
-/// Reports the end of the threads at once, and whether one has panicked. Most searches take only
-/// milliseconds, so polling for their end would leave a core idle.
+/// Joins the threads in the background. The channel reports their end at once, and whether any
+/// panicked. Most searches take only milliseconds, so polling for their end would leave a core
+/// idle.
 fn join_in_background(threads: Vec<JoinHandle<()>>) -> Receiver<bool> {
     let (sender, ended) = mpsc::channel();
     thread::spawn(move || {

@@ -1,11 +1,12 @@
-//! The memory of this process and of the machine, on each operating system.
+//! Reads the memory use of this process and the memory size of the host, on each operating system.
 
 /// The memory use of this process in bytes, if the system reports it.
 #[cfg(target_os = "linux")]
 pub fn resident() -> Option<u64> {
-    /// The page size of every common Linux machine. A wrong value only scales the result.
+    /// The page size of every common Linux host. A wrong value only scales the result.
     const PAGE: u64 = 4096;
     let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
+    // The second field is the number of resident pages.
     let pages: u64 = statm.split(' ').nth(1)?.parse().ok()?;
     Some(pages * PAGE)
 }
@@ -42,7 +43,7 @@ pub fn resident() -> Option<u64> {
     (known != 0).then_some(counters.WorkingSetSize as u64)
 }
 
-/// The memory of the machine in bytes, or that of the container if it has less.
+/// The memory of the host in bytes, or the container's limit if that is lower.
 #[cfg(any(target_os = "linux", target_os = "macos"))]
 pub(crate) fn installed_memory() -> Option<u64> {
     let asked = [libc::_SC_PHYS_PAGES, libc::_SC_PAGESIZE];
@@ -52,7 +53,8 @@ pub(crate) fn installed_memory() -> Option<u64> {
     Some(container_limit().map_or(physical, |limit| limit.min(physical)))
 }
 
-/// The limit of a container, which sees its own control group as the root, in version 2 or 1.
+/// Reads a container's memory limit from cgroup v2 or v1. A container sees its own control group as
+/// the root.
 #[cfg(any(target_os = "linux", target_os = "macos"))]
 fn container_limit() -> Option<u64> {
     let files = ["memory.max", "memory/memory.limit_in_bytes"];

@@ -1,9 +1,9 @@
 //! Looks for a recovery among the *calm* paths, on which the cluster comes to rest before each
 //! timeout or request.
 //!
-//! Messages arrive and persists complete in one fixed order, so only the timeouts branch. Paths with
-//! fewer of them come first. Nearly every state recovers on such a path, at a tiny part of the cost
-//! of trying all orders. Finding none proves nothing.
+//! Messages arrive and persists complete in one fixed order, so only the *triggers* (timeouts and
+//! requests) branch. Paths with fewer triggers come first. Nearly every state recovers on such a
+//! path, at a tiny part of the cost of trying all orders. Finding no calm path proves nothing.
 
 use std::collections::VecDeque;
 
@@ -16,29 +16,32 @@ use crate::state::cluster::AnyCluster;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
-/// The most states of one search. Nine nodes with pre-votes need a few thousand for an election.
+/// The limit on the states of one search. Nine nodes with pre-votes need a few thousand for an
+/// election.
 const STATES_MAX: usize = 30_000;
 
-/// Nearly all searches end within this many states.
+/// The number of states within which nearly all searches end.
 const USUAL_STATES_MAX: usize = 300;
 
-/// The most states without clients. It is a small part of all, since a system may need its clients.
+/// The limit on the states of the search without clients. It is small, since a system may need its
+/// clients.
 const STATES_ASIDE_MAX: usize = STATES_MAX / 10;
 
-/// A cluster that is not at rest after this many steps is taken as it is: its messages may go round
-/// forever. An election of nine nodes takes a few hundred.
+/// The number of steps after which a cluster is treated as at rest, because its messages may
+/// circulate forever. An election of nine nodes takes a few hundred.
 const STEPS_TO_REST_MAX: usize = 1_000;
 
+/// A breadth-first search of the calm paths from one state.
 pub(super) struct CalmSearch<'a> {
     check: &'a RecoveryCheck,
     seen: FxHashSet<u64>,
-    /// The hash of each visited state, with the place of its predecessor in this list.
+    /// The hash of each visited state, with the index of its predecessor in this list.
     trail: Vec<(u64, Option<usize>)>,
-    /// The states at rest whose timeouts are still to be tried, with their places in `trail`.
+    /// The states at rest whose timeouts are still to be tried, with their indices in `trail`.
     resting: VecDeque<(AnyCluster, usize)>,
-    /// Whether clients send requests on these paths.
+    /// True if clients send requests on these paths.
     has_clients: bool,
-    /// The states of the search without clients.
+    /// The number of states that the search without clients visited.
     states_aside: u64,
 }
 
@@ -59,19 +62,22 @@ impl<'a> CalmSearch<'a> {
     }
 
     pub(super) fn finds_path(&mut self, start: AnyCluster, is_stopped: &dyn Fn() -> bool) -> bool {
+        // Try the cheapest ways first.
         self.come_to_rest(start.clone(), None)
             || self.branch(USUAL_STATES_MAX, is_stopped)
             || self.finds_path_without_clients(start, is_stopped)
             || self.branch(STATES_MAX, is_stopped)
     }
 
-    /// A long log takes several heartbeats to catch up. Before each of them, every client could ask
-    /// every node, which multiplies the paths and only makes the log longer.
+    /// Searches the paths without client requests. A long log takes several heartbeats to catch up.
+    /// Before each heartbeat, every client could ask every node, which multiplies the paths and
+    /// only makes the log longer.
     fn finds_path_without_clients(
         &mut self,
         start: AnyCluster,
         is_stopped: &dyn Fn() -> bool,
     ) -> bool {
+        // Skip this if all paths were tried already, or if no client can send a request anyway.
         if self.resting.is_empty() || !self.triggers(&start).iter().any(is_request) {
             return false;
         }
@@ -123,6 +129,7 @@ impl<'a> CalmSearch<'a> {
 
             let place = self.trail.len();
             self.trail.push((hash, before));
+            // A state that is known to recover is as good as the target.
             if known.get(hash) == Some(true) || self.check.is_target(&state) {
                 self.record_path(place);
                 return true;
@@ -142,6 +149,7 @@ impl<'a> CalmSearch<'a> {
         false
     }
 
+    /// Marks every state on the path to `end` as able to recover.
     fn record_path(&self, end: usize) {
         let mut place = Some(end);
         while let Some((hash, before)) = place.map(|place| self.trail[place]) {
@@ -150,9 +158,11 @@ impl<'a> CalmSearch<'a> {
         }
     }
 
-    /// The timeouts and requests. Heartbeats come before elections, which lead to many new states.
+    /// Lists the enabled timeouts and requests. Heartbeats come before elections, which lead to
+    /// many new states.
     fn triggers(&self, state: &AnyCluster) -> Vec<Action> {
         let mut actions = self.check.steps(state);
+        // `branch` handles ticks in batches.
         actions.retain(|action| action.kind() != ActionKind::Tick);
         actions.retain(|action| self.has_clients || !is_request(action));
         actions.sort_by_key(|action| match action.step.spent_limit() {
@@ -177,8 +187,8 @@ impl<'a> CalmSearch<'a> {
     }
 }
 
-/// The first persist, delivery or report of a session that is pending. A free choice branches like a
-/// timeout, so there is none before it.
+/// Returns the first pending persist, delivery or session report. Returns `None` while a node has a
+/// free choice to make, because a choice branches like a timeout.
 fn next_step(model: &AnyModel, state: &AnyCluster) -> Option<ModelStep> {
     if model.undecided_node(state).is_some() {
         return None;
@@ -197,6 +207,7 @@ fn next_step(model: &AnyModel, state: &AnyCluster) -> Option<ModelStep> {
             copy: false,
         });
     }
+    // Only a network with sessions has link events to report.
     if state.network.is_bag() {
         return None;
     }

@@ -1,4 +1,5 @@
-//! Tries every recovery path within a budget, depth first.
+//! Tries every recovery path within a budget, depth first. The recovery check uses this search to
+//! refute a property, or when no calm path was found.
 
 use rustc_hash::FxHashMap;
 
@@ -6,17 +7,21 @@ use super::{RecoveryCheck, state_hash};
 use crate::state::cluster::AnyCluster;
 use crate::steps::action::Action;
 
+/// The knowledge about whether a state can reach the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PathStatus {
+    /// No path is known. After a complete search, this means that there is none.
     Unsettled,
     Reaches,
     /// No path was found, but a bound of the system or the limit on states cut the search.
     Open,
 }
 
+/// A search of all recovery paths from one state.
 pub(super) struct RecoverySearch<'a> {
     check: &'a RecoveryCheck,
     start: AnyCluster,
+    /// The index of each visited state in `hashes` and `statuses`, by its hash.
     indices: FxHashMap<u64, u32>,
     hashes: Vec<u64>,
     statuses: Vec<PathStatus>,
@@ -28,6 +33,7 @@ pub(super) struct RecoverySearch<'a> {
 struct StackFrame {
     index: u32,
     state: AnyCluster,
+    /// The actions that are still to be tried.
     left: std::vec::IntoIter<Action>,
 }
 
@@ -48,7 +54,8 @@ impl<'a> RecoverySearch<'a> {
         self.statuses.len() as u64
     }
 
-    /// The status of the start. `None` if the search was stopped from outside.
+    /// Runs the search and returns the status of the start, or `None` if it was stopped from
+    /// outside.
     pub(super) fn run(
         &mut self,
         states_max: u64,
@@ -69,6 +76,7 @@ impl<'a> RecoverySearch<'a> {
             };
             let from = frame.index;
             let next = self.check.model.successor(&frame.state, &action);
+            // A path through a violation is not a recovery.
             if next.broken.is_some() {
                 continue;
             }
@@ -78,6 +86,7 @@ impl<'a> RecoverySearch<'a> {
                 None => self.visit(next, hash),
             };
             self.steps.push((from, to));
+            // One path is enough.
             if self.statuses[to as usize] == PathStatus::Reaches {
                 break;
             }
@@ -108,8 +117,9 @@ impl<'a> RecoverySearch<'a> {
         index
     }
 
-    /// Propagates backwards: first `Reaches`, then `Open`. All steps of the remaining states were
-    /// tried, since after an early end every unfinished state is on the path that was found.
+    /// Propagates statuses backwards, first `Reaches` and then `Open`, and stores them for later
+    /// searches. The remaining states have no path: all their steps were tried, since after an
+    /// early end every unfinished state is on the path that was found.
     fn record_results(&mut self) {
         self.steps.sort_unstable_by_key(|(_, to)| *to);
         self.propagate(PathStatus::Reaches);
@@ -123,10 +133,12 @@ impl<'a> RecoverySearch<'a> {
         }
     }
 
+    /// Gives `status` to every unsettled state that leads to a state with that status.
     fn propagate(&mut self, status: PathStatus) {
         let has_status = |index: &u32| self.statuses[*index as usize] == status;
         let mut reached: Vec<u32> = (0..self.statuses.len() as u32).filter(has_status).collect();
         while let Some(reached_one) = reached.pop() {
+            // The steps are sorted by target, so the steps into this state are adjacent.
             let first = self.steps.partition_point(|(_, to)| *to < reached_one);
             let into = self.steps[first..].iter();
             for (from, _) in into.take_while(|(_, to)| *to == reached_one) {
