@@ -82,7 +82,7 @@ pub struct PlainProperty<P: PlainModel> {
     pub name: &'static str,
     /// A description.
     pub about: &'static str,
-    /// How to judge it.
+    /// The function that checks a state.
     pub check: fn(&P::State) -> Judgement,
 }
 
@@ -93,7 +93,7 @@ pub struct PlainGoal<P: PlainModel> {
     pub name: &'static str,
     /// A description.
     pub about: &'static str,
-    /// Whether a state reaches it.
+    /// Returns whether a state reaches the goal.
     pub reached: fn(&P::State) -> bool,
 }
 
@@ -110,6 +110,7 @@ pub fn erased<P: PlainModel>() -> Box<dyn System> {
     })
 }
 
+/// Adapts a `PlainModel` to `StateSpace`.
 #[derive(Clone)]
 struct PlainSpace<P>(P);
 

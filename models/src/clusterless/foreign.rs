@@ -1,4 +1,4 @@
-//! Any `stateright::Model` as a model without a cluster.
+//! Wraps any `stateright::Model` as a model without a cluster.
 //!
 //! | in stateright | here |
 //! |---|---|
@@ -8,8 +8,9 @@
 //! | `eventually` | a state notes the ones that its path has not met; none may be left where it ends |
 //! | a panic | a state that violates *No Panic* |
 //!
-//! Stateright asks little of states and actions, not even `Clone` or `Eq`. So an action is its number,
-//! with its successor, and states are compared by their hashes, as stateright does.
+//! Stateright asks little of states and actions, not even `Clone` or `Eq`. So an action is
+//! represented by its index and its successor, and states are compared by their hashes, as in
+//! stateright.
 
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
@@ -28,8 +29,8 @@ use crate::results::coverage::ActionKind;
 use crate::results::growth::{debug_fields, debug_items};
 use crate::state::shared::content_hash;
 
-/// The system of a model that `build` makes for a number of nodes. Without a default for `nodes`, it has
-/// a fixed size. A `depth` of 0 is no bound.
+/// Wraps a stateright model as a system. `build` makes the model for a number of nodes. Without a
+/// default for `nodes`, the model has a fixed size. A `depth` of 0 means no bound.
 pub fn foreign<M>(
     name: &'static str,
     nodes: Option<u8>,
@@ -60,9 +61,10 @@ where
 
 struct ForeignSpace<M: Model>(Arc<ForeignModel<M>>);
 
+/// A stateright model, with its properties sorted and its initial states judged.
 struct ForeignModel<M: Model> {
     model: M,
-    /// Those of `always` and of `eventually`.
+    /// The `always` and `eventually` properties.
     invariants: Vec<Property<M>>,
     goals: Vec<Property<M>>,
     starts: Vec<ForeignState<M::State>>,
@@ -70,24 +72,25 @@ struct ForeignModel<M: Model> {
 }
 
 enum ForeignState<S> {
-    /// Before one of several initial states.
+    /// An artificial start that leads to each of several initial states.
     Root,
+    /// A state within the model's boundary.
     Within(Arc<Judged<S>>),
     Panicked(Arc<str>),
 }
 
-/// A state of the model, with the results of its properties. Those are computed at once, so that a
-/// panic in one of them becomes a state too.
+/// A state of the model, with the results of its properties. The results are computed at once, so
+/// that a panic in a property becomes a state too.
 struct Judged<S> {
     state: S,
     /// A bit set of the invariants that are false here, or for `eventually` on the whole path.
     unmet: u64,
-    /// A bit set of the goals that it reaches.
+    /// A bit set of the goals that the state reaches.
     reached: u64,
 }
 
 struct ForeignAction<S> {
-    /// Its place among the model's actions, or among the initial states.
+    /// The index among the model's actions, or among the initial states.
     number: usize,
     successor: ForeignState<S>,
 }
@@ -114,16 +117,19 @@ impl<M: Model<State: Hash>> ForeignModel<M> {
             starts: Vec::new(),
             depth,
         };
+        // No `eventually` property has been met before the start.
         let starts = initial.into_iter().map(|it| foreign.judged(it, u64::MAX));
         foreign.starts = starts.collect();
         foreign
     }
 
-    /// `unmet_before` is the set of the state before it.
+    /// Evaluates all properties in a state. `unmet_before` is the `unmet` set of the previous
+    /// state.
     fn judged(&self, state: M::State, unmet_before: u64) -> ForeignState<M::State> {
         let holds = |property: &Property<M>| (property.condition)(&self.model, &state);
         let mut unmet = 0;
         for (index, property) in self.invariants.iter().enumerate() {
+            // An `eventually` property that was true once stays met.
             let was_met = unmet_before >> index & 1 == 0;
             let is_settled = property.expectation == Expectation::Eventually && was_met;
             unmet |= u64::from(!is_settled && !holds(property)) << index;
@@ -140,6 +146,7 @@ impl<M: Model<State: Hash>> ForeignModel<M> {
 
     fn add_actions(&self, from: &Judged<M::State>, actions: &mut Vec<ForeignAction<M::State>>) {
         let mut own = Vec::new();
+        // If listing the actions panics, offer one artificial action that leads to the panic.
         if let Err(panic) = catch_panic(|| self.model.actions(&from.state, &mut own)) {
             let (number, successor) = (usize::MAX, ForeignState::Panicked(panic.into()));
             return actions.push(ForeignAction { number, successor });
@@ -212,6 +219,7 @@ where
             );
         };
         let model = &self.0.model;
+        // Only the action's index was kept, so list the actions again.
         let text = catch_panic(|| {
             let mut own = Vec::new();
             model.actions(&before.state, &mut own);
@@ -225,17 +233,20 @@ where
             Expectation::Eventually => (it.name, "it becomes true on every path that ends"),
             _ => (it.name, "it is true in every state"),
         });
+        // The last invariant is No Panic.
         own.chain([BUILT_IN[0]]).collect()
     }
 
     fn judge(&self, invariant: usize, state: &Self::State) -> Judgement {
         let (judged, property) = match (state, self.0.invariants.get(invariant)) {
             (ForeignState::Within(judged), Some(property)) => (judged, property),
+            // The index after the model's own invariants is No Panic.
             (ForeignState::Panicked(panic), None) => return Err(panic.to_string()),
             _ => return Ok(()),
         };
         match property.expectation {
             _ if judged.unmet >> invariant & 1 == 0 => Ok(()),
+            // An `eventually` property can only fail where a path ends.
             Expectation::Eventually if !self.0.is_terminal(judged) => Ok(()),
             Expectation::Eventually => Err("the path ends, and it has never been true".to_owned()),
             _ => Err("its condition is false in the last state".to_owned()),
@@ -252,6 +263,7 @@ where
     }
 
     fn actions_max(&self) -> Option<usize> {
+        // The step that picks an initial state does not count towards the depth.
         let from_root = usize::from(self.0.starts.len() > 1);
         (self.0.depth > 0).then_some(usize::from(self.0.depth) + from_root)
     }
@@ -263,7 +275,8 @@ where
     }
 }
 
-/// A line for each field of a state. A list of structs, such as the actors, has one for each.
+/// Splits a state's `Debug` text into one line per field. A list of structs, such as the actors,
+/// gets one line per struct.
 fn lines_of(text: &str) -> Vec<String> {
     let fields = debug_fields(text).filter(|fields| !fields.is_empty() && text.ends_with('}'));
     let Some(fields) = fields else {

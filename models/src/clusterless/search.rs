@@ -34,7 +34,7 @@ pub(super) trait StateSpace: Clone + Send + Sync + 'static {
 
     fn kind(action: &Self::Action) -> ActionKind;
 
-    /// Paths show the lines that change.
+    /// Describes a state as lines. Paths show the lines that change.
     fn describe(&self, state: &Self::State) -> Vec<String>;
 
     fn describe_action(&self, before: &Self::State, action: &Self::Action) -> String;
@@ -47,27 +47,30 @@ pub(super) trait StateSpace: Clone + Send + Sync + 'static {
 
     fn is_reached(&self, goal: usize, state: &Self::State) -> bool;
 
-    /// The most actions of a path, if the model has such a bound.
+    /// The limit on the actions of a path, if the model has such a bound.
     fn actions_max(&self) -> Option<usize> {
         None
     }
 
-    /// What a search of all its states does not cover.
+    /// Describes the behaviour that even a complete search does not cover.
     fn unsearched(&self) -> Option<&'static str> {
         None
     }
 }
 
+/// Makes a `StateSpace` searchable by the engines and by `explore`.
 #[derive(Clone)]
 pub(super) struct PlainSearch<P: StateSpace> {
     pub(super) model: P,
     invariants: Arc<[NamedCheck]>,
     pub(super) goals: Arc<[NamedCheck]>,
+    /// The only invariant to check; `None` means all.
     pub(super) only: Option<&'static str>,
     salt: u64,
     stats: Arc<SearchStats>,
 }
 
+/// A state with the search's salt, so that the salt affects its hash.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct SaltedState<T> {
     salt: u64,
@@ -92,6 +95,7 @@ impl<P: StateSpace> PlainSearch<P> {
         }
     }
 
+    /// Returns a copy with new counters.
     pub(super) fn fresh_copy(&self) -> Self {
         PlainSearch {
             stats: Arc::default(),
@@ -99,7 +103,8 @@ impl<P: StateSpace> PlainSearch<P> {
         }
     }
 
-    /// The invariants that are judged, each with its index. A panic cuts a search, so it always counts.
+    /// The invariants that are checked, each with its index. No Panic is always among them, because
+    /// a panic cuts a search short.
     pub(super) fn judged_properties(&self) -> impl Iterator<Item = (usize, NamedCheck)> {
         let all = self.invariants.iter().copied().enumerate();
         all.filter(|(_, (name, _))| *name == NO_PANIC || self.only.is_none_or(|only| only == *name))
@@ -117,6 +122,7 @@ impl<P: StateSpace> PlainSearch<P> {
         (0..self.goals.len()).filter(|goal| self.model.is_reached(*goal, state))
     }
 
+    /// Judges and counts a state. Returns whether it is valid.
     fn visit(&self, state: &P::State) -> bool {
         if self.stats.is_stopped() {
             return true;
@@ -140,6 +146,8 @@ impl<P: StateSpace> PlainSearch<P> {
         SaltedState { salt, state }
     }
 
+    /// Replays actions from the start. Returns `None` unless they are all enabled and end in a
+    /// violation.
     pub(super) fn replay(&self, actions: &[P::Action]) -> Option<(Violation, Vec<PathStep>)> {
         let mut state = self.model.initial();
         let mut path = Vec::with_capacity(actions.len());
@@ -238,6 +246,7 @@ impl<P: StateSpace> stateright::Model for PlainSearch<P> {
     }
 
     fn actions(&self, salted: &Self::State, actions: &mut Vec<P::Action>) {
+        // Offering no actions is how a search is stopped.
         if !self.stats.is_stopped() {
             self.model.actions(&salted.state, actions);
         }

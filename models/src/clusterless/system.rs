@@ -27,18 +27,19 @@ use crate::state::read_tracking::Parts;
 /// The name of the bound on the actions of a path.
 pub(super) const DEPTH: &str = "depth";
 
-/// The states that a model with very long paths gets, unless the user has set a limit on time. If it has
-/// no end, the search would otherwise fill the memory.
+/// The limit on the states of a model with very long paths, unless the user has set a time limit.
+/// An infinite model would otherwise fill the memory.
 const DEEP_STATES_MAX: u64 = 5_000_000;
 
 type Builder<P> = Box<dyn Fn(&Bounds, Option<&'static str>) -> P + Send + Sync>;
 
+/// A model without a cluster, as a `System` that commands can check and explore.
 pub(super) struct ClusterlessSystem<P> {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
     /// The default number of nodes.
     pub(super) nodes: u8,
-    /// Whether the number of nodes makes any difference.
+    /// True if the number of nodes makes any difference.
     pub(super) has_nodes: bool,
     pub(super) settings: &'static [Setting],
     pub(super) bugs: &'static [Bug],
@@ -70,6 +71,7 @@ impl<P: StateSpace> ClusterlessSystem<P> {
         Ok((run, PlainSearch::new(model, only, options.salt)))
     }
 
+    /// Rejects the bounds that only apply to clusters.
     fn check_bounds(&self, bounds: &Bounds) -> CheckResult<()> {
         let system = self.name;
         check_nodes(bounds.nodes)?;
@@ -105,7 +107,8 @@ fn search_all<P: StateSpace>(
     };
     let needs_disk = options.checkpoint.is_some() || options.spill.is_some();
 
-    // Only in this order is each state met first at the end of its shortest path.
+    // A bound on depth needs a breadth-first search: only that reaches each state first by its
+    // shortest path.
     if let Some(actions_max) = plain.model.actions_max() {
         if needs_disk {
             let why = format!("a search with a bound on {DEPTH} cannot be saved or spilled");
@@ -125,7 +128,8 @@ fn search_all<P: StateSpace>(
         return Ok((end, path));
     }
 
-    // A finite model can have long paths too, and an endless one may fail near its start.
+    // The paths grew too long, so try breadth first. A finite model can have long paths too, and an
+    // infinite model may fail near its start.
     let mut is_endless = false;
     let (mut end, path) = search(plain.fresh_copy(), breadth_first()?, &mut |now| {
         is_endless |= options.timeout.is_none() && now.states_unique > DEEP_STATES_MAX;
@@ -203,6 +207,7 @@ impl<P: StateSpace> System for ClusterlessSystem<P> {
         let mut properties: Vec<_> = plain.judged_properties().map(always).collect();
 
         if let Some(path) = path {
+            // Prefer a shortest counterexample, if one is found in time.
             let (_, nearest) = run.search_shortest(plain.fresh_copy(), path.len(), progress)?;
             let walk = plain.replay(nearest.as_ref().unwrap_or(&path));
             let (broken, steps) = walk.ok_or_else(replay_error)?;
@@ -215,7 +220,7 @@ impl<P: StateSpace> System for ClusterlessSystem<P> {
         let is_cut = (plain.model.actions_max()).is_some_and(|most| end.counts.depth > most as u64);
         for ((name, about), count) in plain.goals.iter().zip(&end.coverage.goals) {
             let mut goal = PropertyReport::goal(name, about, *count, exhausted);
-            // A longer path may reach it.
+            // The bound on depth cut the search, and a longer path may reach the goal.
             if is_cut && goal.result == PropertyResult::NotReached {
                 goal.result = PropertyResult::NotTested;
             }
