@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_histories::named_enum;
 
 named_enum! {
-    /// Something that a model limits.
+    /// A kind of event or resource that the bounds of a model limit.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Limit {
         /// Expiries of timers that start an election, a ballot or an epoch.
@@ -22,7 +22,7 @@ named_enum! {
         Operations = "operations",
         /// Client operations that only read.
         Reads = "reads",
-        /// Client retries, late copies of requests, and lost answers that a client may react to.
+        /// Client retries, late copies of requests, and lost responses that a client may react to.
         Retries = "retries",
         /// Crashes, each followed by a recovery.
         Crashes = "crashes",
@@ -51,18 +51,18 @@ named_enum! {
 pub const ANY: u8 = u8::MAX;
 
 impl Limit {
-    /// Whether it can be [`ANY`].
+    /// Returns whether this limit can be [`ANY`].
     pub fn may_be_any(self) -> bool {
         matches!(self, Limit::Duplicates | Limit::Crashes)
     }
 
-    /// Whether this amount stands for any number.
+    /// Returns whether `amount` means any number for this limit.
     pub fn is_unlimited(self, amount: u8) -> bool {
         amount == ANY && self.may_be_any()
     }
 }
 
-/// The most settings that a system may have.
+/// The maximum number of settings of a system.
 pub const SETTINGS_MAX: usize = 12;
 
 /// A system's own setting, such as the number of entries per message.
@@ -101,8 +101,9 @@ impl Setting {
     }
 }
 
-/// Declares settings, each with its default and its valid range. Within `const NAME = [ … ];`, it
-/// also declares the list of them, which may go on with settings from elsewhere: `[ … ], OTHER;`.
+/// Declares settings, each with its default and its valid range. Within `const NAME = [ … ];`, the
+/// macro also declares their list, which may continue with settings from elsewhere:
+/// `[ … ], OTHER;`.
 #[macro_export]
 macro_rules! settings {
     (const $list:ident = [$($setting:ident = $name:literal, $default:literal in
@@ -131,7 +132,8 @@ pub struct Bounds {
     limits: [u8; Limit::ALL.len()],
     /// Given values of the system's own settings, by index.
     settings: [Option<u8>; SETTINGS_MAX],
-    /// How far two node clocks may drift apart. `None` means as far as the machine tolerates.
+    /// The maximum drift between two node clocks. `None` means as much as the state machine
+    /// tolerates.
     pub drift: Option<u64>,
 }
 
@@ -183,7 +185,7 @@ impl Bounds {
         self.limits[limit as usize]
     }
 
-    /// Whether each of these limits is at least as high as needed.
+    /// Returns whether each limit in `needs` is at least as high as needed.
     pub(crate) fn allows(&self, needs: &[(Limit, u8)]) -> bool {
         needs
             .iter()
@@ -220,11 +222,12 @@ pub struct Profile {
     pub from: Option<&'static str>,
     /// The only property to judge; `None` means all.
     pub property: Option<&'static str>,
-    /// The mistake that it finds.
+    /// The mistake that the search is meant to find.
     pub about: &'static str,
-    /// Whether it leaves out the recovery properties.
+    /// True if the search leaves out the recovery properties.
     pub skips_liveness: bool,
-    /// Whether a plain check leaves it out, because it widens beyond these bounds by itself.
+    /// True if a default check leaves the search out, because it widens beyond these bounds by
+    /// itself.
     pub is_on_request: bool,
 }
 
@@ -260,7 +263,8 @@ impl Profile {
         self
     }
 
-    /// Leaves the search out of a plain check. It still runs by its name, and with the user's bounds.
+    /// Leaves the search out of a default check. The search still runs by its name, and with the
+    /// user's bounds.
     pub const fn on_request(mut self) -> Self {
         self.is_on_request = true;
         self
@@ -300,7 +304,7 @@ impl Budget {
 }
 
 named_enum! {
-    /// When persists complete.
+    /// The point at which persists complete.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
     pub enum Granularity {
         /// Immediately, in the step that requested them.
@@ -310,9 +314,9 @@ named_enum! {
     }
 }
 
-/// Reductions: states and actions that a search skips because others represent them. A check does without
-/// those that a judgement of the system could notice, and a simulation uses none. Tests compare the
-/// rest with a plain model.
+/// Reductions: states and actions that a search skips because others represent them. A check drops
+/// any reduction that the system's properties could notice, and a simulation uses none. Tests
+/// compare the rest with a plain model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reductions {
     /// A message that is never delivered represents a lost one, so loss is no action. The exception
@@ -334,8 +338,9 @@ pub struct Reductions {
     pub dead: bool,
     /// In a symmetric system ([`crate::ModelSystem::is_symmetric`]), n1's timer is the first to
     /// expire while all nodes are in the same initial state and nothing is in flight. Every other
-    /// choice is the same with names swapped. And in any system, a large search visits only one of the
-    /// states that differ in the names of nodes that are alike. It verifies that they are.
+    /// choice is the same with names swapped. In any system, a large search also visits only one of
+    /// the states that differ just in the names of interchangeable nodes. The search verifies that
+    /// the nodes are interchangeable.
     pub symmetry: bool,
 }
 

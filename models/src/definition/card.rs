@@ -10,7 +10,7 @@ use crate::results::growth::debug_fields;
 pub struct NodeCard {
     /// The role in a word or two, such as `follower`. Empty if the protocol has no roles.
     pub role: String,
-    /// Whether the node considers itself a leader.
+    /// True if the node considers itself a leader.
     pub is_leader: bool,
     /// The rows of the table.
     pub fields: Vec<CardField>,
@@ -18,7 +18,7 @@ pub struct NodeCard {
     pub log: Option<Vec<LogCell>>,
     /// The number of persists that have not completed. The host fills it in.
     pub pending_persists: usize,
-    /// Whether the node has stopped for good. The host fills it in.
+    /// True if the node has stopped for good. The host fills it in.
     pub is_halted: bool,
 }
 
@@ -43,9 +43,9 @@ pub struct LogCell {
     pub about: String,
     /// The term, round or epoch as a number. Cells with the same number have the same colour.
     pub epoch: u64,
-    /// Whether the entry survives a crash.
+    /// True if the entry survives a crash.
     pub is_durable: bool,
-    /// Whether the node knows that the entry is committed.
+    /// True if the node knows that the entry is committed.
     pub is_committed: bool,
 }
 
@@ -87,13 +87,15 @@ impl NodeCard {
         let (value, on_disk) = (value.to_string(), on_disk.to_string());
         self.fields.push(CardField {
             name: name.to_owned(),
+            // Show the value on disk only if it differs.
             on_disk: Some(on_disk).filter(|on_disk| *on_disk != value),
             value,
         });
     }
 
-    /// The card of a node that only has a description. A struct in its `Debug` format gets a row
-    /// for each field; any other text stays whole. `type_name` is the path of the machine's type.
+    /// Builds the card of a node that only has a description. A struct in its `Debug` format gets a
+    /// row for each field; any other text stays whole. `type_name` is the path of the state
+    /// machine's type.
     pub(crate) fn from_description(text: &str, type_name: &str, is_leader: bool) -> NodeCard {
         let mut card = NodeCard::new("", is_leader);
         let head = text.split_once(" { ").map(|(head, _)| head);

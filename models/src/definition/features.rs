@@ -1,8 +1,8 @@
-//! The things that generated searches combine.
+//! Features: the kinds of events and the settings that generated searches combine.
 
 use crate::definition::bounds::{Limit, Setting};
 
-/// Something that one search has and another lacks: a kind of event, or a setting.
+/// A kind of event, or a setting, that one search has and another lacks.
 ///
 /// A feature *occurs* in a state if its event has happened on the path to that state, and
 /// [`crate::ModelSystem::shows`] agrees. Two features *meet* if both occur in one state.
@@ -11,16 +11,16 @@ use crate::definition::bounds::{Limit, Setting};
 pub struct Feature {
     /// The name in reports.
     pub name: String,
-    /// The limit on its event, unless it is only a setting.
+    /// The limit that counts the feature's event, or `None` if the feature is only a setting.
     pub event: Option<Limit>,
-    /// The least limits with which it can occur, and have an effect.
+    /// The lowest limits with which the feature can occur and have an effect.
     pub needs: Vec<(Limit, u8)>,
-    /// The values that it gives to settings of the system.
+    /// The values that the feature gives to settings of the system.
     pub settings: Vec<(&'static str, u8)>,
 }
 
 impl Feature {
-    /// The events that a limit counts, under the name of the limit.
+    /// Creates the feature for the events that a limit counts, named after the limit.
     pub fn event(limit: Limit) -> Self {
         Feature {
             event: Some(limit),
@@ -28,7 +28,8 @@ impl Feature {
         }
     }
 
-    /// A feature that [`Feature::setting`] and [`Feature::needing`] describe.
+    /// Creates an empty feature, to be completed with [`Feature::setting`] and
+    /// [`Feature::needing`].
     pub fn named(name: impl Into<String>) -> Self {
         Feature {
             name: name.into(),
@@ -38,14 +39,14 @@ impl Feature {
         }
     }
 
-    /// One feature for each of [`Setting::other_values`].
+    /// Creates one feature for each of [`Setting::other_values`].
     pub fn for_setting(setting: &Setting) -> impl Iterator<Item = Feature> {
         setting.other_values().map(|value| {
             Feature::named(format!("{}={value}", setting.name)).setting(setting.name, value)
         })
     }
 
-    /// Raises a limit to at least this amount, as a retry needs a write.
+    /// Requires a limit of at least this amount. For example, a retry needs a write.
     pub fn needing(mut self, limit: Limit, least: u8) -> Self {
         self.needs.push((limit, least));
         self

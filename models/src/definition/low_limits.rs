@@ -1,8 +1,10 @@
-//! A model of a replicated store with low [`Limits`].
+//! Helps to model a replicated store with low [`Limits`], so that a small search reaches its
+//! thresholds.
 //!
-//! A store with one key is copied in one step, whatever the limits. So further clients write other keys,
-//! and open sessions until older ones run out. Their requests count as those of an operator who compacts,
-//! and are not in the clients' history. Snapshot Integrity and Replica Agreement judge their effects.
+//! A store with one key is copied in one step, whatever the limits. So *further clients* write
+//! other keys, and open sessions until older sessions are evicted. Their requests spend the budget
+//! for compactions, and are not in the clients' history. Snapshot Integrity and Replica Agreement
+//! check their effects.
 
 use tribunal_machine::Machine;
 use tribunal_machine::limits::Limits;
@@ -20,23 +22,25 @@ settings! {
          the limits of a server";
 }
 
-/// The values that seeds draw. With 4, a message has room for two entries.
+/// The values of the setting that a simulation chooses from. With 4, a message has room for two
+/// entries.
 pub const DRAWN: (&str, &[u8]) = (LIMIT.name, &[0, 0, 0, 1, 1, 2, 4]);
 
-/// The feature of generated searches. With it, the first write fills a queue and a message.
+/// Returns the feature for generated searches. With it, the first write fills a queue and a
+/// message.
 pub fn feature() -> Feature {
     Feature::named(LIMIT.name)
         .setting(LIMIT.name, 1)
         .needing(Limit::Operations, 1)
 }
 
-/// What a system's bounds say about its limits.
+/// The thresholds that follow from a system's bounds.
 #[derive(Clone, Copy, Debug)]
 pub struct LowLimits {
     /// The thresholds of each node.
     pub limits: Limits,
-    /// Whether the further clients have the sessions to themselves. A planned client that lost its
-    /// session could not open another one.
+    /// True if only the further clients use sessions. A planned client that lost its session could
+    /// not open another one.
     owns_sessions: bool,
 }
 
@@ -55,7 +59,8 @@ impl LowLimits {
         self.owns_sessions.into()
     }
 
-    /// The most sessions of a store that keeps `usual` sessions in a server.
+    /// The maximum number of sessions in the model, for a store that keeps `usual` sessions in a
+    /// server.
     pub fn sessions_max(self, usual: usize) -> usize {
         if self.owns_sessions {
             return self.limits.count(usual);
@@ -77,7 +82,7 @@ impl LowLimits {
         calls
     }
 
-    /// The same commands as requests to a node.
+    /// The commands of the further clients, as operator requests to a node.
     pub fn requests<M: Machine>(self, request: fn(Call) -> M::Request) -> Vec<Administration<M>> {
         let administration = |(call, about)| Administration {
             limit: Limit::Compactions,
@@ -87,7 +92,8 @@ impl LowLimits {
         self.calls().into_iter().map(administration).collect()
     }
 
-    /// Both writes are of one session, so that the earlier one can come too late.
+    /// Builds a write to another key. Both writes use one session, so that the earlier write can
+    /// arrive too late.
     fn write(self, key: u64, serial: u64) -> (Call, String) {
         let session = SessionId(1);
         let call = Call::Execute {

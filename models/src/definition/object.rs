@@ -7,7 +7,7 @@ use tribunal_checker::Specification;
 use crate::definition::system::{ModelSystem, Response};
 use crate::state::clients::History;
 
-/// Maps client operations to an object, which judges their history.
+/// Maps client operations to calls of an object, whose specification their history must satisfy.
 pub trait Object<S: ModelSystem>: 'static {
     /// The object's specification.
     type Specification: Specification;
@@ -15,11 +15,11 @@ pub trait Object<S: ModelSystem>: 'static {
     /// The initial object.
     fn specification() -> Self::Specification;
 
-    /// The call of a planned operation. `None` if the operation promises less than the object does
-    /// and is not judged.
+    /// Returns the call for a planned operation. `None` if the operation promises less than the
+    /// object does and is not checked.
     fn call(system: &S, operation: &S::Operation) -> Option<SpecCall<S, Self>>;
 
-    /// The object's result, from a response that has one.
+    /// Extracts the object's result from a response that has one.
     fn returned(response: &Response<S>) -> SpecReturn<S, Self>;
 }
 
@@ -35,7 +35,7 @@ pub type ReturnOf<S> = SpecReturn<S, <S as ModelSystem>::Object>;
 /// The history of a system's clients.
 pub type HistoryOf<S> = History<Response<S>, SpecificationOf<S>>;
 
-/// An object without calls, for systems whose client history is not judged.
+/// An object without calls, for systems whose client history is not checked.
 #[derive(Clone, Copy, Debug)]
 pub struct NoObject;
 

@@ -1,4 +1,4 @@
-//! Scripted paths to interesting starting states.
+//! Plays prefixes: scripted paths that lead to interesting starting states for a search.
 //!
 //! The model itself takes the steps of a prefix, with unlimited budgets and with message loss as an
 //! action. Everything found after a prefix can therefore really happen, and the prefix is part of
@@ -15,9 +15,11 @@ use crate::state::cluster::{ALL_TOUCHED, AnyCluster, Cluster};
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::{AnyModel, Settings};
 
+/// The limit on the steps that one `Settle` or `Lose` may take.
 const SETTLE_MAX: usize = 10_000;
 
-/// Takes the steps of a prefix until one breaks a judged property.
+/// Takes the steps of a prefix, and stops early if a step violates a checked property. Returns the
+/// model that took the steps, and their path.
 pub(crate) fn play_prefix(
     base: &AnyModel,
     spec: &SystemSpec,
@@ -44,11 +46,13 @@ pub(crate) fn play_prefix(
             });
         }
     }
+    // The search starts with full budgets, and must judge every node in its first state.
     walk.end.reset_budget(&settings.bounds);
     walk.end.touched = ALL_TOUCHED;
     Ok((model, walk))
 }
 
+/// Fails if the bounds have fewer nodes or operations than the prefix needs.
 fn check_bounds(bounds: Bounds, prefix: &AnyPrefix) -> CheckResult<()> {
     let too_few = |what: String| CheckError::PrefixNeeds {
         prefix: prefix.name,
@@ -84,7 +88,7 @@ pub fn end_of<S: ModelSystem>(name: &str, bounds: Bounds) -> Cluster<S> {
     Cluster::from_state(walk.end)
 }
 
-/// A prefix for three nodes.
+/// Builds a prefix for three nodes from lists of steps.
 pub fn of_three<S: ModelSystem, const N: usize>(
     name: &'static str,
     about: &'static str,
@@ -96,9 +100,11 @@ pub fn of_three<S: ModelSystem, const N: usize>(
         .then(acts.concat())
 }
 
-/// The same bounds with the highest limit on every counted event.
+/// Returns `bounds` with the highest limit on every counted event.
 pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
     use Limit::{InFlight, Operations, Reads};
+    // Operations and reads decide the clients' plan, so they stay. For `InFlight`, 0 means no
+    // limit.
     let is_counted = |limit: &Limit| !matches!(limit, Operations | Reads | InFlight);
     let counted = Limit::ALL.into_iter().filter(is_counted);
     let all = counted.fold(bounds, |bounds, limit| bounds.with(limit, u8::MAX));
@@ -109,9 +115,11 @@ pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
 fn take_matching(model: &AnyModel, walk: &mut StatePath, pattern: &StepPattern) -> bool {
     let fits = |state: &AnyCluster, it: &Action| !it.answer_lost && pattern.matches(state, it.step);
     match pattern {
+        // With no outstanding persist, there is nothing to do.
         StepPattern::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
         StepPattern::Lose(_) | StepPattern::Settle(..) => {
             let ends_wait = |_: &AnyCluster, action: &Action| pattern.ends_wait(action.step);
+            // Repeat until no step matches. The pattern fails if that never happens.
             (0..SETTLE_MAX).any(|_| {
                 walk.broken.is_some() || !(walk.take(model, &fits) || walk.take(model, &ends_wait))
             })
@@ -121,7 +129,8 @@ fn take_matching(model: &AnyModel, walk: &mut StatePath, pattern: &StepPattern) 
 }
 
 impl StepPattern {
-    /// Whether the step is the expiry of [`ModelSystem::settling_timer`] on a node that settles.
+    /// Returns whether the step is the expiry of [`ModelSystem::settling_timer`] on a node that
+    /// settles.
     fn ends_wait(&self, step: ModelStep) -> bool {
         match (self, step) {
             (StepPattern::Settle(nodes, _, settling), ModelStep::Expire { node, timer, .. }) => {
@@ -134,6 +143,7 @@ impl StepPattern {
     fn matches(&self, state: &AnyCluster, step: ModelStep) -> bool {
         match (self, step) {
             (StepPattern::Exact(wanted), _) => *wanted == Some(step),
+            // No other pattern matches a delivery that duplicates its message.
             (_, ModelStep::Deliver { copy: true, .. }) => false,
             (StepPattern::Deliver(fits), ModelStep::Deliver { slot, .. })
             | (StepPattern::Lose(fits), ModelStep::Lose { slot }) => fits(state.network.at(slot)),

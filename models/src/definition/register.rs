@@ -20,14 +20,15 @@ use crate::state::cluster::Cluster;
 /// The key that all clients use.
 pub const KEY: u64 = 1;
 
-/// The reason to refuse automatic compaction after so many decisions (0 for never): it would never
-/// end if the node kept at least as many.
+/// Returns the reason to refuse automatic compaction every `after` decisions (0 for never).
+/// Compaction would never end if the node kept at least that many.
 pub fn refuses_compaction(after: u8, keep: u8) -> Option<String> {
     (after > 0 && keep >= after)
         .then(|| format!("expected keep to be less than compact-after, found {keep} and {after}"))
 }
 
-/// The register has one value, so only a log that is not compacted `after` some decisions grows.
+/// Returns what may grow in a node that compacts its log every `after` decisions. The register has
+/// one value, so only an uncompacted log grows.
 pub fn growth(after: u8) -> Growth {
     // A simulation must see the log shrink several times.
     const OFTEN: RangeInclusive<u8> = 1..=16;
@@ -46,8 +47,8 @@ pub fn sessions_used(bounds: &Bounds) -> u64 {
     }
 }
 
-/// A write of 1, a cas from 1 to 2, a write of 3, a cas from 3 to 4, …, then the reads. Each value
-/// shows which operations took effect before it.
+/// Plans a write of 1, a cas from 1 to 2, a write of 3, a cas from 3 to 4, …, then the reads. Each
+/// value shows which operations took effect before it.
 pub fn plan(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     let changes = (1..=i64::from(bounds.get(Limit::Operations))).map(|value| {
         let operation = match value % 2 {
@@ -63,15 +64,16 @@ pub fn plan(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     plan_with_reads(bounds, changes)
 }
 
-/// A write of 1, a write of 2, …, then the reads. Each write follows the one before: values are
-/// only compared with those that reads return, so other orders are symmetric.
+/// Plans a write of 1, a write of 2, …, then the reads. Each write follows the one before: values
+/// are only compared with the values that reads return, so other orders are symmetric.
 pub fn plan_of_writes(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     let values = 1..=i64::from(bounds.get(Limit::Operations));
     let writes = values.map(|value| (Operation::Write { key: KEY, value }, value > 1));
     plan_with_reads(bounds, writes)
 }
 
-/// Plans operations and reads, each with its own client. The flag makes one follow the previous.
+/// Plans the changes and then the reads, each with its own client. A change whose flag is true must
+/// be invoked after the previous one.
 fn plan_with_reads(
     bounds: &Bounds,
     changes: impl Iterator<Item = (Operation, bool)>,
@@ -89,7 +91,7 @@ fn plan_with_reads(
     .collect()
 }
 
-/// An operation of the workload `register`, on the one key.
+/// Converts an operation of the workload `register` into an operation on the one key.
 pub fn adopt(drawn: &WorkloadOp) -> Option<Operation> {
     let number = |value: &Value| match value {
         Value::Int(number) => Some(*number),
@@ -107,8 +109,8 @@ pub fn adopt(drawn: &WorkloadOp) -> Option<Operation> {
     }
 }
 
-/// The members in `core` have applied all that their leader has. With `gives_up`, no node that is
-/// cut off still leads.
+/// Checks that the members in `core` have applied all that their leader has. With `gives_up`, also
+/// checks that no node that is cut off still leads.
 pub fn left_behind<S: ModelSystem>(
     system: &S,
     cluster: &Cluster<S>,
@@ -120,6 +122,7 @@ pub fn left_behind<S: ModelSystem>(
     }
     let view = |node: NodeId| system.brief_view(node, cluster.believed(node));
     let leaders = core.iter().copied().filter(|node| view(*node).leads);
+    // If several nodes think that they lead, take the one with the highest epoch.
     let leader = leaders.max_by_key(|node| (view(*node).epoch, *node));
     let leader = leader.ok_or("none of them leads")?;
 
@@ -152,7 +155,7 @@ pub fn call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
     }
 }
 
-/// A command of the log in a few words.
+/// Describes a command of the log in a few words.
 pub fn describe_call(call: &Call) -> String {
     match call {
         Call::Register => "register".to_owned(),
@@ -202,7 +205,7 @@ impl HasAnswer for Answer {
     }
 }
 
-/// The meaning of an answer. Without its session, the client does not know the outcome.
+/// Interprets an answer for the client. If the session is gone, the outcome is unknown.
 pub fn outcome<R: HasAnswer>(outcome: Outcome<R>) -> Outcome<R> {
     let is_gone = matches!(
         &outcome,
@@ -250,7 +253,7 @@ where
 /// The property that replicas agree.
 pub const REPLICA_AGREEMENT: &str = "Replica Agreement";
 
-/// Clients see a consistent register, and replicas agree.
+/// Returns the properties that replicas agree and that clients see a consistent register.
 pub fn properties<S: ModelSystem>() -> [Property<S>; 3] {
     [
         Property {
@@ -277,6 +280,7 @@ fn replica_agreement<S: ModelSystem>(
     one: NodeId,
     other: NodeId,
 ) -> Judgement {
+    // A node whose outputs still wait for its disk is not judged.
     let (Some(left), Some(right)) = (cluster.shown(one), cluster.shown(other)) else {
         return Ok(());
     };
@@ -293,7 +297,7 @@ fn replica_agreement<S: ModelSystem>(
     Ok(())
 }
 
-/// Operations and reads complete.
+/// Returns the goals that an operation commits and that a read is answered.
 pub fn goals<S>() -> [Goal<S>; 2]
 where
     S: ModelSystem,
@@ -315,6 +319,7 @@ where
     ]
 }
 
+/// Returns whether any client has received an answer that satisfies `fits`.
 fn any_result<S>(cluster: &Cluster<S>, fits: impl Fn(&Answer) -> bool) -> bool
 where
     S: ModelSystem,

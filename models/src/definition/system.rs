@@ -1,7 +1,7 @@
 //! The part of a model that differs from system to system.
 //!
-//! To check a new system, implement [`ModelSystem`]. Everything else exists once: the machine's
-//! host, the bounded cluster and its faults.
+//! To check a new system, implement [`ModelSystem`]. Everything else is shared by all systems: the
+//! state machine's host, the bounded cluster and its faults.
 //!
 //! 1. `new` takes the bounds and the name of a seeded bug; `config` derives a node's configuration.
 //! 2. `plan` lists the client operations; `request` encodes one. [`ModelSystem::Object`] is the
@@ -10,16 +10,16 @@
 //! 4. `observe` maintains the [`ModelSystem::Ghost`], which holds facts that no single state shows,
 //!    such as who led which term. It also judges transitions.
 //! 5. `properties` lists the invariants by their published names, each with its [`Check`]. `goals`
-//!    lists what must be reachable, which shows that the model is alive.
+//!    lists the states that must be reachable, which show that the model does real work.
 //! 6. `prefixes` scripts paths to interesting starting states.
-//! 7. Simulations judge progress for every system. `must_progress` and the methods after it say
+//! 7. Simulations check progress for every system. `must_progress` and the methods after it say
 //!    where that applies.
 //!
 //! # What a judgement may read
 //!
-//! Judge a node by [`Cluster::shown`], never by a machine whose outputs still wait for its disk:
-//! nobody has seen those conclusions yet (see [`crate::node`]). Durable state
-//! ([`Cluster::durable`]), sent messages and what clients know may be read at any time.
+//! Judge a node by [`Cluster::shown`], never by a state machine whose outputs still wait for its
+//! disk: no other node has seen those conclusions yet (see [`crate::node`]). Durable state
+//! ([`Cluster::durable`]), sent messages and the clients' knowledge may be read at any time.
 //!
 //! # Cost
 //!
@@ -47,9 +47,9 @@ use crate::definition::object::Object;
 use crate::state::clients::Stage;
 use crate::state::cluster::Cluster;
 
-/// A machine with everything that its model needs.
+/// A state machine with everything that its model needs.
 pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
-    /// The machine that runs on every node.
+    /// The state machine that runs on every node.
     type Machine: Machine;
     /// A client operation, in the terms of the specification.
     type Operation: Clone + Debug + Send + Sync + 'static;
@@ -63,10 +63,10 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     const NAME: &'static str;
     /// A description in one sentence.
     const ABOUT: &'static str;
-    /// The system whose server runs this machine, if its name differs.
+    /// The system whose server runs this state machine, if its name differs.
     const PART_OF: Option<&'static str> = None;
 
-    /// The bounds of a check that is given none.
+    /// The bounds of a check when the user gives none.
     fn default_bounds() -> Bounds;
 
     /// Wider bounds, for a check that may take minutes.
@@ -96,20 +96,21 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         &[]
     }
 
-    /// The features that generated searches combine. Every kind of event that the system has is one
-    /// anyway; list it only to say what it needs. Seeds also try the settings that are listed here.
+    /// The features that generated searches combine. Every kind of event that the system has is a
+    /// feature anyway; list an event only to say what it needs. Simulations also try the settings
+    /// that are listed here.
     fn features() -> Vec<Feature> {
         Vec::new()
     }
 
-    /// Whether a feature of the search has had an effect by this state, as a lease that is held
-    /// has. It must not depend on the messages in flight, or on the budgets.
+    /// Returns whether a feature of the search has had an effect by this state, such as a lease
+    /// being held. The result must not depend on the messages in flight, or on the budgets.
     fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
         let _ = (feature, cluster);
         true
     }
 
-    /// Whether bounds from the command line apply to each of [`ModelSystem::profiles`]. Otherwise
+    /// True if bounds from the command line apply to each of [`ModelSystem::profiles`]. Otherwise
     /// they modify the default bounds, for a single search.
     const BOUNDS_ARE_FOR_ALL: bool = false;
 
@@ -130,8 +131,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// Creates the system within bounds that it does not refuse. `bug` is a name from
     /// [`ModelSystem::bugs`].
     ///
-    /// The bounds of crashes and duplicates may be [`crate::bounds::ANY`]. If the system computes with them,
-    /// let [`ModelSystem::refuses`] refuse that; a plain check then searches with numbers.
+    /// The bounds of crashes and duplicates may be [`crate::bounds::ANY`]. If the system computes
+    /// with these bounds, reject that value in [`ModelSystem::refuses`]; a default check then
+    /// searches with finite bounds.
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self;
 
     /// The configuration of a node.
@@ -148,8 +150,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// allows the most orders.
     fn plan(&self) -> Vec<ClientOp<Self::Operation>>;
 
-    /// Accepts an operation of a workload as number `index` of a simulation, in place of the one
-    /// that [`ModelSystem::plan`] has there. `None` if the model has no such operation.
+    /// Accepts an operation of a workload as operation `index` of a simulation, in place of the
+    /// operation that [`ModelSystem::plan`] has there. `None` if the model has no such operation.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Self::Operation> {
         let _ = (index, drawn);
         None
@@ -162,26 +164,26 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         operation: &Self::Operation,
     ) -> <Self::Machine as Machine>::Request;
 
-    /// Requests that an operator may send to any node at any time, within budgets. The answers are
-    /// not judged.
+    /// Requests that an operator may send to any node at any time, within budgets. The responses
+    /// are not checked.
     fn administration(&self) -> Vec<Administration<Self::Machine>> {
         Vec::new()
     }
 
-    /// Whether a client may retry while the first attempt may still take effect.
+    /// Returns whether a client may retry while the first attempt may still take effect.
     fn may_retry(&self, operation: &Self::Operation) -> bool {
         let _ = operation;
         true
     }
 
-    /// Whether a client may retry once it knows that the earlier attempts never take effect, even
-    /// if [`ModelSystem::may_retry`] forbids other retries. Only simulations use it.
+    /// Returns whether a client may retry once it knows that the earlier attempts never take
+    /// effect, even if [`ModelSystem::may_retry`] forbids other retries. Only simulations use this.
     fn may_renew(&self, operation: &Self::Operation) -> bool {
         let _ = operation;
         false
     }
 
-    /// What an answer means to the client. Map a response that leaves the outcome open to
+    /// Interprets a response for the client. Map a response that leaves the outcome open to
     /// [`Outcome::Unknown`].
     fn outcome(
         &self,
@@ -200,7 +202,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Whether a set timer is due. Only asked if the system has a [`ModelSystem::synchrony`].
+    /// Returns whether a set timer is due. Only called if the system has a
+    /// [`ModelSystem::synchrony`].
     fn is_due(
         &self,
         cluster: &Cluster<Self>,
@@ -211,8 +214,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         true
     }
 
-    /// Updates the ghost and reports every property that the event breaks: a check may be limited
-    /// to any one of them.
+    /// Updates the ghost and reports every property that the event violates. Report them all,
+    /// because a check may be limited to any one property.
     fn observe(
         &self,
         ghost: &mut Draft<'_, Self::Ghost>,
@@ -222,7 +225,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let _ = (ghost, seen, broken);
     }
 
-    /// Whether [`ModelSystem::judge_step`] has any rule. The machine is then copied at every step.
+    /// Returns whether [`ModelSystem::judge_step`] has any rule. If so, the state machine is copied
+    /// at every step.
     #[doc(hidden)] // for `Protocol` and the built-in systems
     fn has_step_rules(&self) -> bool {
         false
@@ -241,16 +245,17 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
-    /// The states in which a property applies, if not all. For a rule about steps, those in which a
-    /// step begins.
+    /// Returns the condition under which a property applies, or `None` if it applies in all states.
+    /// For a rule about steps, the condition is tested on the state before the step.
     #[doc(hidden)] // for `Protocol`
     fn condition(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> bool> {
         let _ = property;
         None
     }
 
-    /// For a [`Check::Recoverable`] that is about the end: what must hold once faults and requests have
-    /// stopped. It replaces [`Recovery::to`], and simulations judge it too.
+    /// For a [`Check::Recoverable`] that is about the final state, returns the check that must pass
+    /// once faults and requests have stopped. That check replaces [`Recovery::to`], and simulations
+    /// run it too.
     #[doc(hidden)] // for `Protocol`
     fn end_check(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> Judgement> {
         let _ = property;
@@ -263,27 +268,29 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         operation
     }
 
-    /// What the system promises to clients.
+    /// The system's promise to its clients.
     #[doc(hidden)] // for `Protocol`
     const CLIENTS: Clients = Clients::Checked;
 
-    /// The way to rule out a fault that is on the path to a violation. Without any, reports do not
-    /// point to the faults.
+    /// Advice on ruling out a fault that is on the path to a violation. Without any advice, reports
+    /// do not point to the faults.
     #[doc(hidden)] // for `Protocol`
     fn fault_remedy(fault: PathFault) -> Option<&'static str> {
         let _ = fault;
         None
     }
 
-    /// Whether the machine is known to do nothing at the end of a persist, in every state.
+    /// Returns whether the state machine is known to do nothing at the end of a persist, in every
+    /// state.
     #[doc(hidden)] // for `Protocol`
     fn ignores_persists(&self, node: NodeId, machine: &Self::Machine) -> bool {
         let _ = (node, machine);
         false
     }
 
-    /// A promise that no reduction changes a verdict. Without it, a search notes what each judgement
-    /// reads, and does without the reductions that it could notice. That can take many more states.
+    /// A promise that no reduction changes a verdict. Without it, a search records what each
+    /// judgement reads, and drops the reductions that the judgement could notice. That can take
+    /// many more states.
     ///
     /// The system promises that:
     ///
@@ -297,13 +304,14 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// the disk, so later ones can leave before the persist completes. Only simulations have that.
     const VOUCHES_FOR_REDUCTIONS: bool = false;
 
-    /// [`Machine::view`], but only `epoch`, `leads`, `applied` and `digest` are read. Properties and
-    /// simulations ask at most steps, so a cheaper way to get these pays.
+    /// Like [`Machine::view`], but callers only read `epoch`, `leads`, `applied` and `digest`.
+    /// Properties and simulations call this at most steps, so a cheaper implementation pays.
     fn brief_view(&self, node: NodeId, machine: &Self::Machine) -> View {
         machine.view(&self.config(node))
     }
 
-    /// Whether the node leads. Simulations ask after most steps, so it pays to leave out the digest.
+    /// Returns whether the node leads. Simulations call this after most steps, so it pays to leave
+    /// out the digest.
     fn leads(&self, node: NodeId, machine: &Self::Machine) -> bool {
         self.brief_view(node, machine).leads
     }
@@ -311,8 +319,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// The invariants.
     fn properties(&self) -> Vec<Property<Self>>;
 
-    /// The limits that a property needs before it can fail; a report marks it as not tested below
-    /// them. Properties of the clients' history need no entry.
+    /// The limits that a property needs before it can fail. With lower limits, a report marks the
+    /// property as not tested. Properties of the clients' history need no entry.
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         let _ = property;
         &[]
@@ -325,23 +333,23 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// The way out for a system that violates this property of progress, and does not promise it.
-    /// Reports show it with the violation.
+    /// Advice for a system that violates this progress property and does not promise it. Reports
+    /// show the advice with the violation.
     fn remedy(property: &str) -> Option<&'static str> {
         let _ = property;
         None
     }
 
-    /// Whether a violation of this property stays for many steps, as two logs that contradict each
-    /// other do. A simulation judges it only now and then, and runs a seed that fails again to find
-    /// the step. Use it for properties that go through whole logs.
+    /// Returns whether a violation of this property persists for many steps, as two contradictory
+    /// logs do. A simulation checks such a property only now and then, and reruns a failing seed to
+    /// find the step. Use this for properties that go through whole logs.
     fn is_lasting(property: &str) -> bool {
         let _ = property;
         false
     }
 
-    /// Properties that are judged only on request, for example by a [`Profile`]: those known not to
-    /// hold, and those too expensive for every search.
+    /// Properties that are checked only on request, for example by a [`Profile`], because they are
+    /// known not to hold or are too expensive for every search.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         Vec::new()
     }
@@ -349,9 +357,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// States that must be reachable; a model that never gets there proves nothing.
     fn goals(&self) -> Vec<Goal<Self>>;
 
-    /// Whether the message can never again have an effect at a node with this durable state, so
-    /// that it can be dropped from the network ([`crate::Reductions::dead`]). Only rely on what a
-    /// crash cannot undo.
+    /// Returns whether the message can never again have an effect at a node with this durable
+    /// state, so that it can be dropped from the network ([`crate::Reductions::dead`]). Only rely
+    /// on facts that a crash cannot undo.
     fn is_dead(
         &self,
         message: &<Self::Machine as Machine>::Message,
@@ -376,30 +384,33 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         self.is_dead(message, durable)
     }
 
-    /// Whether nodes differ only in name, so that swapping two names in a behaviour yields another
-    /// behaviour. False if the machine compares names or gives one node a special role.
+    /// Returns whether nodes differ only in name, so that swapping two names in a behaviour yields
+    /// another behaviour. False if the state machine compares names or gives one node a special
+    /// role.
     ///
-    /// A large search finds that out by itself. With this promise, every search begins with n1's timeout.
+    /// A large search detects symmetry by itself. With this promise, every search also begins with
+    /// n1's timeout.
     fn is_symmetric(&self) -> bool {
         false
     }
 
-    /// Whether the ghost, the properties, the goals and the dead messages treat all names alike too. A large
-    /// search of a [symmetric](ModelSystem::is_symmetric) system then need not judge every renamed state.
+    /// Returns whether the ghost, the properties, the goals and the dead messages also treat all
+    /// names alike. A large search of a [symmetric](ModelSystem::is_symmetric) system then need not
+    /// judge every renamed state.
     fn judges_without_names(&self) -> bool {
         false
     }
 
-    /// Whether the cluster may stay in this state forever. Asked where only faults can still happen
-    /// and no budget is the cause. While a client waits, or has yet to ask, it is also asked where
-    /// this holds once every message in the bag is lost.
+    /// Returns whether the cluster may stay in this state forever. Called in states where only
+    /// faults can still happen and no budget is the cause. While a client waits, or has yet to ask,
+    /// it is also called where this would hold once every message in the bag is lost.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         cluster.has_served_clients()
     }
 
-    /// Whether the search from `start` should stop here although no budget is spent. For activity
-    /// without timers that can go on forever, such as rounds of an election. Reports call this
-    /// bound [`ModelSystem::OWN_BOUND`].
+    /// Returns whether the search from `start` should stop here although no budget is spent. Use it
+    /// for activity without timers that can go on forever, such as rounds of an election. Reports
+    /// call this bound [`ModelSystem::OWN_BOUND`].
     fn is_beyond(&self, start: &Cluster<Self>, cluster: &Cluster<Self>) -> bool {
         let _ = (start, cluster);
         false
@@ -411,66 +422,69 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// The parts of the protocol that its searches leave out, for the report of a valid check.
     const UNSEARCHED: Option<&'static str> = None;
 
-    /// Whether every hundredth seed is long: it has about 200 operations, whatever
-    /// [`ModelSystem::draws`] says, and faults leave time for them.
+    /// True if every hundredth seed is long. A long seed has about 200 operations, whatever
+    /// [`ModelSystem::draws`] says, and its faults leave time for them.
     const HAS_LONG_SEEDS: bool = false;
 
-    /// Whether the history has the node that answered each operation, for properties about the
+    /// True if the history records the node that answered each operation, for properties about the
     /// clients of one node. That multiplies the states, and no two nodes may be symmetric.
     const NOTES_WHO_ANSWERS: bool = false;
 
-    /// The choices that a simulation draws from.
+    /// The parameters that a simulation chooses from at random.
     fn draws() -> SeedParams {
         SeedParams::USUAL
     }
 
-    /// Whether the nodes in `core` must serve clients when they are alive and connected and all
-    /// others are cut off for good. Asked when the liveness phase of a simulation begins.
+    /// Returns whether the nodes in `core` must serve clients when they are alive and connected and
+    /// all other nodes are cut off for good. Called when the liveness phase of a simulation begins.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.len() >= majority(cluster.size())
     }
 
-    /// Whether the cluster must take writes when a majority of its nodes is connected, while all others
-    /// run and keep some of their links ([`TAKES_WRITES`]). This applies to each majority that
-    /// [must progress](ModelSystem::must_progress) by itself. Many published protocols do not
-    /// promise this, such as Raft without pre-vote and check-quorum.
+    /// Returns whether the cluster must take writes when a majority of its nodes is connected,
+    /// while all others run and keep some of their links ([`TAKES_WRITES`]). This applies to each
+    /// majority that [must progress](ModelSystem::must_progress) by itself. Many published
+    /// protocols do not promise this, such as Raft without pre-vote and check-quorum.
     fn survives_partial_partitions(&self) -> bool {
         false
     }
 
-    /// The most ticks for which a correct node may wait by its clock, such as the length of a
-    /// lease. A simulation gives the cluster that much more time to recover.
+    /// The maximum number of ticks for which a correct node may wait by its clock, such as the
+    /// length of a lease. A simulation gives the cluster that much more time to recover.
     fn longest_wait(&self) -> u64 {
         0
     }
 
-    /// What must become true once all faults have ended and clients send nothing new: the nodes in
-    /// `core` are up and connected, and all others are cut off. An error says what is still left
-    /// behind. Every seed of a simulation ends with this ([`LEFT_BEHIND`]).
+    /// Checks the condition that must become true once all faults have ended and clients send
+    /// nothing new. The nodes in `core` are up and connected, and all others are cut off. An error
+    /// names the unfinished work. Every seed of a simulation ends with this check
+    /// ([`LEFT_BEHIND`]).
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         let _ = (cluster, core);
         Ok(())
     }
 
-    /// Whether each node in `core` must answer every request that it has received since its last
-    /// start, once all faults have ended ([`IS_ANSWERED`]). A refusal or `Unknown` is an answer.
+    /// Returns whether each node in `core` must answer every request that it has received since its
+    /// last start, once all faults have ended ([`IS_ANSWERED`]). A refusal or `Unknown` counts as
+    /// an answer.
     fn must_answer(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         self.must_progress(cluster, core)
     }
 
-    /// Whether the clients that wait in this state may do so forever, for example for a lock. A
-    /// simulation asks when an answer is overdue.
+    /// Returns whether the clients that wait in this state may wait forever, for example for a
+    /// lock. A simulation calls this when a response is overdue.
     fn may_wait(&self, cluster: &Cluster<Self>) -> bool {
         self.may_end(cluster)
     }
 
-    /// Whether a leader in `core` must stay in office once all faults have ended
+    /// Returns whether a leader in `core` must stay in office once all faults have ended
     /// ([`LEADER_STAYS`]). False if leaders take turns by design.
     fn must_keep_leader(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         self.must_progress(cluster, core)
     }
 
-    /// What may grow in a node while clients repeat these operations ([`STATE_IS_BOUNDED`]).
+    /// The part of a node's state that may grow while clients repeat these operations
+    /// ([`STATE_IS_BOUNDED`]).
     fn growth(&self, operations: &[Self::Operation]) -> Growth {
         let _ = operations;
         Growth::Recoverable
@@ -481,8 +495,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
-    /// A timer that [`PrefixStep::Settle`] lets expire when nothing else is left to do. So one
-    /// prefix can play with and without a setting that adds a short wait.
+    /// A timer that [`PrefixStep::Settle`] lets expire when nothing else is left to do. This lets
+    /// one prefix work with and without a setting that adds a short wait.
     fn settling_timer() -> Option<<Self::Machine as Machine>::Timer> {
         None
     }
@@ -516,6 +530,7 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let text = self.describe(node, machine, durable);
         let is_leader = self.brief_view(node, machine).leads;
         let mut card = NodeCard::from_description(&text, type_name::<Self::Machine>(), is_leader);
+        // A zero-sized durable state has nothing to show.
         if size_of_val(durable) > 0 {
             card.add_field("on disk", format!("{durable:?}"));
         }
@@ -533,15 +548,15 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     }
 }
 
-/// What a system promises to clients.
+/// A system's promise to its clients.
 #[doc(hidden)] // for `Protocol`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clients {
-    /// Their responses fit an object.
+    /// Responses must satisfy the specification of an object.
     Checked,
-    /// They get responses, which promise nothing.
+    /// Clients get responses, which promise nothing.
     Unchecked,
-    /// There are none.
+    /// The system has no clients.
     None,
 }
 
@@ -567,8 +582,8 @@ pub enum PathFault {
 /// timers is due. Timers never expire early. Before `from` anything goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Synchrony {
-    /// How far the receiver's clock may be ahead of the sender's clock at sending when the message
-    /// arrives. A clock that is already further ahead waits.
+    /// The maximum by which the receiver's clock, when a message arrives, may be ahead of the
+    /// sender's clock at sending. A clock that is already further ahead waits.
     pub delay: u64,
     /// The time on every clock from which the bounds hold.
     pub from: u64,
@@ -581,21 +596,22 @@ impl Synchrony {
     }
 }
 
-/// The choices that a simulation draws from, for each seed again. A value that is listed more often
-/// is more likely.
+/// The parameters that a simulation chooses from at random for each seed. A value that is listed
+/// more often is more likely.
 #[derive(Clone, Copy, Debug)]
 pub struct SeedParams {
     /// Cluster sizes.
     pub nodes: &'static [u8],
-    /// Values for the system's own settings, by name; none means its default. Half of the seeds give
-    /// the unlisted ones any value that one of the system's profiles has, or without bases one of
-    /// [`Setting::other_values`], and then expect progress only of all nodes.
+    /// Values for the system's own settings, by name; none means its default. Half of the seeds
+    /// also vary the unlisted settings, and then expect progress only if all nodes take part. They
+    /// choose any value that one of the system's profiles has or, if the system has no bases, one
+    /// of [`Setting::other_values`].
     pub settings: &'static [(&'static str, &'static [u8])],
-    /// The most writes: at least 5, and at most 32 together with the reads.
+    /// The maximum number of writes: at least 5, and at most 32 together with the reads.
     pub operations_max: u8,
-    /// The most reads.
+    /// The maximum number of reads.
     pub reads_max: u8,
-    /// Whether nodes may stop for good before the other faults are healed.
+    /// True if nodes may stop for good before the other faults are healed.
     pub halts: bool,
 }
 
@@ -610,13 +626,13 @@ impl SeedParams {
     };
 }
 
-/// What may grow in a node with the number of finished operations.
+/// The part of a node's state that may grow with the number of finished operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Growth {
     /// Nothing, in memory or on disk: logs are compacted within a few dozen operations.
     Nothing,
-    /// Whatever the node has again after a restart, such as a log or the object itself.
+    /// Only state that survives a restart, such as a log or the object itself.
     Recoverable,
     /// Anything. The state is not measured.
     Anything,
@@ -632,8 +648,8 @@ pub struct ClientOp<O> {
     pub client: usize,
     /// The operation.
     pub operation: O,
-    /// Whether it only reads. It then counts towards [`Limit::Reads`], and an unknown outcome
-    /// counts as refused rather than doubtful.
+    /// True if the operation only reads. It then counts towards [`Limit::Reads`], and an unknown
+    /// outcome counts as refused rather than doubtful.
     pub read: bool,
     /// An operation that must be invoked first. Use it for two operations that differ only in names
     /// that nothing compares: the other order is then symmetric.
@@ -649,7 +665,7 @@ pub struct WorkloadOp {
     pub key: Value,
     /// The value.
     pub value: Value,
-    /// Whether it only reads.
+    /// True if the operation only reads.
     pub is_read: bool,
 }
 
@@ -660,7 +676,7 @@ pub struct Administration<M: Machine> {
     pub limit: Limit,
     /// The request.
     pub request: M::Request,
-    /// Its description for paths.
+    /// The description of the request, for paths.
     pub about: String,
 }
 
@@ -714,8 +730,9 @@ pub enum NodeEvent<'a, M: Machine> {
 }
 
 impl<M: Machine> NodeEvent<'_, M> {
-    /// Whether it is known to show a machine that was shown before, and that the action has left as
-    /// it was. Most observers have nothing to do then, and half of a simulation's steps are such.
+    /// Returns whether the event is known to show a state machine that was shown before and that
+    /// the action left unchanged. Most observers have nothing to do then, and this is true for half
+    /// of a simulation's steps.
     pub fn shows_nothing_new(&self) -> bool {
         match *self {
             NodeEvent::Shown { before, after, .. } => before.is_some_and(|it| ptr::eq(it, after)),
@@ -750,7 +767,7 @@ pub struct Property<S: ModelSystem> {
     pub name: &'static str,
     /// A description.
     pub about: &'static str,
-    /// How to judge it.
+    /// The way to check the property.
     pub check: Check<S>,
 }
 
@@ -761,8 +778,9 @@ impl<S: ModelSystem> Property<S> {
         Property { name, about, check }
     }
 
-    /// [`LEFT_BEHIND`] for a search: from every state in which `from` holds, the healed cluster can
-    /// reach one that [`ModelSystem::left_behind`] accepts. See [`Recovery`] for both arguments.
+    /// Builds [`LEFT_BEHIND`] for a search: from every state in which `from` holds, the healed
+    /// cluster can reach a state that [`ModelSystem::left_behind`] accepts. See [`Recovery`] for
+    /// both arguments.
     pub fn left_behind(from: fn(&S, &Cluster<S>) -> bool, grant: fn(Bounds) -> Bounds) -> Self {
         Property {
             name: LEFT_BEHIND,
@@ -782,25 +800,25 @@ impl<S: ModelSystem> Property<S> {
     }
 }
 
-/// Every healed node eventually catches up.
+/// The property that every healed node eventually catches up.
 pub const CATCHES_UP: &str = "Whoever Is Healed Catches Up";
 
 /// The property that [`ModelSystem::left_behind`] states.
 pub const LEFT_BEHIND: &str = "Nothing Is Left Behind";
 
-/// A majority continues without the nodes that have stopped.
+/// The property that a majority continues without the nodes that have stopped.
 pub const GOES_ON: &str = "A Majority Goes On";
 
-/// A majority serves although the other nodes run and reach some of its nodes.
+/// The property that a majority serves although the other nodes run and reach some of its nodes.
 pub const TAKES_WRITES: &str = "A Connected Majority Takes Writes";
 
-/// Every client eventually gets an answer.
+/// The property that every client eventually gets a response.
 pub const IS_ANSWERED: &str = "Whoever Asks Is Answered";
 
-/// Without faults, no leader loses its office.
+/// The property that no leader loses its office without faults.
 pub const LEADER_STAYS: &str = "A Healthy Leader Stays";
 
-/// A node's state does not grow with finished operations, beyond its [`Growth`].
+/// The property that a node's state does not grow with finished operations, beyond its [`Growth`].
 pub const STATE_IS_BOUNDED: &str = "Finished Work Is Forgotten";
 
 /// The result of a check: if the property is broken, the reason.
@@ -809,7 +827,7 @@ pub type Judgement = Result<(), String>;
 /// Judges two nodes, the lower number first.
 pub type PairCheck<S> = fn(&S, &Cluster<S>, NodeId, NodeId) -> Judgement;
 
-/// How to judge a property.
+/// The way to check a property.
 #[derive(Debug)]
 pub enum Check<S: ModelSystem> {
     /// [`ModelSystem::observe`] reports it as [`Violation`].
@@ -839,7 +857,7 @@ pub enum Check<S: ModelSystem> {
 /// leads to a state in which `to` holds. In CTL: `AG (from → EF to)`, where [`Recovery::grant`]
 /// bounds the paths of `EF`.
 ///
-/// This says that termination stays possible. That it happens also takes fairness, or luck with
+/// This says that termination stays possible. Actual termination also takes fairness, or luck with
 /// timers, and is not covered.
 #[derive(Debug)]
 pub struct Recovery<S: ModelSystem> {
@@ -853,12 +871,12 @@ pub struct Recovery<S: ModelSystem> {
     /// Derives the budgets of the path from those of the check. Limits on faults and administration
     /// are ignored. The result must not change the configuration of any node.
     ///
-    /// A refutation tries every path within them, so keep them small. A required path may have more
-    /// of every event that is granted at all.
+    /// A refutation tries every path within these budgets, so keep them small. A path that
+    /// satisfies the property may exceed the budget of any event that is granted at all.
     pub grant: fn(Bounds) -> Bounds,
-    /// Whether nodes that stopped for good first restart from their disks.
+    /// True if nodes that stopped for good first restart from their disks.
     pub repairs: bool,
-    /// Whether a path must exist; if false, none may.
+    /// True if a path must exist; false if no path may exist.
     pub exists: bool,
 }
 
@@ -877,9 +895,9 @@ pub struct Goal<S: ModelSystem> {
     pub name: &'static str,
     /// A description.
     pub about: &'static str,
-    /// The least bounds for which the goal is checked.
+    /// The lowest bounds for which the goal is checked.
     pub needs: &'static [(Limit, u8)],
-    /// Whether a state reaches it.
+    /// Returns whether a state reaches the goal.
     pub reached: fn(&S, &Cluster<S>) -> bool,
 }
 
@@ -906,9 +924,9 @@ pub struct Prefix<S: ModelSystem> {
     pub name: &'static str,
     /// A description of the state.
     pub about: &'static str,
-    /// The number of nodes that it needs.
+    /// The number of nodes that the prefix needs.
     pub nodes: u8,
-    /// The operations and reads of the plan that it needs.
+    /// The operations and reads of the plan that the prefix needs.
     pub needs: &'static [(Limit, u8)],
     /// The steps. They are real actions with unlimited budgets; if one is impossible, the prefix is
     /// refused.
@@ -927,12 +945,12 @@ impl<S: ModelSystem> Prefix<S> {
         }
     }
 
-    /// Replaces the number of nodes that it needs.
+    /// Replaces the number of nodes that the prefix needs.
     pub fn with_nodes(self, nodes: u8) -> Self {
         Prefix { nodes, ..self }
     }
 
-    /// Replaces the operations and reads that it needs.
+    /// Replaces the operations and reads that the prefix needs.
     pub fn with_needs(self, needs: &'static [(Limit, u8)]) -> Self {
         Prefix { needs, ..self }
     }
@@ -979,7 +997,7 @@ pub enum PrefixStep<M: Machine> {
     SettleBefore(Vec<NodeId>, fn(&M::Message) -> bool),
 }
 
-/// A ghost that notices when it is written. A search copies it then.
+/// A copy-on-write reference to a ghost: a search copies the ghost only when it is written.
 pub struct Draft<'a, G: Clone>(DraftGhost<'a, G>);
 
 enum DraftGhost<'a, G> {

@@ -2,7 +2,8 @@
 //!
 //! After Lamport's specifications `Voting` and `Paxos` (tlaplus/Examples): an acceptor that accepts
 //! a value in a ballot votes for it, and a value is chosen once a quorum has voted for it in one
-//! ballot, even if nobody knows. [`Votes`] is the memory; [`Ledger`] updates and judges it.
+//! ballot, even if no node knows. [`Votes`] stores the votes; [`Ledger`] updates them and checks
+//! the invariants.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -17,19 +18,22 @@ use tribunal_machine::sorted::Map;
 /// All proposals, votes and learned decisions. A system that decides only once uses one slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Votes<B, V> {
+    /// The proposal of each slot and ballot, with its votes.
     ballots: Map<(u64, B), Votable<V>>,
     /// The lowest ballot that each acceptor still accepts.
     promised: Map<NodeId, B>,
     learned: BTreeMap<u64, V>,
 }
 
+/// A proposed value and the acceptors that have voted for it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Votable<V> {
     value: V,
     voters: Voters,
 }
 
-/// A set of nodes, with a bit for each. Properties go through all votes again and again.
+/// A set of nodes, with a bit for each. Properties scan all votes repeatedly, so this must be
+/// cheap.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct Voters(u64);
 
@@ -75,6 +79,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     pub fn learned_without_gap(&self) -> u64 {
         let count = self.learned.len() as u64;
         let ends = (self.learned.keys().next(), self.learned.keys().next_back());
+        // The keys are distinct and sorted, so there is no gap if they run from 1 to their count.
         if ends == (Some(&1), Some(&count)) {
             count
         } else {
@@ -88,6 +93,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         self.learned.get(&slot).or_else(chosen)
     }
 
+    /// Returns whether this proposal is new, or differs from the recorded one.
     fn is_news(&self, slot: u64, ballot: B, value: &V) -> bool {
         let known = self.ballots.get(&(slot, ballot));
         known.is_none_or(|known| known.value != *value)
@@ -110,6 +116,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         Err(Violation::new("OneValuePerBallot", why))
     }
 
+    /// Raises an acceptor's promise to `ballot`, unless it is higher already.
     fn promise(&mut self, node: NodeId, ballot: B) {
         let promised = self.promised.get_or_insert_with(node, || ballot);
         *promised = ballot.max(*promised);
@@ -120,7 +127,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         known.is_some_and(|known| known.voters.contains(voter))
     }
 
-    /// Whether an acceptor has voted in a ballot whose proposal is this value.
+    /// Returns whether an acceptor has voted in a ballot whose proposal is this value.
     pub fn has_voted_for(&self, slot: u64, ballot: B, value: &V, voter: NodeId) -> bool {
         let known = self.ballots.get(&(slot, ballot));
         known.is_some_and(|known| known.voters.contains(voter) && known.value == *value)
@@ -153,7 +160,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         }
     }
 
-    /// VotesSafe: no lower ballot has chosen another value, or still can.
+    /// Checks VotesSafe: no lower ballot has chosen another value, or still can.
     fn judge_safety(&self, slot: u64, ballot: B, quorums: &Quorums) -> Result<(), Violation> {
         let Some(votable) = self.ballots.get(&(slot, ballot)) else {
             return Ok(());
@@ -166,6 +173,8 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
                 above.any(|(_, votable)| votable.voters.contains(node))
             };
             let is_past = |node| self.promised_by(node) > Some(lower) || has_voted_above(node);
+            // The lower ballot can still win if its voters and the nodes not yet past it form a
+            // quorum.
             let may_vote = |node| other.voters.contains(node) || !is_past(node);
             if quorums.is_quorum_where(Phase::Two, may_vote) {
                 let why = format!(
@@ -191,14 +200,14 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
     }
 
-    /// The same as [`Votes::votes_of`], for the slots after this one.
+    /// Like [`Votes::votes_of`], but only for the slots after `slot`.
     pub fn votes_after(&self, slot: u64, node: NodeId) -> impl Iterator<Item = (u64, B)> {
         let later = self.ballots.after(move |(other, _)| *other <= slot);
         let voted = later.filter(move |(_, votable)| votable.voters.contains(node));
         voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
     }
 
-    /// The slots after this one in which a value is chosen, each with the ballot that chose it.
+    /// The slots after `slot` in which a value is chosen, each with the ballot that chose it.
     pub fn chosen_after(&self, slot: u64, quorums: &Quorums) -> impl Iterator<Item = (u64, B)> {
         let later = self.ballots.after(move |(other, _)| *other <= slot);
         let chosen = later.filter(|(_, votable)| {
@@ -207,6 +216,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         chosen.map(|(slot_and_ballot, _)| *slot_and_ballot)
     }
 
+    /// Returns the ballots of a slot in which a quorum has voted, with their values.
     fn chosen<'a>(&'a self, slot: u64, quorums: &'a Quorums) -> impl Iterator<Item = (B, &'a V)> {
         let chosen = move |votable: &Votable<V>| {
             quorums.is_quorum_where(Phase::Two, |node| votable.voters.contains(node))
@@ -216,7 +226,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
             .map(|(ballot, votable)| (ballot, &votable.value))
     }
 
-    /// Integrity: nodes learn only chosen values.
+    /// Checks Integrity: nodes learn only chosen values.
     fn judge_learned(
         &self,
         slot: u64,
@@ -232,17 +242,18 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         Err(Violation::new("Integrity", why))
     }
 
-    /// Whether a matching value was proposed in more than one ballot.
+    /// Returns whether a matching value was proposed in more than one ballot of a slot.
     pub fn is_any_repeated(&self, counts: impl Fn(&V) -> bool) -> bool {
         let mut all = self.ballots.iter().enumerate();
         all.any(|(place, ((slot, _), Votable { value, .. }))| {
+            // The entries are sorted by slot, so the slot's other ballots follow directly.
             let later = self.ballots.iter().skip(place + 1);
             let mut of_slot = later.take_while(|((other, _), _)| other == slot);
             of_slot.any(|(_, other)| other.value == *value) && counts(value)
         })
     }
 
-    /// Whether a matching value was ever proposed.
+    /// Returns whether a matching value was ever proposed.
     pub fn is_any_proposed(&self, counts: impl Fn(&V) -> bool) -> bool {
         self.ballots.values().any(|votable| counts(&votable.value))
     }
@@ -281,7 +292,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Voting for Votes<B, V> {
     }
 }
 
-/// Records events and judges them. Copies the ghost only if something changes.
+/// Records events in a ghost and checks the invariants. Copies the ghost only if something changes.
 pub struct Ledger<'a, 'g, G: Voting> {
     /// The ghost.
     pub ghost: &'a mut Draft<'g, G>,
@@ -299,7 +310,8 @@ impl<G: Voting> Ledger<'_, '_, G> {
         }
     }
 
-    /// Records a proposal. Validity: a client wants this value.
+    /// Records a proposal, and checks Validity: `is_wanted` must say that a client asked for this
+    /// value.
     pub fn proposal(&mut self, slot: u64, ballot: G::Ballot, value: &G::Value, is_wanted: bool) {
         if !is_wanted {
             let why = format!("{value:?} is proposed in slot {slot}, but no client asked for it");
@@ -330,7 +342,8 @@ impl<G: Voting> Ledger<'_, '_, G> {
         }
     }
 
-    /// Records that a node learned a decision. `property`: all nodes learn the same value.
+    /// Records that a node learned a decision. `property` names the invariant that all nodes learn
+    /// the same value.
     pub fn learn(&mut self, slot: u64, value: &G::Value, learner: NodeId, property: &'static str) {
         match self.ghost.votes().learned.get(&slot) {
             Some(known) if known == value => {}
