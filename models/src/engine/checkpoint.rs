@@ -1,4 +1,4 @@
-//! A saved search.
+//! Writes and reads checkpoints: files from which the engine `compact` can resume a search.
 //!
 //! | part | content |
 //! |---|---|
@@ -28,6 +28,7 @@ const FORMAT: &str = "tribunal search 1\n";
 
 const CORRUPT: &str = "its contents have changed";
 
+/// The file of a saved search, with the options that the search must have.
 #[derive(Clone, Debug)]
 pub(crate) struct Checkpoint {
     file: PathBuf,
@@ -35,7 +36,7 @@ pub(crate) struct Checkpoint {
     options: Vec<(String, String)>,
 }
 
-/// A search without its states and fingerprints.
+/// The counters and stacks of a saved search, without its states and fingerprints.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SavedSearch<N> {
     pub(super) time: Duration,
@@ -50,6 +51,8 @@ pub(super) struct SavedSearch<N> {
 }
 
 impl Checkpoint {
+    /// Adds the build of this program to the options, so that only the same build resumes the
+    /// search.
     pub(crate) fn new(file: PathBuf, mut options: Vec<(String, String)>) -> CheckResult<Self> {
         let Some(build) = &*BUILD else {
             let why = "cannot save the search: the program cannot read its own file";
@@ -59,7 +62,8 @@ impl Checkpoint {
         Ok(Checkpoint { file, options })
     }
 
-    /// One option of the search in this file. What is wrong with a file shows when it is resumed.
+    /// Reads one option of the search in this file. Errors are ignored here, and reported when the
+    /// search is resumed.
     pub(crate) fn saved_option(file: &Path, name: &str) -> Option<String> {
         let mut from = BufReader::new(File::open(file).ok()?);
         from.read_exact(&mut [0; FORMAT.len()]).ok()?;
@@ -68,7 +72,7 @@ impl Checkpoint {
         found.map(|(_, value)| value)
     }
 
-    /// Removes a search that has proved nothing, so that nobody resumes it.
+    /// Removes a search that has proved nothing, so that it is not resumed.
     pub(crate) fn remove(file: &Path) -> CheckResult<()> {
         match fs::remove_file(file) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -89,6 +93,7 @@ impl Checkpoint {
         to.write_all(FORMAT.as_bytes())?;
         write_value(&mut to, &self.options)?;
         write_value(&mut to, saved)?;
+        // A finished search needs no fingerprints. Their sum serves as a checksum.
         if !saved.stacks.is_empty() {
             let mut sum = 0_u64;
             visited.for_each(|hash| {
@@ -101,6 +106,7 @@ impl Checkpoint {
         fs::rename(new, &self.file)
     }
 
+    /// Reads the saved search and fills `visited`. Returns `None` if there is no file.
     pub(super) fn read<N: DeserializeOwned>(
         &self,
         visited: &mut VisitedSet,
@@ -154,13 +160,14 @@ pub(crate) static BUILD: LazyLock<Option<String>> = LazyLock::new(|| {
     Some(format!("{} ({hash:016x})", env!("CARGO_PKG_VERSION")))
 });
 
+/// Describes how the options differ from the saved options, if they do.
 fn changed_options(saved: &[(String, String)], options: &[(String, String)]) -> Option<String> {
     let mut differences = options.iter().filter_map(|(name, now)| {
         let then = saved.iter().find(|(known, _)| known == name);
         let then = then.map_or("unknown", |(_, then)| then);
         (then != now).then(|| format!("{name} was {then}, and is now {now}"))
     });
-    // For another system, no other difference matters.
+    // The first option is the system. If that differs, no other difference matters.
     let first = differences.next()?;
     let others = differences.filter(|_| saved.first() == options.first());
     Some(others.fold(first, |all, next| format!("{all}; {next}")))

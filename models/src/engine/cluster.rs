@@ -1,7 +1,8 @@
-//! Connects the model of a cluster to the search loop.
+//! Connects the model of a cluster to the search engines.
 //!
-//! The effect of an action on the core of a state, and the judgement of the core, depend only on
-//! the core ([`crate::delta`]). Each thread remembers both for recent cores.
+//! The *core* of a state is the state without its network and budgets. The effect of an action on
+//! the core, and the judgement of the core, depend only on the core ([`crate::delta`]). Each thread
+//! caches both for recent cores.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,10 +26,11 @@ use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::enabled::LocalActions;
 use crate::steps::model::AnyModel;
 
-/// The store of actions is emptied at this length, which allows four for each slot of their cache.
-/// Twice as many made Raft's largest search no faster.
+/// The length at which the store of actions is emptied. It allows four actions for each slot of
+/// their cache. Twice as many made Raft's largest search no faster.
 const STORED_ACTIONS_MAX: usize = 1 << 17;
 
+/// One thread's caches and counters for the search of a cluster.
 pub(crate) struct ThreadCache {
     effects: DirectCache<HashedDelta>,
     verdicts: DirectCache<StateVerdict>,
@@ -37,10 +39,11 @@ pub(crate) struct ThreadCache {
     /// interned values, and those slow down the allocator for the rest of the process.
     stored_actions: Vec<Action>,
     counts: LocalCounts,
-    /// The events that this thread has told the search of, which spares it the lock.
+    /// The event counts that this thread has already reported, so that it can skip the lock.
     events: MostEvents,
 }
 
+/// The effect of an action on a core, with the change that it makes to the fingerprint.
 struct HashedDelta {
     difference: HashDelta,
     effect: CoreDelta,
@@ -84,6 +87,7 @@ impl SearchModel for AnyModel {
 
     fn fingerprint(&self, state: &AnyCluster) -> StateHash {
         let mut hash = StateHash::of(state);
+        // With symmetry, all renamings of a state share one fingerprint.
         if let Some(symmetry) = &self.symmetry {
             hash.all = symmetry.hashes(state).fingerprint();
         }
@@ -109,6 +113,7 @@ impl SearchModel for AnyModel {
         if self.may_expand(state) {
             self.cached_actions(cache, state, hash.core, actions);
         }
+        // If the network is a set, a delivery that only adds messages is the only action taken.
         if self.is_set {
             self.prefer_additions(state, actions, |action| {
                 let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
@@ -194,13 +199,13 @@ impl SearchModel for AnyModel {
 }
 
 impl AnyModel {
-    /// Fetches the effects of actions from memory before they are needed.
+    /// Prefetches the cached effects of actions into the processor's cache.
     pub(crate) fn prefetch_deltas(&self, cache: &ThreadCache, core: u64, actions: &[Action]) {
         let keys = actions.iter().filter_map(|it| self.delta_key(core, it));
         keys.for_each(|key| cache.effects.prefetch(key));
     }
 
-    /// The successor, for a search loop that is not ours.
+    /// Builds the successor with the cache, for a search loop that is not ours.
     pub(crate) fn cached_successor(
         &self,
         cache: &mut ThreadCache,
@@ -223,6 +228,7 @@ impl AnyModel {
         if !self.can_cache_actions(state) {
             return self.list_enabled(state, actions);
         }
+        // The cache refers to lists in the store, so both are emptied together.
         if cache.stored_actions.len() > STORED_ACTIONS_MAX {
             cache.actions.clear();
             cache.stored_actions.clear();
@@ -264,12 +270,14 @@ impl AnyModel {
             can_cache = lasts & symmetry.is_none_or(|it| it.compare_verdict(state, &mut verdict));
             verdict
         });
+        // The verdict depends on more than the core, so other states must not reuse it.
         if !can_cache {
             cache.verdicts.remove(core);
         }
         verdict
     }
 
+    /// Counts a query for each recovery property that needed a path from the state.
     pub(crate) fn count_queries(&self, verdict: StateVerdict) {
         if verdict.queries > 0 {
             let all = self.recoveries.iter().flatten().enumerate();
@@ -280,6 +288,7 @@ impl AnyModel {
 
     /// Judges a state, and returns whether the result holds for all states with its core.
     pub(crate) fn evaluate(&self, state: &AnyCluster) -> (StateVerdict, bool) {
+        // Check the invariants and goals, and track which parts of the state they read.
         let (mut verdict, read) = track_reads(|| StateVerdict {
             is_valid: self.judge_invariants(state).is_none(),
             goals: self.reached_goals(state),
@@ -291,6 +300,7 @@ impl AnyModel {
         }
 
         let mut can_cache = !read.overlaps(Parts::BEYOND_CORE);
+        // Recovery queries are costly, so they only run while the state is valid.
         for (index, recovery) in self.recoveries.iter().flatten().enumerate() {
             if !verdict.is_valid {
                 break;
@@ -301,9 +311,11 @@ impl AnyModel {
             if !matches!(answer, Ok(PathVerdict::Skipped)) {
                 verdict.queries |= 1 << index;
             }
+            // An undecided query must not be reused.
             can_cache &= !matches!(answer, Ok(PathVerdict::Open));
             verdict.is_valid = answer.is_ok_and(|answer| answer != PathVerdict::Violated);
-            // Recovery starts with full budgets and an empty bag, but keeps what links must deliver.
+            // Recovery starts with full budgets and an empty bag, but keeps the messages that links
+            // must deliver. So its result follows from the core only with lossy links.
             can_cache &= self.links == Links::Lossy;
         }
 
@@ -318,6 +330,7 @@ impl AnyModel {
         (verdict, can_cache)
     }
 
+    /// Returns the effect of an action on the core, from the cache if possible.
     fn cached_delta<'a>(
         &self,
         effects: &'a mut DirectCache<HashedDelta>,
@@ -326,6 +339,7 @@ impl AnyModel {
         action: &Action,
     ) -> &'a HashedDelta {
         let key = self.delta_key(core, action);
+        // An effect without a key must not be reused. Clear the entry for 0, and compute it there.
         let hash = key.unwrap_or_else(|| {
             effects.remove(0);
             0
@@ -342,7 +356,8 @@ impl AnyModel {
         })
     }
 
-    /// Hashes what determines an effect: the core, the node's reaction, and other observed facts.
+    /// Hashes everything that determines an effect: the core, the node's reaction, and other
+    /// observed facts. `None` if the effect cannot be cached.
     fn delta_key(&self, core: u64, action: &Action) -> Option<u64> {
         self.cache.as_ref()?;
         let reaction = action.reaction.as_ref()?.number();
@@ -350,6 +365,7 @@ impl AnyModel {
         if action.breaks_rule() {
             return None;
         }
+        // Crashes and requests also change the history, so the key must tell them apart.
         let (kind, operation) = match action.step {
             ModelStep::Crash { .. } => (1, 0),
             ModelStep::Request { operation, .. } => (2, operation),

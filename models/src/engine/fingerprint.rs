@@ -13,20 +13,24 @@ use crate::state::network::{Lane, Network, set_bits};
 use crate::state::shared::{Shared, content_hash, mix_position};
 use crate::steps::action::{Action, NodeOutcome};
 
+/// The fingerprint of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StateHash {
-    /// The part of the core ([`crate::delta`]).
+    /// The hash of the core: the state without its network and budgets ([`crate::delta`]).
     pub(crate) core: u64,
+    /// The hash of the whole state.
     pub(crate) all: u64,
 }
 
+/// The amounts that an action adds to a fingerprint.
 pub(super) struct HashDelta {
     pub(super) core: u64,
-    /// The sent messages, if the network changes in no other way.
+    /// The hash of the sent messages, which is the whole change if the network changes in no other
+    /// way.
     sent: u64,
 }
 
-/// Positions. Nodes use their numbers, from 1.
+/// The first of the positions that salt the components. A node's position is its number, from 1.
 const HISTORY: u64 = 1 << 8;
 const GHOST: u64 = 2 << 8;
 const FAULTS: u64 = 3 << 8;
@@ -35,6 +39,7 @@ const MESSAGE: u64 = 5 << 8;
 const LANE: u64 = 6 << 8;
 const BUDGET: u64 = 7 << 8;
 
+/// Hashes components with the search's salt and their position.
 struct SaltedHasher(u64);
 
 impl StateHash {
@@ -60,6 +65,7 @@ impl StateHash {
         StateHash { core, all }
     }
 
+    /// Computes the fingerprint of a successor without building it.
     pub(super) fn after(
         self,
         state: &AnyCluster,
@@ -68,6 +74,7 @@ impl StateHash {
         traffic: &NetworkDelta,
     ) -> Self {
         let salted = SaltedHasher(state.salt);
+        // `rest` is the change outside the core: first the network, then the spent budget.
         let mut rest = match traffic {
             NetworkDelta::Removed(0) => difference.sent,
             NetworkDelta::Removed(gone) => {
@@ -104,7 +111,7 @@ impl HashDelta {
             salted.faults(state.had_faults, state.halted),
             salted.faults(effect.had_faults, effect.halted),
         );
-        // A state with a violation has no successors.
+        // A state with a violation has no successors, so there is no earlier violation to subtract.
         let broken = effect.broken.iter();
         let broken = broken.map(|broken| salted.hash(BROKEN, broken));
         let sent = effect.sent(action);
@@ -117,6 +124,7 @@ impl HashDelta {
 
 impl SaltedHasher {
     fn hash<T: Hash>(&self, place: u64, part: &Shared<T>) -> u64 {
+        // An interned value already has its hash.
         let hash = part.content_hash();
         self.number(place, hash.unwrap_or_else(|| content_hash(self.0, &**part)))
     }
@@ -135,6 +143,7 @@ impl SaltedHasher {
         }
     }
 
+    /// Returns the difference between the hashes of two networks. Unchanged lanes are not hashed.
     fn between_networks(&self, before: &Network, after: &Network) -> u64 {
         let (Network::Lanes { lanes: before, .. }, Network::Lanes { lanes: after, .. }) =
             (before, after)

@@ -1,4 +1,4 @@
-//! States that wait to be expanded.
+//! The states that wait to be expanded, for the engine `compact`.
 //!
 //! Each thread has its own stack. A thread without work takes the older half of another's stack,
 //! which leads to the most work.
@@ -13,9 +13,10 @@ use super::StateHash;
 /// The fingerprints on the path to a state, including its own.
 pub(super) type HashPath = Vec<u64>;
 
+/// One thread's waiting states, with the path that led to them.
 pub(super) struct WorkStack<S> {
     waiting: Vec<PendingState<S>>,
-    /// The path to the last taken state. It contains the predecessors of all waiting ones.
+    /// The path to the last taken state. It contains the predecessors of all waiting states.
     trail: HashPath,
 }
 
@@ -48,11 +49,13 @@ impl<S> WorkStack<S> {
 
     pub(super) fn take(&mut self) -> Option<(S, StateHash)> {
         let PendingState { state, hash, depth } = self.waiting.pop()?;
+        // Backtrack to the state's predecessor.
         self.trail.truncate(depth - 1);
         self.trail.push(hash.all);
         Some((state, hash))
     }
 
+    /// Undoes `take`.
     pub(super) fn put_back(&mut self, state: S, hash: StateHash) {
         self.trail.pop();
         self.push(state, hash);
@@ -83,6 +86,8 @@ impl<S> WorkStack<S> {
         let mut stack = WorkStack::new();
         let mut last = None;
         for (depth, hash) in &saved.waiting {
+            // Replay the trail up to this state's predecessor. Depths never decrease along the
+            // stack.
             while stack.trail.len() + 1 < *depth {
                 let next = *saved.trail.get(stack.trail.len())?;
                 last = Some(step(last.as_ref(), next)?);
@@ -103,6 +108,7 @@ impl<S> WorkStack<S> {
     }
 }
 
+/// The stacks that threads have offered to each other.
 pub(super) struct Frontier<S> {
     pool: Mutex<WorkPool<S>>,
     changed: Condvar,
@@ -137,6 +143,7 @@ impl<S> Frontier<S> {
         self.changed.notify_one();
     }
 
+    /// Gives away the older half of a stack, if another thread is waiting for work.
     pub(super) fn share(&self, stack: &mut WorkStack<S>) {
         if self.wanted.load(Ordering::Relaxed) > 0 && stack.waiting.len() > 1 {
             self.put(stack.older_half());
@@ -153,6 +160,7 @@ impl<S> Frontier<S> {
                 self.update_wanted(&pool);
                 return Some(stack);
             }
+            // No thread is left that could offer more work.
             if pool.idle >= pool.threads {
                 self.changed.notify_all();
                 return None;
@@ -162,6 +170,7 @@ impl<S> Frontier<S> {
         }
     }
 
+    /// Removes a thread that has ended, so that the others do not wait for it.
     pub(super) fn leave(&self) {
         self.pool.lock().threads -= 1;
         self.changed.notify_all();
@@ -208,7 +217,7 @@ mod tests {
         stack.push((), hash(1));
         let frontier = Frontier::new(3, vec![stack]);
         let taken = std::thread::scope(|scope| {
-            // One of them ends by itself, and nobody waits for it.
+            // One thread ends by itself, and the others do not wait for it.
             scope.spawn(|| frontier.leave());
             let taking = || std::iter::from_fn(|| frontier.take()).count();
             let threads = [(); 2].map(|()| scope.spawn(taking));

@@ -1,12 +1,12 @@
 //! The model as stateright's depth-first search gets it.
 //!
-//! stateright keeps the visited states and the waiting ones, shares them among its threads, asks for
-//! the judgement of each state, and finds the path to a violation. It asks for every successor and
-//! hashes it, although it has seen most of them before. This wrapper makes those questions cheap:
+//! stateright keeps the visited and the waiting states, shares them among its threads, asks for the
+//! judgement of each state, and finds the path to a violation. It asks for every successor and
+//! hashes it, although it has seen most of them before. This wrapper makes those calls cheap:
 //!
 //! - A state carries its fingerprint, which follows from that of its predecessor
 //!   ([`super::fingerprint`]). stateright hashes one word.
-//! - A thread does not build a successor that it has handed over recently.
+//! - A thread does not build a successor that it has recently handed over to stateright.
 //! - Each thread counts for itself, and adds its counts to the search's from time to time.
 //!
 //! A breadth-first search gets the model without this wrapper, and tests compare the two.
@@ -24,32 +24,34 @@ use super::StateHash;
 use super::thread_cache::RecentHashes;
 use crate::checking::search::{RunningSearch, SearchModel, StateCounts};
 
-/// A thread adds its counts to those of the search after this many states. That is often enough for
-/// a progress line, and too seldom to show in a profile.
+/// The number of states after which a thread adds its counts to the search's. That is often enough
+/// for a progress line, and too seldom to show in a profile.
 const FLUSH_INTERVAL: usize = 256;
 
-/// The most fingerprints that a thread remembers, in 8 MiB. Unlike stateright's table, this one can
-/// be prefetched. With a sixteenth of it, Raft's largest search took a seventh longer.
+/// The maximum number of fingerprints that a thread remembers, in 8 MiB. Unlike stateright's table,
+/// this one can be prefetched. With a sixteenth of it, Raft's largest search took a seventh longer.
 const HANDED_OVER_MAX: usize = 1 << 20;
 
-/// stateright hashes the name of a property for every state, so it is short.
+/// The name of the only property. It is short, because stateright hashes it for every state.
 const PROPERTY: &str = "valid";
 
+/// Wraps a model for stateright, and adds fingerprints and a cache for each thread.
 pub(crate) struct HashedModel<M: SearchModel> {
     model: M,
     /// Only the owner locks its entry while the search runs.
     threads: ThreadLocal<Mutex<ThreadState<M>>>,
-    /// Set once the search is over. stateright then takes the steps of a path again.
+    /// True once the search is over. stateright then replays the steps of a path.
     is_over: AtomicBool,
 }
 
-/// The states of two threads are neighbours in memory, and must not share a cache line.
+/// One thread's cache and buffers. It is aligned so that two threads never share a cache line.
 #[repr(align(128))]
 struct ThreadState<M: SearchModel> {
     cache: M::Cache,
     /// The actions of one state. Empty between states.
     actions: Vec<M::Action>,
     changes: Vec<(StateHash, M::Change)>,
+    /// The fingerprints of the successors that this thread recently gave to stateright.
     handed_over: RecentHashes,
     visited: usize,
 }
@@ -70,7 +72,7 @@ impl<M: SearchModel> ThreadState<M> {
 pub(crate) struct StateWithHash<S> {
     state: S,
     hash: StateHash,
-    /// The number of states on the path to it, with itself.
+    /// The number of states on the path to this state, including itself.
     depth: usize,
 }
 
@@ -159,7 +161,8 @@ impl<M: SearchModel> Model for HashedModel<M> {
         };
         self.model.changes(cache, state, *hash, actions, keep);
 
-        // A path is a list of positions among the actions, so known successors keep theirs.
+        // stateright records a path as positions among the actions, so a known successor keeps its
+        // position as `None`.
         let is_searching = !self.is_over.load(Ordering::Relaxed);
         for (action, (hash, change)) in actions.drain(..).zip(changes.drain(..)) {
             if is_searching && handed_over.test_and_set(hash.all) {

@@ -54,12 +54,13 @@ use crate::checking::search::{RunningSearch, SearchConfig, SearchModel, StateCou
 use parking_lot::Mutex;
 use tribunal_histories::named_enum;
 
+/// The least time between two saves of a search.
 const SAVE_INTERVAL: Duration = match cfg!(test) {
     true => Duration::from_millis(1),
     false => Duration::from_secs(180),
 };
 
-/// The least time between two saves, as a multiple of the time that one takes.
+/// The least time between two saves, as a multiple of the time that a save takes.
 const SAVE_FACTOR: u32 = 20;
 
 named_enum! {
@@ -75,6 +76,7 @@ named_enum! {
     }
 }
 
+/// A running search of the engine `compact`.
 pub(crate) struct CompactSearch<M: SearchModel> {
     shared: Arc<SearchShared<M>>,
     main_thread: Option<JoinHandle<()>>,
@@ -82,6 +84,7 @@ pub(crate) struct CompactSearch<M: SearchModel> {
 
 type HashedState<M> = (<M as stateright::Model>::State, StateHash);
 
+/// The state that all threads of a `compact` search share.
 struct SearchShared<M: SearchModel> {
     model: M,
     visited: VisitedSet,
@@ -152,6 +155,7 @@ impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
     }
 
     fn save_error(&self) -> Option<String> {
+        // A violation matters more than a failed save.
         if self.shared.violation.get().is_some() {
             return None;
         }
@@ -170,6 +174,7 @@ impl<M: SearchModel> SearchShared<M> {
         stack
     }
 
+    /// Loads the checkpoint, if there is one, and returns its stacks of waiting states.
     fn resume(&mut self) -> CheckResult<Option<Vec<WorkStack<M::State>>>> {
         let Some(checkpoint) = &self.checkpoint else {
             return Ok(None);
@@ -177,6 +182,7 @@ impl<M: SearchModel> SearchShared<M> {
         let Some(saved) = checkpoint.read::<M::Facts>(&mut self.visited)? else {
             return Ok(None);
         };
+        // The file has only fingerprints, so run the model again to rebuild the states.
         let mut cache = M::Cache::default();
         let stacks = saved.stacks.iter().map(|stack| {
             WorkStack::restore(stack, |from, wanted| match from {
@@ -201,6 +207,7 @@ impl<M: SearchModel> SearchShared<M> {
     fn run_workers(&self, threads: usize, mut stacks: Vec<WorkStack<M::State>>) {
         let mut pause = SAVE_INTERVAL;
         while !stacks.is_empty() {
+            // The workers stop for each save, and new workers continue with their stacks.
             let until = self.checkpoint.as_ref().map(|_| Instant::now() + pause);
             let frontier = Frontier::new(threads, stacks);
             thread::scope(|scope| {
@@ -241,7 +248,7 @@ impl<M: SearchModel> SearchShared<M> {
             stacks: stacks.iter().map(WorkStack::save).collect(),
         };
         let failed = checkpoint.write(&saved, &self.visited).err();
-        // After the search, its verdict matters more than its file.
+        // Once the search has finished, its verdict matters more than its file.
         let failed = failed.filter(|_| !stacks.is_empty());
         *self.save_error.lock() = failed.map(|error| checkpoint.save_error(&error));
     }
@@ -250,7 +257,7 @@ impl<M: SearchModel> SearchShared<M> {
         self.model.stats().is_stopped()
     }
 
-    /// The actions that lead from one fingerprint to the next.
+    /// Recomputes the steps that lead from each fingerprint to the next.
     fn rebuild_path(&self, trail: &HashPath) -> Vec<M::Step> {
         let mut cache = M::Cache::default();
         let mut last = self.first_state();
@@ -263,6 +270,7 @@ impl<M: SearchModel> SearchShared<M> {
         path.collect()
     }
 
+    /// Finds the successor with the fingerprint `wanted`, and the step that leads to it.
     fn find_successor(
         &self,
         cache: &mut M::Cache,

@@ -1,7 +1,8 @@
-//! Fingerprints that do not fit in memory, in sorted files.
+//! Keeps the fingerprints that do not fit in memory in sorted files, called *runs*.
 //!
 //! A file is written once, from a full table or from two files that it replaces. A look-up reads
-//! the one KiB that could hold the fingerprint, and a filter avoids most look-ups of absent ones.
+//! the one KiB that could hold the fingerprint, and a Bloom filter avoids most look-ups of absent
+//! fingerprints.
 //!
 //! The files have no names, so they disappear with the process, however it ends.
 
@@ -32,18 +33,21 @@ impl SpillConfig {
     }
 }
 
+/// All fingerprints that a search has moved to disk.
 pub(super) struct SpillFiles {
     config: SpillConfig,
-    /// The longest first.
+    /// The files, longest first.
     runs: Vec<SortedRun>,
 }
 
+/// A file of sorted fingerprints, with its index and its filter in memory.
 struct SortedRun {
     file: File,
     length: u64,
-    /// For each value of the highest bits, the number of smaller fingerprints.
+    /// For each bucket, the number of smaller fingerprints. The highest bits of a fingerprint
+    /// select its bucket.
     starts: Vec<u64>,
-    /// The number of the other bits.
+    /// The number of low bits that do not select the bucket.
     shift: u32,
     filter: Vec<u64>,
 }
@@ -54,7 +58,8 @@ impl SpillFiles {
         SpillFiles { config, runs }
     }
 
-    /// Whether `more` bytes are too much. A tenth of the limit stays free for everything else.
+    /// Returns whether `more` bytes would exceed the memory limit. A tenth of the limit stays free
+    /// for everything else.
     pub(super) fn exceeds_limit(&self, more: usize) -> bool {
         resident().unwrap_or_default() + more as u64 > self.config.memory / 10 * 9
     }
@@ -78,12 +83,13 @@ impl SpillFiles {
         Ok(())
     }
 
+    /// Writes `count` unsorted fingerprints to files, sorting them in batches.
     pub(super) fn fill(
         &mut self,
         count: u64,
         mut next: impl FnMut() -> io::Result<u64>,
     ) -> io::Result<()> {
-        // As many as fill an eighth of the memory.
+        // A batch fills an eighth of the memory, at 8 bytes per fingerprint.
         let part = (self.config.memory / 64).max(1 << 16);
         let mut left = count;
         while left > 0 {
@@ -115,6 +121,8 @@ impl SpillFiles {
         let mut writer = RunWriter::new(&self.config, one.length + other.length)?;
         let (mut ones, mut others) = (one.reader()?, other.reader()?);
         let (mut one, mut other) = (ones.next().transpose()?, others.next().transpose()?);
+        // Write the smaller fingerprint. If both files have it, both advance, so it is written
+        // once.
         while let Some(hash) = one.into_iter().chain(other).min() {
             writer.push(hash)?;
             if one == Some(hash) {
@@ -168,6 +176,7 @@ struct RunWriter {
 impl RunWriter {
     fn new(config: &SpillConfig, most: u64) -> io::Result<Self> {
         let file = tempfile::tempfile_in(&config.folder)?;
+        // The number of buckets is a power of two, and at least two.
         let bits = (most / BUCKET).max(2).ilog2();
         Ok(RunWriter {
             to: BufWriter::with_capacity(1 << 16, file.try_clone()?),
@@ -181,10 +190,11 @@ impl RunWriter {
         })
     }
 
-    /// Adds a fingerprint that is greater than all before.
+    /// Adds a fingerprint, which must be greater than all earlier ones.
     fn push(&mut self, hash: u64) -> io::Result<()> {
         let run = &mut self.run;
         let bucket = (hash >> run.shift) as usize;
+        // Any new buckets up to this one start here.
         run.starts.resize(bucket + 1, run.length);
         let (word, bits) = filter_bits(hash, run.filter.len());
         run.filter[word] |= bits;
@@ -196,12 +206,14 @@ impl RunWriter {
         self.to.flush()?;
         let mut run = self.run;
         let buckets = 1 << (u64::BITS - run.shift);
+        // The extra entry marks the end of the last bucket.
         run.starts.resize(buckets + 1, run.length);
         Ok(run)
     }
 }
 
-/// The filter word of a fingerprint, by its highest bits, and the bits in it, by the lowest.
+/// Returns the filter word of a fingerprint, chosen by its highest bits, and four bits in that
+/// word, chosen by its lowest bits.
 fn filter_bits(hash: u64, words: usize) -> (usize, u64) {
     let word = (u128::from(hash) * words as u128) >> u64::BITS;
     let bits = [0, 6, 12, 18].map(|shift| 1 << (hash >> shift & 63));

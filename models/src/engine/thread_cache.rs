@@ -3,9 +3,9 @@
 use super::pages::alloc_table;
 use super::prefetch;
 
-/// Values by hash, assuming that hashes do not collide. Each hash has one slot, and the latest
-/// value stays. A depth-first search soon repeats its latest questions, so a few thousand slots
-/// are enough.
+/// A direct-mapped cache of values by hash, assuming that hashes do not collide. Each hash has one
+/// slot, and the latest value stays. A depth-first search soon repeats its latest look-ups, so a
+/// few thousand slots are enough.
 pub(crate) struct DirectCache<V> {
     slots: Box<[Option<(u64, V)>]>,
     slots_max: usize,
@@ -13,11 +13,12 @@ pub(crate) struct DirectCache<V> {
     replaced: usize,
 }
 
-/// Most searches are small, and end before a large cache would be filled.
+/// The initial number of slots. Most searches are small, and end before a large cache would be
+/// filled.
 const SLOTS_MIN: usize = 1 << 9;
 
 impl<V> DirectCache<V> {
-    /// `slots_max` must be a power of two.
+    /// Creates a small cache that can grow to `slots_max`, which must be a power of two.
     pub(crate) fn new(slots_max: usize) -> Self {
         Self::with_slots(SLOTS_MIN.min(slots_max), slots_max)
     }
@@ -43,6 +44,7 @@ impl<V> DirectCache<V> {
         if known.as_ref().is_some_and(|(of, _)| *of != hash) {
             *known = None;
             self.replaced += 1;
+            // Many evictions mean that the cache is too small. Replace it with a larger, empty one.
             if self.replaced > self.slots.len() && self.slots.len() < self.slots_max {
                 *self = Self::with_slots(self.slots_max.min(4 * self.slots.len()), self.slots_max);
                 slot = self.slot(hash);
@@ -67,7 +69,7 @@ impl<V> DirectCache<V> {
 }
 
 /// The latest fingerprints. A depth-first search soon meets most states again, and this table is so
-/// small that it answers faster than the table of all fingerprints.
+/// small that it is faster than the table of all fingerprints.
 pub(super) struct RecentHashes(Box<[u64]>);
 
 impl RecentHashes {
@@ -75,9 +77,10 @@ impl RecentHashes {
         Self::with_slots(1 << 13)
     }
 
-    /// `count` must be a power of two, and at least 2.
+    /// Creates a table with `count` slots, which must be a power of two, and at least 2.
     pub(super) fn with_slots(count: usize) -> Self {
-        // No slot begins with a fingerprint that belongs there.
+        // No slot may start with a fingerprint that belongs there. 0 belongs in slot 0, so that
+        // slot gets 1.
         let mut slots = alloc_table(count, || 0);
         slots[0] = 1;
         RecentHashes(slots)
@@ -91,6 +94,7 @@ impl RecentHashes {
         prefetch(&self.0[self.slot(hash)]);
     }
 
+    /// Stores a fingerprint. Returns whether its slot already held it.
     pub(super) fn test_and_set(&mut self, hash: u64) -> bool {
         let slot = self.slot(hash);
         std::mem::replace(&mut self.0[slot], hash) == hash

@@ -17,16 +17,17 @@ use super::pages::alloc_table;
 use super::prefetch;
 use super::spill::{SpillConfig, SpillFiles};
 
-/// The number of segments, as a power of two.
+/// The base-2 logarithm of the number of segments.
 const SEGMENT_BITS: u32 = 2;
 
-/// The least size of a segment, per thread: much more than a thread adds before releasing the
+/// The minimum size of a segment, per thread: much more than a thread adds before releasing the
 /// table.
 const SLOTS_MIN: usize = 1 << 15;
 
 /// The share of used slots at which a segment grows by half.
 const LOAD_MAX: (usize, usize) = (4, 5);
 
+/// The set of visited fingerprints that all threads share.
 pub(super) struct VisitedSet {
     table: RwLock<VisitedTable>,
     must_grow: AtomicBool,
@@ -38,7 +39,7 @@ pub(super) struct VisitedSet {
 struct VisitedTable {
     segments: Vec<TableSegment>,
     slots_min: usize,
-    /// The fingerprints in files. Some may also be in a segment, if they were met again.
+    /// The fingerprints in files. Some may also be in a segment, if they were seen again.
     spilled: Option<SpillFiles>,
 }
 
@@ -48,17 +49,19 @@ struct TableSegment {
     used: AtomicUsize,
 }
 
+/// A thread's hold on the table, for inserting. Dropping it updates the counts.
 pub(super) struct VisitedGuard<'a> {
     set: &'a VisitedSet,
     table: RwLockReadGuard<'a, VisitedTable>,
     /// Additions to each segment that are not counted there yet.
     added: [Cell<u32>; 1 << SEGMENT_BITS],
-    /// How many of them were already in a file.
+    /// The number of those additions that were already in a file.
     known: Cell<u32>,
 }
 
 impl VisitedSet {
-    /// `threads` determines the least size. Without `spill`, everything stays in memory.
+    /// Creates an empty set. `threads` determines the minimum size. Without `spill`, everything
+    /// stays in memory.
     pub(super) fn new(threads: usize, spill: Option<SpillConfig>) -> Self {
         let slots_min = SLOTS_MIN * threads;
         VisitedSet {
@@ -82,6 +85,7 @@ impl VisitedSet {
         }
     }
 
+    /// Grows or spills the table, if that is due. The caller must not hold a guard.
     pub(super) fn grow(&self) {
         if !self.must_grow.load(Ordering::Relaxed) {
             return;
@@ -132,14 +136,16 @@ impl VisitedSet {
         spilled.try_for_each(|it| it.for_each(&mut take))
     }
 
-    /// Fills an empty set with `count` fingerprints from [`VisitedSet::for_each`]. The table
-    /// gets its final size first: in this order, a growing table would fill only one corner.
+    /// Fills an empty set with `count` fingerprints from [`VisitedSet::for_each`]. The table gets
+    /// its final size first: the fingerprints arrive nearly sorted, so they would crowd into one
+    /// end of a growing table.
     pub(super) fn fill(
         &mut self,
         count: u64,
         mut next: impl FnMut() -> io::Result<u64>,
     ) -> io::Result<()> {
         let table = self.table.get_mut().unwrap_or_else(PoisonError::into_inner);
+        // Leave about a third of the slots free.
         let slots = (count as usize >> SEGMENT_BITS) / 2 * 3 + table.slots_min;
         let bytes = (slots << SEGMENT_BITS) * size_of::<u64>();
         let spilled = table.spilled.as_mut();
@@ -168,11 +174,13 @@ impl VisitedSet {
 }
 
 impl VisitedTable {
+    /// Returns whether any segment has grown beyond the minimum size.
     fn is_large(&self) -> bool {
         let mut segments = self.segments.iter();
         segments.any(|segment| segment.slots.len() > self.slots_min)
     }
 
+    /// Grows the full segments, or moves all fingerprints to a file if memory is short.
     fn make_room(&mut self) -> io::Result<()> {
         // Growing takes half as much again, and the last segment exists twice meanwhile.
         let slots = self.segments.iter().map(|it| it.slots.len());
@@ -180,7 +188,7 @@ impl VisitedTable {
         let more = match self.segments.iter().any(TableSegment::is_full) {
             true => bytes / 4 * 3,
             false if self.is_large() => 0,
-            // Another thread was faster.
+            // Another thread has made room already.
             false => return Ok(()),
         };
         let spilled = self.spilled.as_mut();
@@ -210,9 +218,11 @@ impl VisitedGuard<'_> {
         prefetch(&segment.slots[segment.slot(hash)]);
     }
 
+    /// Adds a fingerprint. Returns whether it is new.
     pub(super) fn insert(&self, hash: u64) -> bool {
         let number = segment_of(hash);
         let segment = &self.table.segments[number];
+        // 0 marks an empty slot, so the fingerprint 0 is stored as 1.
         let is_new = segment.insert(hash.max(1), segment.slot(hash));
         if is_new {
             self.added[number].update(|added| added + 1);
@@ -223,7 +233,8 @@ impl VisitedGuard<'_> {
         is_new
     }
 
-    /// Whether no file has the fingerprint. Only the thread that put it into the table asks.
+    /// Returns whether no file has the fingerprint. Only the thread that put it into the table
+    /// calls this.
     fn is_new_to(&self, spilled: &SpillFiles, hash: u64) -> bool {
         let is_known = spilled.contains(hash).unwrap_or_else(|error| {
             self.set.fail(&error);
@@ -280,11 +291,13 @@ impl TableSegment {
         self.used() > self.slots.len() / of * part
     }
 
+    /// Scales the bits below the segment's number to an index, which keeps fingerprints in order.
     fn slot(&self, hash: u64) -> usize {
         let share = u128::from(hash << SEGMENT_BITS);
         ((share * self.slots.len() as u128) >> u64::BITS) as usize
     }
 
+    /// Probes from the slot `first`, and returns whether the fingerprint is new.
     fn insert(&self, hash: u64, first: usize) -> bool {
         let slots = self.slots[first..].iter().chain(&self.slots[..first]);
         for slot in slots {
@@ -292,6 +305,7 @@ impl TableSegment {
             if known == 0 {
                 let taken = slot.compare_exchange(0, hash, Ordering::Relaxed, Ordering::Relaxed);
                 let Err(other) = taken else { return true };
+                // Another thread took the slot, perhaps for the same fingerprint.
                 known = other;
             }
             if known == hash {
@@ -345,7 +359,7 @@ mod tests {
             memory: 0,
         };
         let seen = VisitedSet::new(1, Some(spill.clone()));
-        // So many that files were merged.
+        // Enough fingerprints that files were merged.
         assert_eq!(fill(&seen, 0..230_000), 230_000);
         assert_eq!(fill(&seen, 229_000..231_000), 1_000);
         assert_eq!(fill(&seen, 0..10_000), 0);

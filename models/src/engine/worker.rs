@@ -1,4 +1,5 @@
-//! One thread of a search.
+//! The loop of one worker thread in the engine `compact`: takes states from a stack, judges them,
+//! and pushes their new successors.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -9,14 +10,16 @@ use super::visited::VisitedGuard;
 use super::{SearchShared, StateHash};
 use crate::checking::search::SearchModel;
 
-/// The states that a thread expands before it releases the table and shares work.
+/// The number of states that a thread expands before it releases the table and shares work.
 const BATCH: usize = 256;
 
-/// The most successors of a batch, except for its last state: the table must have room for them.
+/// The limit on the successors of a batch, except for its last state. The table must have room for
+/// them.
 const GENERATED_MAX: u64 = 1 << 12;
 
 impl<M: SearchModel> SearchShared<M> {
-    /// Expands states until none are left or `until`. The rest goes back to the frontier.
+    /// Expands states until none are left or the time `until` has passed. The remaining states go
+    /// back to the frontier.
     pub(super) fn run_worker(&self, frontier: &Frontier<M::State>, until: Option<Instant>) {
         let _leaving = LeaveGuard(frontier);
         let mut own = WorkerState {
@@ -30,6 +33,7 @@ impl<M: SearchModel> SearchShared<M> {
             while self.expand_batch(&mut own, &mut stack) && may_go_on() {
                 frontier.share(&mut stack);
             }
+            // The worker was interrupted, so return the stack for the checkpoint.
             if !stack.is_empty() {
                 frontier.put(stack);
                 break;
@@ -37,6 +41,7 @@ impl<M: SearchModel> SearchShared<M> {
         }
     }
 
+    /// Expands up to `BATCH` states. Returns whether the worker should continue with this stack.
     fn expand_batch(&self, own: &mut WorkerState<M>, stack: &mut WorkStack<M::State>) -> bool {
         let visited = self.visited.open();
         let mut generated = 0;
@@ -74,6 +79,7 @@ impl<M: SearchModel> SearchShared<M> {
         self.generated.fetch_add(generated, Ordering::Relaxed);
         self.depth.fetch_max(depth as u64, Ordering::Relaxed);
         self.model.flush_counts(&mut own.cache);
+        // Growing needs the write lock, so release the table first.
         drop(visited);
         self.visited.grow();
         goes_on
@@ -91,7 +97,7 @@ impl<M: SearchModel> SearchShared<M> {
         let (cache, actions, changes) = (&mut own.cache, &mut own.actions, &mut own.changes);
         let push = |hash: StateHash, change| {
             let is_known = own.latest.test_and_set(hash.all);
-            // Prefetch all of them before the first is needed, since memory is slow.
+            // Prefetch all slots before the first is needed, since memory is slow.
             if !is_known {
                 visited.prefetch(hash.all);
             }
@@ -110,15 +116,17 @@ impl<M: SearchModel> SearchShared<M> {
     }
 }
 
+/// One worker's cache and buffers.
 struct WorkerState<M: SearchModel> {
     cache: M::Cache,
-    /// The actions of one state and their effects, and whether the successor is known. Empty
-    /// between states.
+    /// The actions of one state. `changes` has their effects, and whether each successor is known.
+    /// Both are empty between states.
     actions: Vec<M::Action>,
     changes: Vec<(StateHash, M::Change, bool)>,
     latest: RecentHashes,
 }
 
+/// Tells the frontier when a worker ends, even after a panic.
 struct LeaveGuard<'a, S>(&'a Frontier<S>);
 
 impl<S> Drop for LeaveGuard<'_, S> {
