@@ -1,8 +1,8 @@
 //! Type-erased systems.
 //!
-//! The model, its searches and its simulations are compiled once and remember results by number.
-//! They call these traits only to compute a new step or to judge a new state. `typed` implements
-//! the traits for every [`ModelSystem`].
+//! The model, its searches and its simulations are compiled once, and cache results by the numbers
+//! of interned values. They call these traits only to compute a new step or to judge a new state.
+//! `typed` implements the traits for every [`ModelSystem`].
 //!
 //! Keep generic code small: the compiler copies it for each protocol, which slows down every build.
 
@@ -33,7 +33,8 @@ use crate::state::shared::Shared;
 use crate::steps::action::{ModelStep, NodeOutcome};
 use crate::steps::model::Settings;
 
-/// A system without bounds.
+/// The type-erased constants and associated functions of a `ModelSystem`. `build` creates the
+/// system for given bounds.
 #[derive(Clone, Copy)]
 pub(crate) struct SystemSpec {
     pub(crate) name: &'static str,
@@ -64,13 +65,14 @@ pub(crate) struct SystemSpec {
     pub(crate) exemption: fn(&str) -> Option<&'static str>,
     pub(crate) remedy: fn(&str) -> Option<&'static str>,
     pub(crate) fault_remedy: fn(PathFault) -> Option<&'static str>,
-    /// The name of its machine.
+    /// The name of the state machine.
     pub(crate) machine: &'static str,
     pub(crate) usual_start: fn(&Bounds) -> Option<&'static str>,
     pub(crate) prefixes: fn() -> Vec<(&'static str, &'static str)>,
     pub(crate) build: fn(&Bounds, Option<&'static str>) -> Arc<dyn DynSystem>,
     pub(crate) build_for: WorkloadBuilder,
-    /// The sources of a simulation's operations, of which each seed draws one. `None` is the plan.
+    /// The sources of a simulation's operations. Each seed chooses one at random. `None` stands for
+    /// the system's own plan.
     pub(crate) workloads: &'static [Option<&'static SimWorkload>],
     pub(crate) config: fn(&Bounds, Option<&'static str>, NodeId) -> Box<dyn Any + Send>,
 }
@@ -83,7 +85,7 @@ impl SystemSpec {
         Self::converted::<S, S>()
     }
 
-    /// The spec of `S`, whose nodes, prefixes and judgements are those of `W`.
+    /// Builds a spec with the metadata of `S`, and the nodes, prefixes and judgements of `W`.
     pub(crate) fn converted<S: ModelSystem, W: ModelSystem + From<S>>() -> Self {
         SystemSpec {
             name: S::NAME,
@@ -149,11 +151,13 @@ impl SystemSpec {
         system.unwrap_or_else(|| (self.build)(bounds, bug))
     }
 
-    /// The bounds of the written searches whose goals this search must reach too. They have the same
-    /// settings and start, and no larger budgets for the events that drive the system.
+    /// Returns the bounds of the system's predefined searches whose goals this search must reach
+    /// too. They have the same settings and start, and no larger budgets for the events that drive
+    /// the system.
     pub(crate) fn comparable_searches(&self, bounds: &Bounds, from: Option<&str>) -> Vec<Bounds> {
         const DRIVES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Ticks];
         let settings = (self.settings)();
+        // The values that two comparable searches must share.
         let chosen = |bounds: &Bounds| -> Vec<u8> {
             let names = settings.iter().map(|setting| setting.name);
             let own = names.map(|name| bounds.setting(settings, name));
@@ -186,6 +190,7 @@ impl SystemSpec {
             .collect()
     }
 
+    /// Returns the reason why the system cannot have events of this kind, if there is one.
     pub(crate) fn lacks(&self, limit: Limit) -> Option<&'static str> {
         let system = || (self.build)(&(self.default_bounds)().with(Limit::Operations, 1), None);
         use Limit::*;
@@ -223,7 +228,7 @@ impl SystemSpec {
         size.or_else(|| (self.refuses)(bounds))
     }
 
-    /// All that a verdict takes for granted, each in a few words.
+    /// Lists the assumptions behind a verdict, each in a few words.
     pub(crate) fn assumed(&self) -> Vec<String> {
         let mut all = self.assumptions.in_words();
         if let ClockUse::BoundedDrift { drift } = self.clock {
@@ -237,7 +242,8 @@ impl SystemSpec {
         all
     }
 
-    /// Whether any of the system's own bounds allow this: a system without elections allows none.
+    /// Returns whether any of the system's own bounds allow this kind of event. For example, a
+    /// system without elections allows none.
     pub(crate) fn ever_allows(&self, limit: Limit) -> bool {
         let all = (self.profiles)().into_iter().map(|profile| profile.bounds);
         let mut all = all.chain([(self.default_bounds)(), (self.wide_bounds)()]);
@@ -245,12 +251,14 @@ impl SystemSpec {
     }
 }
 
+/// A system within given bounds, with its types erased.
 pub(crate) trait DynSystem: DynHandler + DynObserver + DynJudge + DynFormatter {}
 
 impl<T: DynHandler + DynObserver + DynJudge + DynFormatter> DynSystem for T {}
 
 pub(crate) type NodeRef<'a> = (NodeId, &'a AnyNode);
 
+/// Runs the state machines: starts nodes and computes their reactions to inputs.
 pub(crate) trait DynHandler: Send + Sync {
     fn plan(&self) -> Vec<AnyClientOp>;
 
@@ -272,13 +280,13 @@ pub(crate) trait DynHandler: Send + Sync {
 
     fn arrange_held(&self, node: &AnyNode, form: HeldMessages) -> AnyNode;
 
-    /// Reactions for a cluster that keeps no earlier state.
+    /// Returns a stepper, which changes nodes in place, for a cluster that keeps no earlier state.
     fn stepper(self: Arc<Self>) -> Box<dyn DynStepper>;
 
     /// The starts of all nodes for a script, and of their sessions if they have any.
     fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition>;
 
-    /// The same as [`DynHandler::react`] for a script.
+    /// Like [`DynHandler::react`], but describes the step for a script.
     fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition;
 
     fn folder_guard(&self, id: NodeId) -> FolderGuard;
@@ -294,9 +302,10 @@ pub(crate) trait DynHandler: Send + Sync {
     fn is_due(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool;
 }
 
-/// Lets the nodes of one cluster react in place. It remembers them, so nothing else may change them.
+/// Lets the nodes of one cluster react in place. A stepper remembers the nodes, so nothing else may
+/// change them.
 pub(crate) trait DynStepper {
-    /// `effects` must be empty.
+    /// Gives an input to a node and fills `effects`, which must be empty.
     fn react(
         &mut self,
         at: (NodeId, &mut AnyNode),
@@ -313,17 +322,17 @@ pub(crate) trait DynStepper {
         effects: &StepEffects,
     ) -> (bool, FirstViolation);
 
-    /// One for another cluster of the same system.
+    /// Returns a new stepper for another cluster of the same system.
     fn fresh(&self) -> Box<dyn DynStepper>;
 }
 
-/// What a node has done in place.
+/// The effects of a step that changed a node in place.
 #[derive(Default)]
 pub(crate) struct StepEffects {
     pub(crate) changed: bool,
-    /// Whether its machine has changed, or whether properties may see it.
+    /// True if the state machine has changed, or its visibility to properties has.
     pub(crate) shows_other: bool,
-    /// Whether a persist completed, or the disk was damaged.
+    /// True if a persist completed, or the disk was damaged.
     pub(crate) wrote: bool,
     /// Intermediate durable states, oldest first, then the outputs.
     pub(crate) outputs: Vec<AnyOutput>,
@@ -337,7 +346,7 @@ impl StepEffects {
         self.timers.clear();
     }
 
-    /// Whether no node has noticed the step.
+    /// Returns whether the step neither changed the node nor produced an output.
     pub(crate) fn is_no_op(&self) -> bool {
         !self.changed && self.outputs.is_empty()
     }
@@ -353,17 +362,19 @@ pub(crate) struct AnyClientOp {
     pub(crate) is_first_of_client: bool,
     pub(crate) read: bool,
     pub(crate) follows: Option<usize>,
-    /// Whether a client may retry while the first attempt may still take effect.
+    /// True if a client may retry while the first attempt may still take effect.
     pub(crate) may_retry: bool,
-    /// Whether a client may retry once the operation was refused.
+    /// True if a client may retry once the operation was refused.
     pub(crate) may_renew: bool,
 }
 
+/// An operator's request, without its content.
 pub(crate) struct AnyAdminOp {
     pub(crate) limit: Limit,
     pub(crate) about: String,
 }
 
+/// An input to a node.
 #[derive(Clone, Copy)]
 pub(crate) enum AnyInput<'a> {
     Message(&'a Shared<AnyEnvelope>),
@@ -375,7 +386,8 @@ pub(crate) enum AnyInput<'a> {
     LoseFolder,
     /// The operation, and the number of earlier requests for it.
     Request(u8, u8),
-    /// The operation once more, outside the history. Its answer has this number as its `operation`.
+    /// A repeat of the operation, outside the history. Its response has this number as its
+    /// `operation`.
     Repeat(u8, u32),
     Administer(u8),
     Link(NodeId, bool),
@@ -384,9 +396,10 @@ pub(crate) enum AnyInput<'a> {
     Choose(u8),
 }
 
+/// A node's reaction to an input, before it is interned.
 pub(crate) struct RawReaction {
     pub(crate) node: Option<AnyNode>,
-    /// Whether durable state changed, even temporarily.
+    /// True if durable state changed, even temporarily.
     pub(crate) wrote: bool,
     /// Intermediate durable states, oldest first, then the outputs.
     pub(crate) outputs: Vec<AnyOutput>,
@@ -402,7 +415,8 @@ pub(crate) enum AnyOutput {
     Durable(AnyValue),
     Send(Shared<AnyEnvelope>),
     Answer(AnyAnswer),
-    /// The step has broken a rule, which counts if [`DynJudge::applies`] in the state before it.
+    /// The step has violated a rule, which counts if [`DynJudge::applies`] in the state before the
+    /// step.
     BrokenRule(Box<Violation>),
 }
 
@@ -455,7 +469,8 @@ pub(crate) trait DynObserver: Send + Sync {
         only: OnlyProperty,
     ) -> FirstViolation;
 
-    /// Whether a client ever received a result that could be wrong, and whether one was refused.
+    /// Returns two flags: whether a client ever received a result that could be wrong, and whether
+    /// a client was ever refused.
     fn answer_flags(&self) -> [bool; 2];
 
     fn restore_flags(&self, flags: [bool; 2]);
@@ -463,13 +478,15 @@ pub(crate) trait DynObserver: Send + Sync {
     /// Judges the complete history, to verify the incremental judgement.
     fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool;
 
-    /// The verdict that [`ClientEvents::defers_long_history`] has put off.
+    /// Computes the verdict that [`ClientEvents::defers_long_history`] has put off.
     fn judge_whole_history(&self, history: &AnyHistory) -> HistoryVerdict;
 }
 
-/// `None` if the search for an order gave up, which only happens to long histories.
+/// The verdict on a history. `None` if the search for an order gave up, which only happens to long
+/// histories.
 pub(crate) type HistoryVerdict = Option<Result<(), Violation>>;
 
+/// The two kinds of property of a history: the order of operations, and Fail Means Never.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryCheck {
     Order,
@@ -484,17 +501,19 @@ pub(crate) type GhostUpdate = (Option<AnyValue>, FirstViolation);
 /// The index of the first event that broke a property, with the violation.
 pub(crate) type FirstViolation = Option<(usize, Violation)>;
 
+/// The events of one step that concern the clients' history.
 pub(crate) struct ClientEvents<'a> {
     pub(crate) node: NodeId,
-    /// Whether the node crashed first, and forgot its requests.
+    /// True if the node crashed first, and forgot its requests.
     pub(crate) forgot: bool,
     pub(crate) request: Option<usize>,
     pub(crate) outputs: &'a [AnyOutput],
     pub(crate) answer_lost: bool,
-    /// Whether a long history is judged later: each verdict takes a search of its own.
+    /// True if a long history is judged later, because each verdict takes a search of its own.
     pub(crate) defers_long_history: bool,
 }
 
+/// Evaluates the system's properties, goals and conditions on type-erased states.
 pub(crate) trait DynJudge: Send + Sync {
     /// The invariants, then the weaknesses.
     fn properties(&self) -> Vec<AnyProperty>;
@@ -503,8 +522,8 @@ pub(crate) trait DynJudge: Send + Sync {
 
     fn is_reached(&self, index: usize, state: &AnyCluster) -> bool;
 
-    /// Judges one node, a pair, or without `nodes` the whole cluster. For a property of the end, the
-    /// result is what it would be if the cluster stayed in this state.
+    /// Judges one node, a pair, or the whole cluster if `nodes` is empty. A property of the final
+    /// state is judged as if the cluster stayed in this state.
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement;
 
     /// The properties about steps that apply only in some states.
@@ -554,12 +573,13 @@ pub(crate) struct AnyProperty {
     pub(crate) name: &'static str,
     pub(crate) about: &'static str,
     pub(crate) check: CheckKind,
-    /// Whether it is judged only on request ([`crate::ModelSystem::weaknesses`]).
+    /// True if the property is judged only on request ([`crate::ModelSystem::weaknesses`]).
     pub(crate) is_optional: bool,
-    /// [`crate::ModelSystem::is_lasting`].
+    /// True if a violation persists for many steps ([`crate::ModelSystem::is_lasting`]).
     pub(crate) is_lasting: bool,
 }
 
+/// A `Check` without its functions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CheckKind {
     Observed,
@@ -570,14 +590,15 @@ pub(crate) enum CheckKind {
     Recoverable(RecoveryRules),
 }
 
+/// The fields of a `Recovery` that do not depend on the system's types.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecoveryRules {
     pub(crate) goal: &'static str,
     pub(crate) grant: fn(Bounds) -> Bounds,
     pub(crate) repairs: bool,
     pub(crate) exists: bool,
-    /// Whether it is a property of the end ([`crate::ModelSystem::end_check`]), so that clients send
-    /// nothing on its paths.
+    /// True if the property is about the final state ([`crate::ModelSystem::end_check`]), so that
+    /// clients send nothing on its paths.
     pub(crate) is_of_end: bool,
 }
 
@@ -594,6 +615,7 @@ pub(crate) struct AnyGoal {
     pub(crate) needs: &'static [(Limit, u8)],
 }
 
+/// Describes nodes, messages and operations for reports, and looks up prefixes.
 pub(crate) trait DynFormatter: Send + Sync {
     fn describe(&self, id: NodeId, node: &AnyNode) -> String;
 
@@ -627,6 +649,7 @@ pub(crate) struct AnyPrefixStep {
 
 pub(crate) type MessageFilter = Box<dyn Fn(&AnyEnvelope) -> bool>;
 
+/// A type-erased step of a prefix, which matches steps of the model.
 pub(crate) enum StepPattern {
     Expire(NodeId, TimerName),
     Deliver(MessageFilter),
@@ -634,8 +657,9 @@ pub(crate) enum StepPattern {
     Persist(NodeId),
     Tell(NodeId, NodeId),
     Request(usize, NodeId),
-    /// `None` if no such step exists.
+    /// Exactly this step, or `None` if no such step exists.
     Exact(Option<ModelStep>),
-    /// Matching messages stay, and with sessions everything queued behind them.
+    /// Settles these nodes. Matching messages stay, and with sessions everything queued behind
+    /// them.
     Settle(Vec<NodeId>, MessageFilter, Option<TimerName>),
 }

@@ -1,7 +1,7 @@
 //! Values whose types only their system knows.
 //!
-//! The model is compiled once for every system. It stores and compares these values without knowing
-//! their types, and reads the facts it needs from a label.
+//! The model is compiled only once, for all systems. It stores and compares these values without
+//! knowing their types, and reads the facts it needs from a label.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
@@ -9,9 +9,11 @@ use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
+/// A shared value of any type, which can be compared, hashed and printed.
 #[derive(Clone)]
 pub struct AnyValue(Arc<dyn DynValue>);
 
+/// `Eq` and `Hash` in a form that works on trait objects.
 trait DynValue: Any + Debug + Send + Sync {
     fn dyn_eq(&self, other: &dyn DynValue) -> bool;
     fn dyn_hash(&self, hasher: &mut dyn Hasher);
@@ -33,12 +35,13 @@ impl AnyValue {
         AnyValue(Arc::new(value))
     }
 
+    /// Returns the value with its type. Panics if it is not a `T`.
     pub(crate) fn get<T: Any>(&self) -> &T {
         let value: &dyn Any = &*self.0;
         value.downcast_ref().expect("a value of this system")
     }
 
-    /// The value, to change it. It is copied first if others share it.
+    /// Returns the value for changing. It is copied first if others share it.
     pub(crate) fn make_mut<T: Any + Clone + Debug + Eq + Hash + Send + Sync>(&mut self) -> &mut T {
         if Arc::strong_count(&self.0) > 1 {
             *self = AnyValue::new(self.get::<T>().clone());
@@ -68,7 +71,8 @@ impl Debug for AnyValue {
     }
 }
 
-/// An opaque value with facts that follow from it.
+/// An opaque value with a label: facts that follow from the value. Only the value is compared and
+/// hashed.
 #[derive(Clone)]
 pub struct Labelled<L> {
     label: L,
@@ -85,7 +89,8 @@ impl<L> Labelled<L> {
         &self.value
     }
 
-    /// Whoever changes the value must keep the label true.
+    /// Returns the label and the value for changing. The caller must keep the label true to the
+    /// value.
     pub(crate) fn parts_mut(&mut self) -> (&mut L, &mut AnyValue) {
         (&mut self.label, &mut self.value)
     }

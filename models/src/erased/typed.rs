@@ -18,6 +18,7 @@ use crate::definition::system::{
 use crate::erased::dyn_system::OnlyProperty;
 use crate::state::cluster::Cluster;
 
+/// Wraps a `ModelSystem`, and stores its configurations, plan, properties and goals.
 pub(crate) struct TypedSystem<S: ModelSystem> {
     system: S,
     bug: Option<&'static str>,
@@ -26,16 +27,17 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
     plan: Vec<ClientOp<S::Operation>>,
     administration: Vec<Administration<S::Machine>>,
     properties: Vec<Property<S>>,
-    /// For each property, the states in which it applies, if not all.
+    /// For each property, the condition under which it applies, if it has one.
     conditions: Vec<Option<Condition<S>>>,
-    /// For each property, what must hold in the end, if it is about that.
+    /// For each property, its check of the final state, if it is about the final state.
     end_checks: Vec<Option<EndCheck<S>>>,
-    /// The number of properties before the weaknesses, which come last.
+    /// The number of properties that are always checked. The weaknesses follow them in
+    /// `properties`.
     required_count: usize,
     goals: Vec<Goal<S>>,
-    /// Whether a client ever received a result that could be wrong.
+    /// True if a client ever received a result that could be wrong.
     has_result: AtomicBool,
-    /// Whether a client ever learned that an operation failed.
+    /// True if a client ever learned that an operation failed.
     refused: AtomicBool,
 }
 
@@ -69,7 +71,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// The system with these operations in place of its plan.
+    /// Builds the system with these operations in place of its plan. `None` if the system does not
+    /// accept one of them.
     pub(crate) fn with_workload(
         mut system: S,
         nodes: u8,
@@ -95,6 +98,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         &self.configs[usize::from(id.0) - 1]
     }
 
+    /// Returns all required properties, and the weakness that `only` names, if any.
     fn judged_properties(&self, only: OnlyProperty) -> impl Iterator<Item = &Property<S>> {
         let (properties, weaknesses) = self.properties.split_at(self.required_count);
         let asked = weaknesses.iter();
@@ -102,6 +106,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         properties.iter().chain(asked)
     }
 
+    /// Returns the call of a planned operation, or `None` if the operation or the history is not
+    /// checked.
     fn call(&self, index: usize, only: OnlyProperty) -> Option<CallOf<S>> {
         let judges = |property: &Property<S>| {
             matches!(property.check, Check::Linearizable | Check::Serializable)

@@ -1,4 +1,5 @@
-//! Descriptions and prefixes of a system.
+//! Describes a system's nodes, messages and operations for reports, and erases the types of its
+//! prefixes.
 
 use tribunal_machine::{Machine, NodeId};
 
@@ -124,7 +125,7 @@ impl<S: ModelSystem> TypedSystem<S> {
     }
 }
 
-/// Leaves out the filters, of which only the addresses could be shown.
+/// Describes a step of a prefix. Filters are left out, because only their addresses could be shown.
 fn describe_step<M: Machine>(step: &PrefixStep<M>) -> String {
     match step {
         PrefixStep::Deliver(from, to, _) => format!("Deliver({from}, {to})"),

@@ -1,4 +1,4 @@
-//! The properties and goals of a system.
+//! Evaluates a system's properties, goals and conditions on type-erased states.
 
 use tribunal_machine::{Machine, NodeId};
 
@@ -75,6 +75,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
     fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
             _ if Self::is_undecided(state) => false,
+            // A property of the final state must be reachable from every state.
             _ if self.end_checks[index].is_some() => true,
             Check::Recoverable(recovery) => {
                 self.is_condition_met(index, state)
@@ -146,7 +147,8 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
 }
 
 impl<S: ModelSystem> TypedSystem<S> {
-    /// Whether a node is in the middle of a step. No judgement sees such a state.
+    /// Returns whether a node is in the middle of a step, waiting for a free choice. No property
+    /// sees such a state.
     fn is_undecided(state: &AnyCluster) -> bool {
         S::Machine::MAY_CHOOSE && state.undecided_node().is_some()
     }

@@ -1,4 +1,5 @@
-//! Shows events to a system's ghost and its clients' history.
+//! Passes the events of a step to a system's ghost and to its clients' history, and checks that
+//! history.
 
 use std::sync::atomic::Ordering;
 
@@ -20,17 +21,19 @@ use crate::state::node::Node;
 use crate::state::shared::Shared;
 use crate::steps::action::NodeOutcome;
 
-/// A limit on time would not give the same verdict everywhere.
+/// The limits for checking a long history. There is no time limit, because that would not give the
+/// same verdict on every host.
 const LONG_HISTORY_LIMITS: Limits = Limits {
     time: None,
     memory: Some(16 << 20),
     threads: 1,
 };
 
-/// The most open operations of a history that a debug build judges twice.
+/// The maximum number of open operations in a history that a debug build checks twice.
 const COMPARED_OPEN_MAX: usize = 6;
 
-/// Up to so many open and failed operations, every order of them can be tried within a second.
+/// The maximum number of open and failed operations for which every order can be tried within a
+/// second.
 const FAILED_OPEN_MAX: usize = 8;
 
 impl<S: ModelSystem> DynObserver for TypedSystem<S> {
@@ -77,6 +80,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         let mut observer = GhostObserver::new(&self.system, Draft::new(ghost), only);
         observer.observe_step(&step);
 
+        // A write may have left the ghost unchanged.
         let other = observer.draft.written().filter(|written| written != ghost);
         (other.map(AnyValue::new), observer.first)
     }
@@ -109,6 +113,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
 }
 
 impl<S: ModelSystem> TypedSystem<S> {
+    /// Adds the events of one step to the history, and checks the history after each new result.
     fn record_events(
         &self,
         history: &mut HistoryOf<S>,
@@ -116,7 +121,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         only: OnlyProperty,
     ) -> FirstViolation {
         let mut first = None;
-        // Only seeds can report a history that was not judged.
+        // Only a simulation can report a history as not checked, so only it may limit the effort.
         if events.defers_long_history {
             history.limit_effort();
         }
@@ -133,6 +138,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             let operation = answer.operation;
             let progress = &history.operations()[operation];
             let may_retry = self.system.may_retry(&self.plan[operation].operation);
+            // Skip a response that would not reach the client.
             if !progress.is_heard_from(events.node, may_retry) {
                 continue;
             }
@@ -151,7 +157,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             if S::NOTES_WHO_ANSWERS {
                 history.note_answerer(operation, events.node);
             }
-            // An open outcome tests this too: it must not be reported as a failure.
+            // An unknown outcome also tests Fail Means Never: it must not be reported as a failure.
             let stage = &history.operations()[operation].stage;
             if matches!(stage, Stage::Failed | Stage::Open { doubtful: true, .. }) {
                 self.refused.store(true, Ordering::Relaxed);
@@ -165,7 +171,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         first
     }
 
-    /// Notes whether a result could be wrong: one that fits every state of the object could not.
+    /// Records whether a result could be wrong. A result that fits every state of the object cannot
+    /// be wrong.
     fn record_result(&self, operation: usize, returned: &ReturnOf<S>) {
         let Some(call) = S::Object::call(&self.system, &self.plan[operation].operation) else {
             return;
@@ -176,6 +183,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
+    /// Checks that the history is linearizable. A short history is checked incrementally, and a
+    /// long one as a whole.
     fn judge_history(&self, history: &HistoryOf<S>, only: OnlyProperty) -> HistoryVerdict {
         if history.has_given_up() {
             return None;
@@ -200,13 +209,14 @@ impl<S: ModelSystem> TypedSystem<S> {
         Some(violation.flatten().map_or(Ok(()), Err))
     }
 
-    /// The weakest judged property that a history breaks, if it is not linearizable.
+    /// Returns the weakest checked property that a non-linearizable history violates.
     fn name_violation(&self, history: &HistoryOf<S>, only: OnlyProperty) -> Option<Violation> {
         let named = |check: fn(&Check<S>) -> bool| {
             let found = self.judged_properties(only).find(|it| check(&it.check));
             found.map(|property| property.name)
         };
         let judged = |name: &&'static str| may_break(name, only);
+        // If leaving the failed operations open explains the history, one of them took effect.
         let fail_means_never = named(|check| matches!(check, Check::FailMeansNever));
         if let Some(property) = fail_means_never.filter(judged)
             && self.check_history(history, HistoryMode::FailedAreOpen, only) == Some(true)
@@ -226,7 +236,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         linearizable.map(|property| Violation::new(property, why))
     }
 
-    /// `None` if the search for an order gave up.
+    /// Searches for an order that explains the whole history. Returns whether there is one, or
+    /// `None` if the search gave up.
     fn check_history(
         &self,
         history: &HistoryOf<S>,
@@ -246,6 +257,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 continue;
             };
             let (invoked, completed) = match mode {
+                // Make all operations concurrent, so that real time constrains nothing.
                 HistoryMode::Timeless => (0, u32::MAX),
                 _ => history.times_of(index),
             };
@@ -274,14 +286,16 @@ impl<S: ModelSystem> TypedSystem<S> {
 /// A step of a node, as far as observers see it.
 pub(super) struct SeenStep<'a, M: Machine> {
     pub(super) id: NodeId,
-    /// The machine before the step, if it was shown and has not crashed.
+    /// The state machine before the step, if it was shown and has not crashed.
     pub(super) before: Option<&'a M>,
     pub(super) after: &'a Node<M>,
     pub(super) is_crash: bool,
     pub(super) wrote: bool,
+    /// The outputs that left the node.
     pub(super) left: &'a [AnyOutput],
 }
 
+/// Passes events to `ModelSystem::observe`, and keeps the first violation.
 pub(super) struct GhostObserver<'a, S: ModelSystem> {
     system: &'a S,
     pub(super) draft: Draft<'a, S::Ghost>,
@@ -299,6 +313,7 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
         }
     }
 
+    /// Passes on the events of a step: persists, a crash, the node itself, and then its outputs.
     pub(super) fn observe_step(&mut self, step: &SeenStep<'_, S::Machine>) {
         let (node, last) = (step.id, step.after.durable());
         let passed = step.left.iter().filter_map(|left| match left {
@@ -339,6 +354,7 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
     }
 
     fn observe_outputs(&mut self, left: &[AnyOutput]) {
+        // Index 0 stands for the node's own events, so outputs count from 1.
         for (index, left) in (1..).zip(left) {
             match left {
                 AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => {}
@@ -360,6 +376,7 @@ fn may_break(property: &'static str, only: OnlyProperty) -> bool {
     only.is_none_or(|only| only == property)
 }
 
+/// Stores the first violation of a checked property in `first`, unless that has one already.
 fn take_first(
     first: &mut FirstViolation,
     at: usize,

@@ -1,4 +1,5 @@
-//! The reactions of a system's nodes.
+//! Runs a system's state machines for the model: converts type-erased inputs to the system's types,
+//! and erases the types of the reactions.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -28,11 +29,12 @@ use crate::state::node::{Cause, Departure, Host, Node, NodeEffects, Reaction, St
 use crate::steps::model::Settings;
 use crate::steps::react::ATTEMPTS_MAX;
 
-/// The first request id of an operator. Those of clients are lower.
+/// The first request id of an operator. Clients' ids are lower.
 const ADMIN_IDS: u64 = 1 << 32;
 
-/// Added to the ids of repeated requests. A server's ids are as large, so a machine must not cut them
-/// off or calculate with them. All others are small, because counterexamples show them.
+/// The offset for the ids of repeated requests. A server's ids are as large, so a state machine
+/// must not truncate them or calculate with them. All other ids are small, because counterexamples
+/// show them.
 const LARGE_IDS: u64 = 1 << 62;
 
 impl<S: ModelSystem> DynHandler for TypedSystem<S> {
@@ -112,6 +114,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
             let mut reaction = Node::start(self.system.clock_at_start(id), host);
             turns.push(to_transition(id, Event::Start, &reaction));
             for peer in ids.clone().filter(|peer| has_sessions && *peer != id) {
+                // A node that waits for a free choice takes no other input.
                 if reaction.node.open_choice().is_some() {
                     break;
                 }
@@ -133,6 +136,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         };
         match catch_panic(|| node.react_to(cause, self.host_for(id, input, settings))) {
             Ok(reaction) => to_transition(id, event, &reaction),
+            // A step that panics has no resulting state.
             Err(_) => Transition {
                 node: id,
                 event,
@@ -188,8 +192,9 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// The host of a start from a disk that no earlier state has shown: a new one, or a damaged one.
-    /// No other state could then stand for the node's wait for its first write.
+    /// Returns the host for a start from a disk that no earlier state has shown: a new disk, or a
+    /// damaged one. No other state could then represent the node's wait for its first write, so
+    /// that wait is only skipped if the system vouches for it.
     fn first_host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
         let mut host = self.host(id, settings);
         host.reductions.at_once &= S::VOUCHES_FOR_REDUCTIONS;
@@ -203,7 +208,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         settings: &Settings,
     ) -> Host<'_, S::Machine> {
         match input {
-            // The first sessions are part of the start, and a choice may be.
+            // The first sessions are part of the start, and a free choice may be too.
             AnyInput::Damage(_)
             | AnyInput::LoseFolder
             | AnyInput::Link(..)
@@ -219,7 +224,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// `copy` is a copy of the node's machine, if the caller has one anyway.
+    /// Gives an input to a node and collects the effects. `copy` is a copy of the node's state
+    /// machine, if the caller has one anyway.
     pub(super) fn react_in_place(
         &self,
         (id, node, copy): (NodeId, &mut Node<S::Machine>, Option<&S::Machine>),
@@ -240,6 +246,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 return node.react_in_place(cause, copy, host, effects);
             }
 
+            // From time to time, run the reaction twice to detect nondeterminism.
             let before = node.clone();
             node.react_in_place(cause.clone(), copy, host, effects);
             let first = (&*node, &*effects);
@@ -247,6 +254,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         });
     }
 
+    /// Converts a type-erased input to the system's own types.
     fn cause(&self, node: &Node<S::Machine>, input: AnyInput<'_>) -> Cause<S::Machine> {
         let input = match input {
             AnyInput::Choose(case) => return Cause::Choice(case),
@@ -286,7 +294,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// The number that [`request_id`] was given. `None` for the request of an operator.
+    /// Recovers the number that [`request_id`] was given. `None` for the request of an operator.
     fn request_number(&self, from: NodeId, RequestId(id): RequestId) -> Option<usize> {
         let number_of = |id: u64| (id / u64::from(ATTEMPTS_MAX)) as usize;
         if id >= LARGE_IDS {
@@ -296,7 +304,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             return None;
         }
 
-        // This is the machine's mistake, so it is reported like one of its own panics.
+        // This is the state machine's mistake, so it is reported like one of its own panics.
         assert!(
             number_of(id) < self.plan.len(),
             "{from} answers RequestId({id}), which no request has; keep the id as it came, with all \
@@ -305,7 +313,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         Some(number_of(id))
     }
 
-    /// The node and its input, for the report of a handler that does not return.
+    /// Describes the node and its input, for the report of a handler that does not return.
     fn describe_input(&self, id: NodeId, input: AnyInput<'_>, timer: Option<&dyn Debug>) -> String {
         let text = try_format(|| match input {
             AnyInput::Message(envelope) => {
@@ -356,7 +364,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// Empties the lists of `effects` into those without types.
+    /// Moves the contents of `effects` into the type-erased lists.
     pub(super) fn erase_effects(
         &self,
         id: NodeId,
@@ -390,13 +398,16 @@ impl<S: ModelSystem> TypedSystem<S> {
     ) -> Option<AnyOutput> {
         match departure {
             Departure::Send { to, message } => {
-                // This is the machine's mistake, so it is reported like one of its own panics.
+                // This is the state machine's mistake, so it is reported like one of its own
+                // panics.
                 let size = self.configs.len();
                 assert!(
                     (1..=size).contains(&usize::from(to.0)),
                     "{from} sends a message to {to}, but the last node of this cluster is n{size}"
                 );
 
+                // Only timing assumptions need the time of sending. Without them, it would only
+                // multiply the states.
                 let sent = self.system.synchrony().map_or(Clock(0), |_| clock);
                 let envelope = Envelope::<S::Machine> {
                     from,
@@ -414,11 +425,12 @@ impl<S: ModelSystem> TypedSystem<S> {
     }
 }
 
-/// The id of a request whose answer will carry `number`.
+/// Returns the id of a request whose response will carry `number`.
 fn request_id(number: u32, attempt: u8) -> u64 {
     u64::from(number) * u64::from(ATTEMPTS_MAX) + u64::from(attempt)
 }
 
+/// Describes a reaction as a step of a script.
 fn to_transition<M: Machine>(id: NodeId, event: Event, reaction: &Reaction<M>) -> Transition {
     let left = reaction.left.iter().map(|departure| match departure {
         Departure::Send { to, message } => message_to(*to, message),

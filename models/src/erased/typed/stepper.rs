@@ -1,4 +1,4 @@
-//! Steps of a system's nodes that change the state in place.
+//! Runs the steps of a system's nodes in place, for simulations, which keep no earlier state.
 
 use std::sync::Arc;
 
@@ -13,22 +13,26 @@ use crate::state::labels::AnyNode;
 use crate::state::node::{Node, NodeEffects};
 use crate::steps::model::Settings;
 
+/// Changes nodes in place, and remembers enough of the last step for its observers.
 pub(super) struct TypedStepper<S: ModelSystem> {
     system: Arc<TypedSystem<S>>,
-    /// For each node, its machine before its last step: observers compare the two.
+    /// For each node, its state machine before its last step. Observers compare the old with the
+    /// new.
     copies: Vec<MachineCopy<S::Machine>>,
-    /// Whether observers may see the machine before the last step.
+    /// True if observers could see the state machine before the last step.
     was_shown: bool,
-    /// Whether the last step has changed its machine.
+    /// True if the last step changed its state machine.
     has_changed: bool,
     is_crash: bool,
     effects: NodeEffects<S::Machine>,
 }
 
-/// About half of all steps change nothing, so that the next one needs no new copy.
+/// A copy of a node's state machine. About half of all steps change nothing, so the next step can
+/// reuse the copy.
 #[derive(Clone)]
 struct MachineCopy<M> {
     machine: Option<M>,
+    /// True if the copy still equals the node's state machine.
     is_current: bool,
 }
 
@@ -48,14 +52,14 @@ impl<S: ModelSystem> TypedStepper<S> {
         }
     }
 
-    /// Returns whether the machine has changed.
+    /// Gives an input to a node. Returns whether its state machine has changed.
     fn react_and_compare(
         &mut self,
         (id, node): (NodeId, &mut Node<S::Machine>),
         input: AnyInput<'_>,
         settings: &Settings,
     ) -> bool {
-        // A machine does not notice that its clock advances.
+        // A state machine does not notice that its clock advances.
         let may_change = !matches!(input, AnyInput::Tick);
         let copy = &mut self.copies[usize::from(id.0) - 1];
         if may_change && !copy.is_current {
