@@ -1,4 +1,5 @@
-//! Stepping through a model by hand: what can happen in a state, and the shortest path to a goal.
+//! Lets a user step through a model by hand, for `explore`: lists the possible steps of a state,
+//! and finds the shortest path to a goal.
 
 mod cluster;
 
@@ -18,10 +19,11 @@ use crate::registry::AboutProperty;
 use crate::results::report::PathStep;
 use crate::results::script::{Script, Transition};
 
-/// A search for a path gives up after this many states, because it keeps most of them in memory.
+/// The number of states after which a search for a path gives up, because it keeps most of them in
+/// memory.
 pub const STATES_MAX: usize = 5_000_000;
 
-/// The beginning of all paths through a model.
+/// The starting point for exploring a model.
 pub struct Exploration {
     /// The first state, before any prefix.
     pub start: Arc<dyn ExploredState>,
@@ -42,7 +44,7 @@ pub trait ExploredState: Send + Sync {
     /// Takes a step, if there is one with this index.
     fn take(&self, index: usize) -> Option<(ExploredStep, Arc<dyn ExploredState>)>;
 
-    /// The step for a real process, if a node notices it.
+    /// The step as a real process would take it, if a node notices the step.
     fn transition(&self, _index: usize) -> Option<Transition> {
         None
     }
@@ -71,19 +73,19 @@ pub struct ExploredStep {
     pub changes: Vec<String>,
     /// The violations after the step, except those of properties about paths.
     pub broken: Vec<Violation>,
-    /// The index of its node in [`ExploredState::nodes`].
+    /// The index of the step's node in [`ExploredState::nodes`].
     pub node: Option<usize>,
-    /// The index of its message in [`StateView::messages`].
+    /// The index of the step's message in [`StateView::messages`].
     pub message: Option<usize>,
-    /// Whether the node ignores the message or the timer.
+    /// True if the node ignores the message or the timer.
     pub is_ignored: bool,
-    /// The number of messages in flight after it.
+    /// The number of messages in flight after the step.
     #[serde(skip)]
     pub in_flight: u8,
-    /// The limit that counts it.
+    /// The limit that counts the step.
     #[serde(skip)]
     pub spends: Option<Limit>,
-    /// Whether an answer is lost, which only a client that may retry would notice.
+    /// True if a response is lost, which only a client that may retry would notice.
     #[serde(skip)]
     pub loses_answer: bool,
 }
@@ -104,9 +106,9 @@ pub struct StateView {
 /// Lets other threads watch and stop a search.
 #[derive(Debug, Default)]
 pub struct SearchControl {
-    /// The states that it has visited.
+    /// The number of states that the search has visited.
     pub states: AtomicUsize,
-    /// Whether it should stop.
+    /// True if the search should stop.
     pub is_stopped: AtomicBool,
 }
 
@@ -123,6 +125,7 @@ pub enum PathSearch {
     Unfinished,
 }
 
+/// Searches breadth first for a state that satisfies `is_target`, and describes the path to it.
 pub(crate) fn shortest_path<M: SearchModel>(
     model: &M,
     start: &M::State,
@@ -153,6 +156,8 @@ pub(crate) fn shortest_path<M: SearchModel>(
         }
         control.states.store(visits.len(), Relaxed);
     }
+    // Follow the predecessors back to the start. States were not kept, so replay the actions to
+    // describe them.
     let visit = |index: usize| visits[index].as_ref();
     let backwards = std::iter::successors(found.and_then(visit), |(parent, _)| visit(*parent));
     let mut state = start.clone();

@@ -1,8 +1,8 @@
 //! The states of a cluster, for stepping by hand.
 //!
-//! A person may take every step that a check or a simulation could take, so the steps come from a
-//! model without budgets and almost without reductions. Searches use the model of a check, but they
-//! cannot begin again, so they take no shortcuts that the system has not vouched for.
+//! A user may take every step that a check or a simulation could take, so the steps come from a
+//! model without budgets and almost without reductions. Searches for a goal use the model of a
+//! check. They cannot restart, so they only take the shortcuts that the system has vouched for.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -34,23 +34,28 @@ use crate::steps::model::{AnyModel, Settings};
 /// The time for judging the properties about paths in one state.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(2);
 
+/// The models that all states of one exploration share.
 struct ExploredModels {
     spec: SystemSpec,
     bug: Option<&'static str>,
+    /// The model of a check, from which searches for a target are derived.
     check: AnyModel,
+    /// The model that lists the steps for the user.
     by_hand: AnyModel,
-    /// Whether a request that is refused at once is left out.
+    /// True if a request that is refused at once is left out.
     skips_refusals: bool,
     /// The model for each target. Its cache is never freed, so later searches reuse it.
     searches: Mutex<BTreeMap<&'static str, AnyModel>>,
 }
 
+/// A state of a cluster, with its actions once they have been listed.
 struct ClusterState {
     models: Arc<ExploredModels>,
     state: AnyCluster,
     actions: OnceLock<Vec<Action>>,
 }
 
+/// Builds the models for exploring a cluster, and returns its first state.
 pub(crate) fn explore_cluster(
     spec: &SystemSpec,
     options: &CheckOptions,
@@ -62,6 +67,7 @@ pub(crate) fn explore_cluster(
     };
     let check = ClusterCheck::new(spec, &options, operations)?;
     let (prefix, bug, check) = (check.prefix_steps(), check.run.bug, check.model);
+    // Allow any number of every event, except the faults that the system does not have.
     let mut bounds = unlimited(options.bounds);
     for limit in [Limit::Crashes, Limit::Halts, Limit::Damages] {
         if spec.lacks(limit).is_some() {
@@ -108,6 +114,7 @@ pub(crate) fn explore_cluster(
 
 impl ClusterState {
     fn shared(models: Arc<ExploredModels>, mut state: AnyCluster) -> Arc<dyn ExploredState> {
+        // Refill the budgets after each step, so that they never run out.
         state.reset_budget(&models.by_hand.settings.bounds);
         let actions = OnceLock::new();
         Arc::new(ClusterState {
@@ -126,6 +133,7 @@ impl ClusterState {
                 return actions;
             }
             model.list_enabled(state, &mut actions);
+            // Add the retries after a refusal, which otherwise only simulations make.
             let may_renew = |index: &usize| {
                 model.undecided_node(state).is_none() && model.may_renew(state, *index)
             };
@@ -144,7 +152,7 @@ impl ClusterState {
         })
     }
 
-    /// The state without the violation of the last step, which would hide later ones.
+    /// Returns the state without the violation of the last step, which would hide later violations.
     fn unbroken(&self) -> AnyCluster {
         let mut state = self.state.clone();
         state.broken = None;
@@ -241,6 +249,7 @@ impl ExploredState for ClusterState {
         let models = &self.models;
         let build = || {
             let mut model = models.check.uncached().judging_only(Some(target));
+            // Assume that the properties read everything, which turns off the shortcuts.
             model.read = Parts::ALL.only_if(!model.is_vouched_for);
             model.settings.reductions = Reductions {
                 at_once: model.settings.reductions.at_once,
@@ -268,6 +277,7 @@ impl ExploredState for ClusterState {
             }
         };
         let needs = goal.map_or(&[][..], |goal| model.goals[goal].needs);
+        // Do not search for a goal that needs higher bounds, unless it is reached already.
         if !model.settings.bounds.allows(needs) && !is_target(&model.start) {
             return PathSearch::OutOfBounds(needs);
         }
