@@ -1,4 +1,5 @@
-//! The bases and the features of a system that declares none.
+//! Derives bases and features for a system that declares none. A *base* is a small search from
+//! which the generator widens, and a *feature* is an event or a setting that it adds.
 
 use std::collections::BTreeSet;
 
@@ -11,17 +12,18 @@ use crate::definition::features::Feature;
 use crate::erased::dyn_system::SystemSpec;
 use crate::registry::System as _;
 
-/// The parts of the states for a cluster of another size than the usual one, and for a search of a
-/// single property.
+/// The share of the budget for a cluster of an unusual size, and for a search of a single property.
 const SMALL_SHARE: u64 = FULL_SHARE / 8;
 
-/// Clusters in which nothing happens yet: the usual one, and the other sizes that seeds draw.
+/// Returns clusters in which nothing happens yet: one of the usual size, and one of each other size
+/// that simulations use.
 ///
 /// The usual cluster is also searched with few messages in flight, which gets several events
-/// further. Most mistakes need only one late message, and all others may as well be lost.
+/// further. Most bugs need only one late message, and all other messages may as well be lost.
 pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
     let usual = idle_cluster(spec);
     let can_lose = can_lose(spec);
+    // Leave room for one broadcast. If messages cannot be lost, 0 means no limit.
     let narrow = |nodes: u8| {
         let room = if can_lose { nodes - 1 } else { 0 };
         usual.with_nodes(nodes).with(Limit::InFlight, room)
@@ -46,7 +48,8 @@ pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
         }
     }
 
-    // No other search judges their properties.
+    // Add a base for each property that only an on-request search checks, since no other search
+    // would check it.
     let replaced = spec.profiles().into_iter().filter(|it| it.is_on_request);
     for property in replaced.filter_map(|it| it.property) {
         bases.push(Base {
@@ -71,6 +74,7 @@ fn idle_cluster(spec: &SystemSpec) -> Bounds {
     events.fold(usual, |bounds, limit| bounds.with(limit, 0))
 }
 
+/// Returns whether messages can be lost: the links are lossy, and no time of arrival is assumed.
 pub(super) fn can_lose(spec: &SystemSpec) -> bool {
     spec.assumptions.links == Links::Lossy && !has_synchrony(spec)
 }
@@ -80,8 +84,9 @@ fn has_synchrony(spec: &SystemSpec) -> bool {
     system.synchrony().is_some()
 }
 
-/// The features that the system lists, and all kinds of events that it has. A setting is no feature
-/// by itself: it may state an assumption, such as the longest delay, that a property depends on.
+/// Returns the features that the system lists, and all kinds of events that it has. A setting is
+/// not a feature unless it is listed: it may state an assumption, such as the longest delay, that a
+/// property depends on.
 pub(super) fn features(spec: &SystemSpec, bases: &[Base]) -> Vec<Feature> {
     let listed = (spec.features)();
 
@@ -97,6 +102,7 @@ pub(super) fn features(spec: &SystemSpec, bases: &[Base]) -> Vec<Feature> {
 
     let mut all: Vec<Feature> = events.map(Feature::event).collect();
     all.extend(listed);
+    // Sets of features are stored as the bits of a `u64`.
     assert!(
         all.len() <= u64::BITS as usize,
         "a system has at most 64 features"
@@ -104,7 +110,7 @@ pub(super) fn features(spec: &SystemSpec, bases: &[Base]) -> Vec<Feature> {
     all
 }
 
-/// Whether clients do anything more with a higher limit on writes or reads.
+/// Returns whether clients do anything more with a higher limit on writes or reads.
 fn has_operations(spec: &SystemSpec, limit: Limit) -> bool {
     let planned = |count| {
         let bounds = spec.default_bounds().with(limit, count);
@@ -113,7 +119,7 @@ fn has_operations(spec: &SystemSpec, limit: Limit) -> bool {
     planned(1) > planned(0)
 }
 
-/// Whether a feature only repeats the settings that all bases have.
+/// Returns whether a feature only repeats the settings that all bases have.
 pub(super) fn is_in_all_bases(feature: &Feature, bases: &[Base], settings: &[Setting]) -> bool {
     let has_it = |base: &Base| {
         let mut values = feature.settings.iter();

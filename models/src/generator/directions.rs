@@ -1,22 +1,24 @@
-//! The directions in which a search may widen, and their prices.
+//! The directions in which a generated search may widen, and their prices. A *mix* is the recipe of
+//! a search: a starting search plus added features.
 //!
-//! The cheapest search comes first, but not all states are worth the same. Most published mistakes
-//! need a few writes, reads and timeouts, and at most one fault. So each fault multiplies the price
-//! of a search's states.
+//! The cheapest search comes first, but not all states are worth the same. Most published bugs need
+//! a few writes, reads and timeouts, and at most one fault. So each fault multiplies the price of a
+//! search's states.
 
 use super::Ingredients;
 use super::mix::{Direction, Mix, Origin};
 use super::sizes::Prediction;
 use crate::definition::bounds::Limit;
 
-/// The most further events of a fault, or of an operator. A node needs three changes to join, to
-/// vote and to leave.
+/// The maximum number of added faults or operator requests of one kind. A node needs three changes
+/// to join, to vote and to leave.
 pub(super) const FAULTS_MAX: u8 = 3;
 
-/// The same for [`WORK`]. Only a protocol with hardly any states gets there.
+/// The maximum number of added events of each kind in [`WORK`]. Only a protocol with hardly any
+/// states gets there.
 const WORK_MAX: u8 = 6;
 
-/// The most further room for messages in flight. With more, a search is hardly smaller than one
+/// The maximum added room for messages in flight. With more, a search is hardly smaller than one
 /// without that limit.
 const ROOM_MAX: u8 = 2;
 
@@ -29,7 +31,7 @@ const WORK: [Limit; 5] = [
     Limit::Ticks,
 ];
 
-/// The events that a written search is widened by. Each can disturb nearly any work of a protocol.
+/// The events that are added to a written search. Each can disturb nearly any work of a protocol.
 const DISTURBANCES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Crashes];
 
 /// The factors on the price for staged persists, and for a setting.
@@ -39,12 +41,13 @@ const SETTING_FACTOR: u64 = 6;
 /// The factor for a search that is expected to have no other states than a narrower one.
 const IDLE_FACTOR: u64 = 16;
 
-/// The price doubles for each so many percent of the kinds of steps that a search is expected to lack. More
-/// writes without any election lead to many states, but to nothing new.
+/// The price doubles for each step of this many percent in the kinds of steps that a search is
+/// expected to lack. More writes without any election lead to many states, but to nothing new.
 const MISSING_KINDS_TO_DOUBLE: u32 = 10;
 
-/// Bases of a system's own do their work already, and have many features. Nearly all mistakes that
-/// we planted there needed only two at once, so each further one has this factor.
+/// The factor for each feature after the second, in a system with its own bases. Those bases do
+/// real work already, and have many features. Nearly all bugs that we planted there needed only two
+/// features at once.
 const THIRD_FEATURE_FACTOR: u64 = 16;
 
 impl Ingredients {
@@ -68,15 +71,17 @@ impl Ingredients {
         directions
     }
 
-    /// Whether staged persists are a direction here. Two nodes get deep enough with them.
+    /// Returns whether searches from this origin start with atomic persists, and add staged
+    /// persists as a direction. Two nodes get deep enough with staged persists from the start.
     pub(super) fn begins_atomic(&self, origin: Origin) -> bool {
         matches!(origin, Origin::Base(index) if self.bases[index].profile.bounds.nodes > 2)
     }
 
+    /// Returns whether the mix may get the feature at `index`, or one more of its events.
     fn may_add(&self, mix: &Mix, index: usize) -> bool {
         let feature = &self.features[index];
         let is_offered = match mix.origin {
-            // No limit on the messages in flight is wider than any.
+            // A base without a limit on the messages in flight cannot get more room.
             Origin::Base(base) if feature.event == Some(Limit::InFlight) => {
                 self.bases[base].profile.bounds.get(Limit::InFlight) > 0
             }
@@ -96,7 +101,8 @@ impl Ingredients {
         is_offered && mix.count_of(index) < most && !is_excluded
     }
 
-    /// The price by which a search takes its turn.
+    /// Returns the price of a search: its expected states, multiplied by the factors that apply.
+    /// Cheaper searches run first.
     pub(super) fn price(&self, mix: &Mix, prediction: Prediction) -> u64 {
         let mut factors = Vec::new();
         if self.is_declared() {
@@ -118,9 +124,9 @@ impl Ingredients {
     }
 }
 
-/// The factor on the price for so many events of one kind, or for a setting.
+/// The factor on the price for `count` events of one kind, or for a setting.
 fn factor_of(event: Option<Limit>, count: u8) -> u64 {
-    // The number that is usual in published mistakes, and the factor for each further one.
+    // The number of events that is usual in published bugs, and the factor for each further event.
     let (usual, factor): (u8, u64) = match event {
         None => (0, SETTING_FACTOR),
         Some(Limit::Timers | Limit::Elections) => (3, 4),
@@ -129,7 +135,7 @@ fn factor_of(event: Option<Limit>, count: u8) -> u64 {
         Some(Limit::InFlight) => (1, 6),
         // A session can lose a message only by breaking.
         Some(Limit::Crashes | Limit::Breaks) => (0, 3),
-        // Whatever is unsafe after a halt is so while the node is only slow.
+        // Anything that is unsafe after a halt is also unsafe while the node is only slow.
         Some(Limit::Halts) => (0, 24),
         Some(_) => (0, 6),
     };

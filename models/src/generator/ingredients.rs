@@ -1,4 +1,6 @@
-//! The bases and the features of a system: those that it declares, or else derived ones.
+//! Collects the bases and features from which a system's searches are generated: the declared ones,
+//! or else derived ones. A *base* is a small search to start from, a *feature* is an event or a
+//! setting to add, and a *written search* is a profile that the system defines.
 
 use super::derived;
 use super::mix::{Direction, Mix};
@@ -9,24 +11,24 @@ use crate::definition::features::Feature;
 use crate::erased::dyn_system::SystemSpec;
 use crate::registry::System as _;
 
-/// A derived base widens by this many ticks at once. All clocks share them, and nothing expires
-/// after one or two.
+/// The number of ticks by which a derived base widens at once. All clocks share the ticks, and
+/// nothing expires after one or two.
 const TICKS_AT_ONCE: u8 = 6;
 
-/// The things from which the searches of a system are generated.
+/// The bases, written searches and features from which a system's searches are generated.
 #[derive(Clone, Debug)]
 pub struct Ingredients {
     pub(super) bases: Vec<Base>,
-    /// The searches that a plain check runs before the generated ones.
+    /// The searches that a default check runs before the generated ones.
     pub(super) written: Vec<Profile>,
     pub(super) features: Vec<Feature>,
     pub(super) budget: Option<u64>,
-    /// The bounds of all written searches, also of those that run only on request.
+    /// The bounds of all written searches, including those that run only on request.
     proposed: Vec<Bounds>,
     settings: &'static [Setting],
     server_settings: &'static [(&'static str, u8)],
     is_declared: bool,
-    /// Whether a message may stay in flight for ever.
+    /// True if a message may stay in flight forever.
     pub(super) may_keep_messages: bool,
 }
 
@@ -34,7 +36,7 @@ pub struct Ingredients {
 #[derive(Clone, Debug)]
 pub(super) struct Base {
     pub(super) profile: Profile,
-    /// Its parts of the budget.
+    /// The base's relative share of the budget.
     pub(super) parts: u64,
 }
 
@@ -53,6 +55,7 @@ impl Ingredients {
         let mut written = spec.profiles();
         let proposed = written.iter().map(|profile| profile.bounds).collect();
         written.retain(|profile| !profile.is_on_request);
+        // Give every search an explicit start, based on its own bounds.
         let base_profiles = bases.iter_mut().map(|base| &mut base.profile);
         for profile in base_profiles.chain(&mut written) {
             let usual = spec.usual_start(&profile.bounds).unwrap_or(START);
@@ -81,15 +84,17 @@ impl Ingredients {
         }
     }
 
-    /// Keeps all searches within the user's own bounds, which `fix` applies to any others. The
-    /// features that it would undo are left out.
+    /// Keeps all searches within the user's own bounds. `fix` applies the user's bounds to the
+    /// bounds of a search. Features that `fix` would undo are left out.
     pub fn fix_bounds(&mut self, fix: impl Fn(Bounds) -> Bounds) {
         let mut bases: Vec<Base> = Vec::new();
         for mut base in std::mem::take(&mut self.bases) {
             let proposed = base.profile.bounds;
             base.profile.bounds = fix(proposed);
             let is_new = bases.iter().all(|other| other.profile != base.profile);
-            // The room for messages is that of a size, and so is the share.
+            // The room for messages and a small share both belong to one cluster size. If the user
+            // changes the size, drop a base with a small share, and recompute the room of the
+            // others.
             let is_resized = base.profile.bounds.nodes != proposed.nodes;
             if base.parts < FULL_SHARE && is_resized || !is_new {
                 continue;
@@ -103,6 +108,8 @@ impl Ingredients {
         self.bases = bases;
 
         let base = self.bases[0].profile.bounds;
+        // Keep a feature if the user's bounds leave it intact. A setting must also differ from the
+        // base.
         let is_free = |index: usize| {
             let wider = self.with_feature(base, base, index, 1);
             let is_setting = self.features[index].event.is_none();
@@ -112,16 +119,17 @@ impl Ingredients {
         self.features.retain(|_| are_free.next() == Some(true));
     }
 
-    /// Whether the system has [`crate::ModelSystem::bases`] of its own.
+    /// Returns whether the system has [`crate::ModelSystem::bases`] of its own.
     pub fn is_declared(&self) -> bool {
         self.is_declared
     }
 
+    /// Returns the bounds with the settings of real servers.
     pub(super) fn as_in_servers(&self, bounds: Bounds) -> Bounds {
         with_settings(bounds, self.settings, self.server_settings)
     }
 
-    /// Adds the features of a mix.
+    /// Returns the bounds of `base` with the features of a mix added.
     pub(super) fn combine(&self, base: Bounds, mix: &Mix) -> Bounds {
         let bounds = mix.counts().fold(base, |bounds, (index, count)| {
             self.with_feature(bounds, base, index, count)
@@ -147,8 +155,9 @@ impl Ingredients {
         bounds
     }
 
-    /// A system need not do without more nodes than its written searches stop for good. With
-    /// derived bases, it is not known to tolerate that in a smaller cluster either.
+    /// Returns the maximum number of halted nodes. A system need not survive more halts than its
+    /// written searches have. With derived bases, it is not known to tolerate those halts in a
+    /// smaller cluster either.
     fn halts_max(&self, nodes: u8) -> u8 {
         let proposed = self.proposed.iter();
         let comparable = proposed.filter(|bounds| self.is_declared || bounds.nodes <= nodes);
@@ -165,7 +174,7 @@ impl Ingredients {
         self.features[index].event == Some(Limit::Crashes)
     }
 
-    /// Whether two features give different values to one setting.
+    /// Returns whether two features give different values to one setting.
     pub(super) fn are_exclusive(&self, one: usize, other: usize) -> bool {
         self.features[one].settings.iter().any(|(name, value)| {
             let mut others = self.features[other].settings.iter();
@@ -173,13 +182,13 @@ impl Ingredients {
         })
     }
 
-    /// The features that can occur within `bounds`. The events of the base do not count, since they
-    /// only get the system going.
+    /// Returns the features that can occur within `bounds`. The events of the base do not count,
+    /// since they only get the system going.
     pub(super) fn watched(&self, base: &Bounds, bounds: &Bounds) -> Vec<WatchedFeature> {
         let mut watched = Vec::new();
         for (index, feature) in self.features.iter().enumerate() {
             let events = match feature.event {
-                // Room for messages is no event.
+                // Room for messages is not an event.
                 Some(Limit::InFlight) => continue,
                 Some(limit) => vec![(limit, base.get(limit).saturating_add(1))],
                 None => feature.needs.iter().map(|(limit, _)| (*limit, 1)).collect(),

@@ -6,11 +6,12 @@ use rand_chacha::ChaCha8Rng;
 
 use super::Ingredients;
 
-/// A search to which features are added, by its index.
+/// The search to which features are added, by its index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
     Base(usize),
     Written(usize),
+    /// A written search with the settings of real servers.
     WrittenAsInServers(usize),
 }
 
@@ -23,12 +24,13 @@ pub(super) enum Direction {
     Staged,
 }
 
+/// The recipe of a generated search: an origin and the features added to it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Mix {
     pub(super) origin: Origin,
-    /// Whether persists complete at once, which takes about a tenth of the states.
+    /// True if persists complete at once, which takes about a tenth of the states.
     pub(super) is_atomic: bool,
-    /// The indices of the features, in order. Each stands once for each of its further events.
+    /// The indices of the features, sorted. A feature appears once for each event that it adds.
     pub(super) features: Vec<usize>,
 }
 
@@ -41,7 +43,7 @@ impl Mix {
         }
     }
 
-    /// Each of its features once, with the number of its events.
+    /// Returns each feature once, with the number of its events.
     pub(super) fn counts(&self) -> impl Iterator<Item = (usize, u8)> {
         let runs = self.features.chunk_by(|one, other| one == other);
         runs.map(|run| (run[0], run.len() as u8))
@@ -63,7 +65,7 @@ impl Mix {
         wider
     }
 
-    /// `None` if it was never widened in this direction.
+    /// Undoes one step in this direction. `None` if the mix was never widened in it.
     pub(super) fn narrower(&self, direction: Direction) -> Option<Mix> {
         let mut narrower = self.clone();
         match direction {
@@ -77,10 +79,12 @@ impl Mix {
         Some(narrower)
     }
 
-    /// Three to five features on a base, or one or two on a written search, which has some already.
+    /// Chooses a random mix: three to five features on a base, or one or two on a written search,
+    /// which has some already.
     pub(super) fn random(ingredients: &Ingredients, random: &mut ChaCha8Rng) -> Mix {
         let written = random.random_range(0..ingredients.written.len().max(1));
         let base = random.random_range(0..ingredients.bases.len());
+        // If there are written searches, half of the mixes start from one.
         let (origin, counts) = match random.random_range(0..4) {
             0 if !ingredients.written.is_empty() => (Origin::Written(written), 1..=2),
             1 if !ingredients.written.is_empty() => (Origin::WrittenAsInServers(written), 1..=2),

@@ -1,13 +1,14 @@
-//! Searches that widen by themselves. Nobody knows the bounds of a bug that they have not found.
+//! Generates ever wider searches, because nobody knows the bounds that an undiscovered bug needs.
 //!
-//! The first searches are *bases*, in which little or nothing happens. The next one is always the
-//! cheapest that is one step wider than the complete ones: by a write, a read, a timeout, a fault, a
-//! setting, or persists that take a step of their own. A search that grows too large is cut, and
-//! only those that would contain it are never tried. Written searches are complete ones too.
+//! The first searches are *bases*, in which little or nothing happens. The next search is always
+//! the cheapest that is one step wider than the complete ones: by a write, a read, a timeout, a
+//! fault, a setting, or persists that take a step of their own. A search that grows too large is
+//! cut, which only rules out the searches that would contain it. *Written searches*, the profiles
+//! that a system defines, count as complete searches too.
 //!
-//! That goes on until a budget of states is spent. A system with bases of its own then gets further
+//! This goes on until a budget of states is spent. A system with bases of its own then gets further
 //! searches for the pairs of features that have not met. [`Generator::go_on`] lifts the budget, and
-//! adds random mixes.
+//! adds random *mixes*: combinations of a starting search with features.
 //!
 //! # The rule
 //!
@@ -86,72 +87,76 @@ use self::unlimited::{FailedTrials, Trial};
 use crate::checking::extras::{SearchExtras, SearchOutcome};
 use crate::definition::bounds::{Bounds, Limit, Profile};
 
-/// The most searches that are chosen together, and may run at the same time. With fewer, cores would
-/// often wait for the last one.
+/// The maximum number of searches that are chosen together, and may run at the same time. With
+/// fewer, cores would often wait for the last search.
 const BATCH_MAX: usize = 32;
 
-/// Beyond its first few searches, a batch takes only this part of the states that are spent so far.
-/// Its results may lead to cheaper searches than the rest.
+/// Beyond its first few searches, a batch may reserve only the states spent so far divided by this.
+/// Its results may lead to cheaper searches than those still waiting.
 const BATCH_DIVISOR: u64 = 4;
 const BATCH_MIN: usize = 4;
 
-/// The states of a whole check, which take most of a minute on two cores.
+/// The budget of a whole check, in states. That takes most of a minute on two cores.
 const USUAL_BUDGET: u64 = 20_000_000;
 
-/// Written searches count towards the budget, but leave this part of it.
+/// Written searches count towards the budget, but leave at least the budget divided by this.
 const BUDGET_LEFT_DIVISOR: u64 = 4;
 
-/// Beginning and ending a search takes about as long as this many states.
+/// The cost of starting and ending a search, in states.
 const SETUP_STATES: u64 = 100;
 
-/// A search is cut at this multiple of its expected size, but within the two limits below.
+/// The multiple of its expected size at which a search is cut, within `STATES_ALLOWED_MIN` and
+/// `STATES_ALLOWED_MAX`.
 const SURPRISE_MAX: u64 = 8;
-/// A tenth of a second.
+/// The lowest limit on the states of a search: a tenth of a second.
 const STATES_ALLOWED_MIN: u64 = 20_000;
-/// About a gigabyte, and half a minute.
+/// The highest limit on the states of a search: about a gigabyte, and half a minute.
 const STATES_ALLOWED_MAX: u64 = 3_000_000;
 
-/// No search gets more than this part of the budget.
+/// No search gets more than the budget divided by this.
 const LARGEST_DIVISOR: u64 = 16;
 
-/// A written search is expected to have this part of its states with atomic persists.
+/// Atomic persists are expected to divide the states of a written search by this.
 const ATOMIC_DIVISOR: u64 = 4;
 
 /// The settings of real servers are expected to multiply the states of a written search by this.
 const SERVER_GROWTH: u64 = 8;
 
-/// A random mix gets this part of all states so far, so mixes get deeper as time goes by.
+/// A random mix gets all states so far divided by this, so mixes get deeper as time goes by.
 const RANDOM_DIVISOR: u64 = 1_000;
 
-/// Unless a system has bases of its own, only this part of a surcharge counts towards predictions. With all
-/// of it, a quorum register never gets two writes and two reads. With a quarter, Fast Paxos gets no timeout
-/// on four nodes, because too many searches are begun and cut.
+/// The divisor for the surcharge (the extra states that costly steps count as) in predictions,
+/// unless a system has bases of its own. With the whole surcharge, a quorum register never gets two
+/// writes and two reads. With a quarter, Fast Paxos gets no timeout on four nodes, because too many
+/// searches are begun and cut.
 const SURCHARGE_DIVISOR: u64 = 2;
 
-/// A part of a check gets this much of its share of the budget. In a whole check, a base that needs less
-/// than its share leaves the rest to the others, which parts cannot.
+/// The percentage of its share of the budget that one shard of a check gets. In a whole check, a
+/// base that needs less than its share leaves the rest to the others, which shards cannot do.
 const SHARD_PERCENT: u64 = 130;
 
 /// A search to run, and to hand back to [`Generator::record`].
 #[derive(Clone, Debug)]
 pub struct GeneratedSearch {
-    /// Its bounds, its start, and its property if it has only one.
+    /// The search's bounds, its start, and its property if it has only one.
     pub profile: Profile,
-    /// Its limit on states, and the features to look for.
+    /// The search's limit on states, and the features to look for.
     pub extras: SearchExtras,
-    /// Whether persists must complete at once, whatever the options of the check say.
+    /// True if persists must complete at once, whatever the options of the check say.
     pub is_atomic: bool,
     mix: Mix,
-    /// The states that it has taken from the budget in advance.
+    /// The states that the search has reserved from the budget.
     reserved: u64,
     trial: Option<Trial>,
 }
 
-/// All that tells searches apart. Several mixes can lead to the same one.
+/// The identity of a search: its bounds, start, property, and whether it is atomic. Several mixes
+/// can lead to the same search.
 type SearchKey = (Bounds, Option<&'static str>, Option<&'static str>, bool);
 
 impl GeneratedSearch {
-    /// Whether it allows any number of some event. If it fails, a search with a number follows.
+    /// Returns whether the search allows any number of some event. If such a trial fails, a search
+    /// with a finite bound follows.
     pub fn is_trial(&self) -> bool {
         self.trial.is_some()
     }
@@ -167,22 +172,26 @@ impl GeneratedSearch {
     }
 }
 
+/// The way a search ended, as far as the generator cares.
 #[derive(Clone)]
 enum Size {
     Complete(Complete),
+    /// The search was cut at this number of states.
     CutAt(u64),
-    /// The system refuses the bounds, the prefix does not fit them, or they have no end of states.
+    /// The system refuses the bounds, the prefix does not fit them, or they allow infinitely many
+    /// states.
     Impossible,
 }
 
-/// The searches that may exceed the budget. Each kind waits until none of the earlier is ready.
+/// The kinds of searches that may exceed the budget. Each kind waits until no search of an earlier
+/// kind is ready.
 #[derive(Clone, Copy)]
 enum Extension {
-    /// Those of two features that have not met.
+    /// Searches with two features that have not met.
     MissingPairs,
-    /// Those of one such feature, which its pairs wait for.
+    /// Searches with just one such feature, which its pairs wait for.
     TheirFeatures,
-    /// The same with several events.
+    /// Searches with several events of one such feature.
     TheirRepetitions,
 }
 
@@ -208,14 +217,16 @@ pub struct Generator {
     /// The budget of all parts of the check together.
     whole_budget: u64,
     are_all_atomic: bool,
-    /// The states that were spent when the budget ran out. Its last batch can exceed it by far.
+    /// The states that were spent when the budget ran out. The last batch can exceed the budget by
+    /// far.
     exhausted_at: Option<u64>,
-    /// Set by [`Generator::go_on`].
+    /// The source of random mixes. Set by [`Generator::go_on`].
     random: Option<ChaCha8Rng>,
 }
 
 impl Generator {
-    /// `written_states` returns the size of the written search with a name, if it is known.
+    /// Creates a generator and queues its first searches. `written_states` returns the size of the
+    /// written search with a name, if it is known.
     pub fn new(ingredients: Ingredients, written_states: impl Fn(&str) -> Option<u64>) -> Self {
         let written = ingredients.written.iter();
         let sizes: Vec<_> = written.map(|it| written_states(it.name)).collect();
@@ -283,12 +294,14 @@ impl Generator {
         self.are_all_atomic = true;
     }
 
-    /// Keeps the share of one of several parts, counted from 1, before the first batch. Each base belongs
-    /// to one part, and each part widens the written searches that it `has_run`.
+    /// Keeps only the work of one of several shards, counted from 1. Call this before the first
+    /// batch. Each base belongs to one shard, and each shard widens the written searches that it
+    /// `has_run`.
     pub fn keep_share(&mut self, (number, count): (usize, usize), has_run: impl Fn(&str) -> bool) {
         let Ingredients { bases, written, .. } = &self.ingredients;
         let mut loads = vec![0; count];
         let mut owners = vec![0; bases.len()];
+        // Give each base, largest first, to the shard with the least load.
         let mut largest_first = Vec::from_iter(0..bases.len());
         largest_first.sort_by_key(|index| Reverse(bases[*index].parts));
         for index in largest_first {
@@ -326,7 +339,7 @@ impl Generator {
     pub fn go_on(&mut self, seed: u64) {
         self.set_budget(u64::MAX);
         self.random = Some(ChaCha8Rng::seed_from_u64(seed));
-        // They may fit now.
+        // The searches that were cut may fit without the budget.
         for (states, mix) in std::mem::take(&mut self.closed) {
             self.enqueue(Prediction::of_size(2 * states), mix);
         }
@@ -337,7 +350,8 @@ impl Generator {
         self.met.coverage(&self.ingredients)
     }
 
-    /// The next searches, largest first; none if the work is done. Record all before the next call.
+    /// Returns the next searches, largest first, or none if the work is done. Record them all
+    /// before the next call.
     pub fn next_batch(&mut self) -> Vec<GeneratedSearch> {
         if self.queue.spent() > self.budget {
             self.exhausted_at.get_or_insert(self.queue.spent());
@@ -369,10 +383,12 @@ impl Generator {
                 .saturating_mul(SURPRISE_MAX)
                 .clamp(STATES_ALLOWED_MIN, self.largest());
             let mut search = self.search_of(mix.clone(), allowed);
+            // If the result is known, skip the search and go straight to the wider ones.
             if let Some(size) = self.known_size(&search, allowed) {
                 self.follow_up(mix, size);
                 continue;
             }
+            // Lifting a bound changes the search, so look it up again.
             self.lift_bounds(&mut search, expected);
             if let Some(size @ Size::Complete(_)) = self.searched.get(&search.key()).cloned() {
                 self.follow_up(mix, size);
@@ -380,6 +396,8 @@ impl Generator {
             }
 
             search.reserved = expected.min(allowed);
+            // Put off a search that is already in the batch, must wait for the bases, or exceeds
+            // the budget.
             let is_twin = batch.iter().any(|other| other.key() == search.key());
             let is_affordable = self.is_affordable(&search, batch, extension);
             if is_twin || is_premature(mix, batch) || !is_affordable {
@@ -398,18 +416,21 @@ impl Generator {
     fn next_waiting(&mut self, batch: &[GeneratedSearch], extension: Extension) -> Option<Waiting> {
         match extension {
             Extension::MissingPairs => self.queue.pop(&self.ingredients, !batch.is_empty()),
-            // The base on which a pair meets has mostly spent its share on that pair's features.
+            // The base on which a pair meets has mostly spent its share on that pair's features, so
+            // ignore the shares.
             Extension::TheirFeatures | Extension::TheirRepetitions => self.queue.pop_cheapest(),
         }
     }
 
-    /// The result of a search that need not run, because one with the same states has.
+    /// Returns the result of a search that need not run, because a search with the same states has
+    /// run.
     fn known_size(&self, search: &GeneratedSearch, allowed: u64) -> Option<Size> {
         if let Some(equal) = self.sizes.find_equal(&self.ingredients, &search.mix) {
             return Some(Size::Complete(equal));
         }
 
-        // Without a limit on the messages in flight, a search contains those with any.
+        // A search without a limit on the messages in flight contains every search with such a
+        // limit.
         let mut unlimited = search.key();
         unlimited.0 = unlimited.0.with(Limit::InFlight, 0);
         if let Some(size @ Size::Complete(_)) = self.searched.get(&unlimited) {
@@ -417,12 +438,14 @@ impl Generator {
         }
 
         match self.searched.get(&search.key())? {
+            // A search that was cut is worth repeating with a higher limit.
             Size::CutAt(before) if *before < allowed => None,
             size => Some(size.clone()),
         }
     }
 
-    /// Takes the outcome of a search; `None` if it could not begin, or has no end of states.
+    /// Records the outcome of a search. `outcome` is `None` if the search could not begin, or has
+    /// infinitely many states.
     pub fn record(&mut self, search: &GeneratedSearch, outcome: Option<&SearchOutcome>) {
         let allowed = search.extras.states_max.unwrap_or(STATES_ALLOWED_MAX);
         let (size, mut spent) = match outcome {
@@ -448,9 +471,11 @@ impl Generator {
         {
             spent = spent.max(report.states_unique + report.states_on_ways + surcharge);
         }
+        // Replace the reservation with the real cost.
         self.queue.refund(&search.mix, search.reserved);
         self.queue.charge(&search.mix, SETUP_STATES + spent);
 
+        // A failed trial is queued again, to run with finite bounds.
         if let Some(trial) = &search.trial
             && !matches!(size, Size::Complete(_))
         {
@@ -461,7 +486,7 @@ impl Generator {
         self.follow_up(&search.mix, size);
     }
 
-    /// The size of a complete search, from which those of wider ones are predicted.
+    /// The size of a complete search, from which the sizes of wider searches are predicted.
     fn size_of(&self, outcome: &SearchOutcome) -> u64 {
         let divisor = match self.ingredients.is_declared() {
             true => 1,
@@ -470,13 +495,13 @@ impl Generator {
         outcome.report.states_unique + outcome.surcharge / divisor
     }
 
-    /// The most states of one search.
+    /// The maximum number of states of one search.
     fn largest(&self) -> u64 {
         (self.whole_budget / LARGEST_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX)
     }
 
-    /// With bases of a system's own, pairs that have not met get half a budget more, for one search of
-    /// each at a time.
+    /// Returns whether the search fits the budget. If a system has its own bases, pairs that have
+    /// not met get half a budget more, for one search of each pair at a time.
     fn is_affordable(
         &self,
         search: &GeneratedSearch,
@@ -498,6 +523,7 @@ impl Generator {
             (Origin::Base(_), [one]) if is_needed_alone => {
                 self.met.lacks_partner(&self.ingredients, *one)
             }
+            // A feature has met itself once it has occurred.
             (Origin::Base(_), [one]) => !self.met.have_met(*one, *one),
             (Origin::Base(_), [one, other]) => !self.met.have_met(*one, *other),
             _ => false,
@@ -509,6 +535,7 @@ impl Generator {
         is_missing && !is_tried && extra <= self.budget / 2
     }
 
+    /// Turns a mix into a search with a limit on states.
     fn search_of(&self, mix: Mix, states_max: u64) -> GeneratedSearch {
         let ingredients = &self.ingredients;
         let mut profile = match mix.origin {
@@ -549,6 +576,7 @@ impl Generator {
                     self.widen(mix, direction);
                 }
             }
+            // Try again with a higher limit.
             Size::CutAt(allowed) if allowed < self.largest() => {
                 self.enqueue(Prediction::of_size(2 * allowed), mix.clone())
             }
@@ -557,7 +585,8 @@ impl Generator {
         }
     }
 
-    /// Queues a wider search, unless it waits for another narrower one, which will do so then.
+    /// Queues a wider search, unless another of its narrower searches is incomplete. That search
+    /// will queue it on completion.
     fn widen(&mut self, mix: &Mix, direction: Direction) {
         let wider = mix.wider(direction);
         if !self.sizes.has(&wider)
@@ -567,7 +596,8 @@ impl Generator {
         }
     }
 
-    /// A search that will be cut costs no more than the largest, and can still find a violation.
+    /// Prices a mix and queues it. A search that will be cut costs no more than the largest, and
+    /// can still find a violation.
     fn enqueue(&mut self, prediction: Prediction, mix: Mix) {
         let states = prediction.states.min(self.largest());
         let price = self.ingredients.price(
@@ -580,7 +610,7 @@ impl Generator {
         self.queue.push(price, prediction.states, mix);
     }
 
-    /// A quarter of a batch, or fewer if nearly all mixes have run.
+    /// Returns new random searches: a quarter of a batch, or fewer if nearly all mixes have run.
     fn random_searches(&mut self) -> Vec<GeneratedSearch> {
         let allowed =
             (self.queue.spent() / RANDOM_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX);
@@ -597,8 +627,8 @@ impl Generator {
     }
 }
 
-/// Wider written searches wait until the pairs are queued. Otherwise they fill the first batches, however large
-/// they are, and may leave nothing of the budget.
+/// Returns whether a widened written search must wait until the pairs are queued. Otherwise such
+/// searches fill the first batches, however large they are, and may leave nothing of the budget.
 fn is_premature(mix: &Mix, batch: &[GeneratedSearch]) -> bool {
     let is_base = |mix: &Mix| matches!(mix.origin, Origin::Base(_));
     let leads_to_pairs = |mix: &Mix| is_base(mix) && mix.features.len() < 2;

@@ -1,4 +1,5 @@
-//! The pairs of features that have met.
+//! Tracks which pairs of features have met, that is, occurred together in one state of a complete
+//! search.
 
 use serde::Serialize;
 
@@ -13,13 +14,13 @@ pub struct PairCoverage {
     pub features: Vec<String>,
     /// The number of pairs that met.
     pub met: usize,
-    /// The other pairs. Two values of one setting are no pair.
+    /// The other pairs. Two values of one setting do not form a pair.
     pub never_met: Vec<[String; 2]>,
     /// The features that occurred in no complete search at all.
     pub never_occurred: Vec<String>,
 }
 
-/// For each feature, a bit set of those that it has met, including itself.
+/// For each feature, a bit set of the features that it has met, including itself.
 pub(super) struct MetPairs(Vec<u64>);
 
 impl MetPairs {
@@ -40,7 +41,8 @@ impl MetPairs {
         self.0[one] >> other & 1 != 0
     }
 
-    /// Whether a feature has not occurred yet, or has not met another one that it could.
+    /// Returns whether a feature has not occurred yet, or has not met another feature that it could
+    /// meet.
     pub(super) fn lacks_partner(&self, ingredients: &Ingredients, one: usize) -> bool {
         let can_meet = |other: &usize| {
             let can_occur = ingredients.features[*other].event != Some(Limit::InFlight);
@@ -53,7 +55,7 @@ impl MetPairs {
     pub(super) fn coverage(&self, ingredients: &Ingredients) -> PairCoverage {
         let name = |index: usize| ingredients.features[index].name.clone();
         let mut coverage = PairCoverage::default();
-        // Room for messages is no event, and meets nothing.
+        // Room for messages is not an event, and meets nothing.
         let can_occur = |index: &usize| ingredients.features[*index].event != Some(Limit::InFlight);
         for one in (0..self.0.len()).filter(can_occur) {
             coverage.features.push(name(one));

@@ -1,27 +1,28 @@
-//! The mixes that wait for their turn.
+//! The queue of mixes (recipes of generated searches) that wait for their turn.
 //!
-//! Each base has a share of the states, and so have the written searches together. So a tiny base gets
-//! deep, and does not keep a larger cluster from its turn. Within a share, cheap searches come first.
+//! Each base has a share of the budget, and so have the written searches together. So a tiny base
+//! gets deep, but does not starve a larger cluster. Within a share, cheap searches come first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Ingredients;
 use super::mix::{Mix, Origin};
 
-/// The parts of the states for a base that matters as much as any other.
+/// The relative share of the budget for a base of normal importance.
 pub(super) const FULL_SHARE: u64 = 8;
 
-/// Smaller shares wait until the others have spent these states. So a shallow mistake is shown in the
-/// usual cluster, and not in one of five nodes.
+/// The number of states that must be spent before smaller shares get a turn. A shallow bug is thus
+/// shown in the usual cluster, and not in one of five nodes.
 const SMALL_SHARE_DELAY: u64 = 50_000;
 
+/// The searches to which a share of the budget belongs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Owner {
     Base(usize),
     Written { are_atomic: bool },
 }
 
-/// A mix with its expected states. Cheaper ones are less.
+/// A queued mix with its expected states. Cheaper mixes sort first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Waiting {
     price: u64,
@@ -51,9 +52,10 @@ impl MixQueue {
         self.share_of(&waiting.mix).waiting.insert(waiting);
     }
 
-    /// The cheapest mix of the share that will have used the least of its parts with it.
+    /// Removes the cheapest mix of the share that, with this mix, will have spent least relative to
+    /// its size.
     ///
-    /// `is_busy` says that other searches are chosen already, whose results will bring more mixes.
+    /// `is_busy` is true if other searches are chosen already, whose results will bring more mixes.
     pub(super) fn pop(&mut self, ingredients: &Ingredients, is_busy: bool) -> Option<Waiting> {
         let is_early = self.spent() < SMALL_SHARE_DELAY;
         let turns = self.0.iter_mut().filter_map(|(owner, share)| {
@@ -63,13 +65,14 @@ impl MixQueue {
             };
             let total = share.spent.saturating_add(share.waiting.first()?.price);
             let is_delayed = is_early && parts < FULL_SHARE;
+            // A delayed share comes last, and is skipped if there is other work.
             (!(is_delayed && is_busy)).then_some(((is_delayed, total / parts), share))
         });
         let (_, share) = turns.min_by_key(|(used, _)| *used)?;
         share.waiting.pop_first()
     }
 
-    /// The cheapest mix of all shares.
+    /// Removes the cheapest mix of all shares.
     pub(super) fn pop_cheapest(&mut self) -> Option<Waiting> {
         let shares = self.0.values_mut();
         let prices = shares.filter_map(|share| Some((share.waiting.first()?.price, share)));

@@ -1,4 +1,4 @@
-//! The sizes of the searches that have run, and what they predict for wider ones.
+//! Records the sizes of complete searches, and predicts the sizes of wider searches from them.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,13 @@ use crate::definition::bounds::Limit;
 /// The first event on top of a written search is expected to multiply its states by this.
 const NEIGHBOUR_GROWTH: u64 = 8;
 
-/// A crash takes a node back to its disk, where many paths meet. So a further one adds fewer states
-/// than the one before: in Raft, about a third.
+/// The divisor for the growth that a further crash causes. A crash takes a node back to its disk,
+/// where many paths meet. So each crash adds fewer states than the one before: in Raft, about a
+/// third.
 const CRASH_DISCOUNT: u64 = 3;
 
-/// A direction has had no effect if it has changed the states by less than this part.
+/// A direction has had no effect if it changed the number of states by less than that number
+/// divided by this.
 const EFFECT_DIVISOR: u64 = 20;
 
 /// The limits that a search reports as hit whenever one more event would have an effect.
@@ -31,9 +33,9 @@ const EXACT_LIMITS: [Limit; 7] = [
 #[derive(Clone)]
 pub(super) struct Complete {
     pub(super) states: u64,
-    /// The limits that kept it from further states.
+    /// The limits that kept the search from further states.
     pub(super) limits_hit: Vec<Limit>,
-    /// The number of different kinds of steps that it has taken, if that is known.
+    /// The number of different kinds of steps that the search took, if that is known.
     pub(super) step_kinds: Option<u32>,
 }
 
@@ -53,9 +55,11 @@ impl Complete {
 #[derive(Clone, Copy)]
 pub(super) struct Prediction {
     pub(super) states: u64,
-    /// Whether one of its directions has had no effect in any search that is one step narrower.
+    /// True if one of the search's directions has had no effect in any search that is one step
+    /// narrower.
     pub(super) seems_idle: bool,
-    /// By how many percent its narrower searches fall short of the most kinds of steps on their base.
+    /// The percentage by which the narrower searches fall short of the most kinds of steps on their
+    /// base.
     pub(super) missing_kinds: u32,
 }
 
@@ -73,7 +77,7 @@ impl Prediction {
 #[derive(Default)]
 pub(super) struct Sizes {
     searches: BTreeMap<Mix, Complete>,
-    /// The most kinds of steps in a search of each origin.
+    /// The highest number of kinds of steps in a search of each origin.
     most_kinds: BTreeMap<Origin, u32>,
 }
 
@@ -92,8 +96,8 @@ impl Sizes {
         Some(self.searches.get(mix)?.states)
     }
 
-    /// `None` until all searches that are one step narrower are complete. So a search that was cut
-    /// closes the way to those that contain it, and to no others.
+    /// Predicts the size of a search. Returns `None` until all searches that are one step narrower
+    /// are complete. So a search that was cut blocks the searches that contain it, and no others.
     pub(super) fn predict(&self, ingredients: &Ingredients, mix: &Mix) -> Option<Prediction> {
         let directions = ingredients.directions_to(mix);
         let mut prediction = Prediction::of_size(0);
@@ -132,14 +136,16 @@ impl Sizes {
         (100 * (most - kinds)).checked_div(most)
     }
 
-    /// The states before and after a step in `direction`, in the search that lacks one in `other`.
+    /// Returns the numbers of states before and after a step in `direction`, in the search that is
+    /// one step narrower in `other`.
     fn growth(&self, mix: &Mix, other: Direction, direction: Direction) -> Option<(u64, u64)> {
         let after = mix.narrower(other)?;
         let before = self.states(&after.narrower(direction)?)?;
         Some((before.max(1), self.states(&after)?))
     }
 
-    /// A complete search with the same states: it has one event less, and had no use for that one.
+    /// Finds a complete search with the same states: it allows one event less, and never hit that
+    /// limit.
     pub(super) fn find_equal(&self, ingredients: &Ingredients, mix: &Mix) -> Option<Complete> {
         mix.counts().find_map(|(index, _)| {
             let feature = &ingredients.features[index];

@@ -1,28 +1,29 @@
-//! Where a search allows any number of duplicates or crashes, in place of the number that its mix has.
+//! Decides when a generated search allows any number of duplicates or crashes, in place of the
+//! number in its mix.
 //!
-//! Such a search proves more, and is often the smaller one ([`crate::reductions::unlimited`]). But it may
-//! also have no end, as when each restart is counted. So it is a trial: if it gets too large, the mix is
-//! searched with its number, and so are all mixes that contain it.
+//! Such a search proves more, and is often smaller ([`crate::reductions::unlimited`]). But it may
+//! also be infinite, as when each restart is counted. So it is a *trial*: if it gets too large, the
+//! mix is searched with its finite bound, and so are all mixes that contain it.
 
 use super::mix::Mix;
 use super::{GeneratedSearch, Generator};
 use crate::definition::bounds::{ANY, Limit};
 
-/// A trial is given up at this multiple of the states that the search with a number is expected to have,
-/// but not before [`TRIAL_STATES_MIN`].
+/// A trial is abandoned at this multiple of the expected states of the bounded search, but not
+/// before [`TRIAL_STATES_MIN`].
 const TRIAL_FACTOR: u64 = 3;
 const TRIAL_STATES_MIN: u64 = 3_000;
 
 /// A search whose bounds were lifted.
 #[derive(Clone, Debug)]
 pub(super) struct Trial {
-    /// The feature that is blamed if it fails.
+    /// The feature that is blamed if the trial fails.
     feature: usize,
-    /// The expected states of the search with numbers.
+    /// The expected states of the search with finite bounds.
     pub(super) expected: u64,
 }
 
-/// The trials that were given up: the feature, and the rest of the mix.
+/// The abandoned trials, each with the blamed feature and the rest of its mix.
 #[derive(Default)]
 pub(super) struct FailedTrials(Vec<(usize, Mix)>);
 
@@ -33,6 +34,7 @@ impl FailedTrials {
         self.0.push((trial.feature, rest));
     }
 
+    /// Returns whether the mix contains a mix for which a trial of this feature has failed.
     fn forbid(&self, feature: usize, mix: &Mix) -> bool {
         self.0.iter().any(|(failed, rest)| {
             *failed == feature
@@ -46,7 +48,8 @@ impl FailedTrials {
 impl Generator {
     /// Makes the search a trial, if that is promising.
     pub(super) fn lift_bounds(&self, search: &mut GeneratedSearch, expected: u64) {
-        // Crashes are last, and so are blamed first. They are more often the ones without an end.
+        // Crashes come last, so they get the blame if both bounds are lifted. They more often make
+        // a search infinite.
         for limit in [Limit::Duplicates, Limit::Crashes] {
             let is_it = |it: &usize| self.ingredients.features[*it].event == Some(limit);
             let feature = search.mix.features.iter().copied().find(is_it);
@@ -70,11 +73,12 @@ impl Generator {
                 self.ingredients.may_keep_messages
                     && search.profile.bounds.get(Limit::InFlight) == 0
             }
-            // The first crash costs less than all of them.
+            // A single crash costs less than any number of them, so lift only from the second.
             _ => mix.count_of(feature) > 1,
         };
 
-        // A state does not show an event that is not counted, so pairs meet in searches with numbers.
+        // A state does not show uncounted events, so pairs must first meet in searches with finite
+        // bounds.
         let is_room = |it: usize| self.ingredients.features[it].event == Some(Limit::InFlight);
         let mut others = mix.features.iter().copied();
         is_promising
