@@ -1,4 +1,5 @@
-//! Judges the properties of a system in states that real nodes were seen in.
+//! Checks a system's properties in the states of a real run, as reconstructed from the nodes'
+//! traces.
 //!
 //! The caller describes each node as a model would have it. A run has no plan of operations, no budgets
 //! and no common clock. So a property that reads one of those is set aside, with the reason.
@@ -23,8 +24,9 @@ use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::Shared;
 use crate::steps::model::{AnyModel, Settings};
 
-/// Judging may take this long, and beyond that as long as the rest of the replay. A large state is
-/// copied for each judgement, so a run can have more states than there is time for.
+/// The time that checking may always take. Beyond that, it may take as long as the rest of the
+/// replay. A large state is copied for each check, so a run can have more states than there is time
+/// for.
 const FREE_TIME: Duration = Duration::from_secs(1);
 
 /// A node as properties see it.
@@ -32,7 +34,7 @@ const FREE_TIME: Duration = Duration::from_secs(1);
 pub struct ObservedNode(Shared<AnyNode>);
 
 impl ObservedNode {
-    /// A node that is not shown has outputs that wait for its disk.
+    /// Creates a node. `is_shown` is false if it has outputs that wait for its disk.
     pub fn new<S: ModelSystem>(
         system: &S,
         machine: S::Machine,
@@ -48,7 +50,7 @@ impl ObservedNode {
 pub struct ObservedMessage(Shared<AnyEnvelope>);
 
 impl ObservedMessage {
-    /// The message as its receiver decodes it.
+    /// Creates the message as its receiver decodes it.
     pub fn new<M: Machine>(from: NodeId, to: NodeId, message: &M::Message) -> Self {
         let decoded = read_back(M::NAME, Encoded::Message, message);
         let envelope = Envelope::<M> {
@@ -60,7 +62,7 @@ impl ObservedMessage {
         ObservedMessage(AnyEnvelope::of(envelope).into())
     }
 
-    /// Its receiver.
+    /// The receiver.
     pub fn to(&self) -> NodeId {
         self.0.to
     }
@@ -71,17 +73,17 @@ impl ObservedMessage {
 pub struct ObservedCluster {
     /// The nodes, by name.
     pub nodes: BTreeMap<NodeId, ObservedNode>,
-    /// Whether a node has crashed.
+    /// True if a node has crashed.
     pub has_crashed: bool,
-    /// By the order in which they were sent.
+    /// The messages in flight, by their sequence numbers in the order of sending.
     in_flight: BTreeMap<u64, ObservedMessage>,
-    /// The places of each message in `in_flight`.
+    /// The sequence numbers of each message's copies in `in_flight`.
     places: HashMap<ObservedMessage, VecDeque<u64>>,
     sent_count: u64,
 }
 
 impl ObservedCluster {
-    /// A message leaves its sender.
+    /// Records that a message has left its sender.
     pub fn send(&mut self, message: ObservedMessage) {
         self.sent_count += 1;
         let places = self.places.entry(message.clone()).or_default();
@@ -89,7 +91,7 @@ impl ObservedCluster {
         self.in_flight.insert(self.sent_count, message);
     }
 
-    /// A message arrives.
+    /// Records that a message has arrived. The oldest copy is removed.
     pub fn deliver(&mut self, message: &ObservedMessage) {
         let Some(places) = self.places.get_mut(message) else {
             return;
@@ -102,28 +104,28 @@ impl ObservedCluster {
         }
     }
 
-    /// Takes back all messages of a node.
+    /// Removes all messages that a node has sent.
     pub fn forget_messages_of(&mut self, node: NodeId) {
         self.in_flight.retain(|_, message| message.0.from != node);
         self.places.retain(|message, _| message.0.from != node);
     }
 }
 
-/// One of the system's own properties, and what became of it.
+/// One of the system's own properties, and its status in a run.
 #[derive(Clone, Debug)]
 pub struct ObservedProperty {
-    /// Its name.
+    /// The name of the property.
     pub name: &'static str,
-    /// The reason why it cannot be judged on a run, once that is known.
+    /// The reason why the property cannot be checked on a run, once that is known.
     pub set_aside: Option<&'static str>,
-    /// Whether it has applied to some state or step.
+    /// True if the property has applied to some state or step.
     pub is_tested: bool,
-    /// `None` for [`LEFT_BEHIND`].
+    /// The property, or `None` for [`LEFT_BEHIND`].
     property: Option<AnyProperty>,
 }
 
 impl ObservedProperty {
-    /// Whether it must hold only in the end.
+    /// Returns whether the property must hold only at the end.
     pub fn is_of_end(&self) -> bool {
         self.property.is_none_or(|it| it.is_of_end())
     }
@@ -134,7 +136,7 @@ impl ObservedProperty {
     }
 }
 
-/// The properties of one system, for the states of a run.
+/// Checks the properties of one system in the states of a run.
 pub struct ObservedJudge {
     /// The system's own properties.
     pub properties: Vec<ObservedProperty>,
@@ -142,14 +144,16 @@ pub struct ObservedJudge {
     links: Links,
     /// A state without nodes, clients and messages.
     empty: AnyCluster,
-    /// Whether a property has asked for the messages. Listing them takes time, since lost ones pile up.
+    /// True if a property has read the messages. Listing them takes time, since lost messages pile
+    /// up.
     lists_messages: bool,
     began: Instant,
+    /// The time spent on checking so far.
     judging: Duration,
 }
 
 impl ObservedJudge {
-    /// `bounds` give the size and the settings of the cluster.
+    /// Creates a judge. `bounds` give the size and the settings of the cluster.
     pub fn new<S: ModelSystem>(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         Self::of(&SystemSpec::of::<S>(), bounds, bug)
     }
@@ -193,8 +197,9 @@ impl ObservedJudge {
         }
     }
 
-    /// Whether there is time to judge the next step.
+    /// Returns whether there is time to check the next step.
     pub fn has_time(&self) -> bool {
+        // After the free time, checking may take half of the elapsed time.
         2 * self.judging <= 2 * FREE_TIME + self.began.elapsed()
     }
 
@@ -212,6 +217,7 @@ impl ObservedJudge {
     pub fn find_violation(&mut self, cluster: &ObservedCluster) -> Option<Violation> {
         (0..self.properties.len()).find_map(|place| {
             let is_invariant = self.properties[place].is_invariant();
+            // Skip properties that are not invariants, are set aside, do not apply, or hold.
             let why = is_invariant
                 .then(|| self.judge(place, cluster, true))??
                 .err()?;
@@ -234,14 +240,15 @@ impl ObservedJudge {
         rules
     }
 
-    /// Whether the model has a path on which none of the messages in flight ever arrives.
+    /// Returns whether the model has a path on which none of the messages in flight ever arrives.
     pub fn may_stay_silent(&self, cluster: &ObservedCluster) -> bool {
         self.links == Links::Lossy || self.links.are_reliable() && cluster.in_flight.is_empty()
     }
 
-    /// Judges a property of the end. `None` if it is set aside, or does not apply.
+    /// Checks a property of the final state. `None` if it is set aside, or does not apply.
     pub fn judge_end(&mut self, place: usize, cluster: &ObservedCluster) -> Option<Judgement> {
-        // A trace cannot tell a message that is lost from one that is still on its way.
+        // A trace cannot tell a lost message from one that is still on its way. So if messages may
+        // be lost, a failed check is repeated without them.
         let may_be_lost = !self.links.are_reliable() || cluster.has_crashed;
         match self.judge(place, cluster, true)? {
             Err(_) if may_be_lost && self.lists_messages => self.judge(place, cluster, false),
@@ -249,7 +256,7 @@ impl ObservedJudge {
         }
     }
 
-    /// Each node in a line, for a report.
+    /// Describes each node in a line, for a report.
     pub fn describe(&self, cluster: &ObservedCluster) -> Vec<String> {
         let nodes = cluster.nodes.iter();
         Vec::from_iter(
@@ -274,7 +281,8 @@ impl ObservedJudge {
         judged
     }
 
-    /// The answer to a question of a property, or its panic. `None` if the property is set aside.
+    /// Evaluates `question` for the property at `place`, and returns the result or its panic.
+    /// `None` if the property is set aside.
     fn ask<T>(
         &mut self,
         place: usize,
@@ -282,6 +290,8 @@ impl ObservedJudge {
         has_messages: bool,
         question: impl Fn(&dyn DynSystem, &AnyCluster) -> T,
     ) -> Option<Result<T, String>> {
+        // Messages are listed only once a property has read them. That first evaluation is then
+        // repeated with the messages.
         while self.properties[place].set_aside.is_none() {
             let state = self.state_of(cluster, has_messages && self.lists_messages);
             let (answer, read) = track_reads(|| catch_panic(|| question(&*self.system, &state)));
@@ -296,6 +306,7 @@ impl ObservedJudge {
         None
     }
 
+    /// Returns why a property that reads these parts cannot be checked on a run, if so.
     fn reason_to_set_aside(&self, read: Parts) -> Option<&'static str> {
         if read.overlaps(Parts::CLIENTS | Parts::ANY_RESULT) {
             Some("it reads the planned operations of a model")
@@ -315,7 +326,7 @@ impl ObservedJudge {
         AnyCluster {
             nodes: cluster.nodes.values().map(|it| it.0.clone()).collect(),
             network: Network::Bag(messages.map(|it| it.0.clone()).collect()),
-            // Real nodes start without sessions, which those of a model do only after a fault.
+            // Real nodes start without sessions. A model's nodes lack sessions only after a fault.
             had_faults: cluster.has_crashed || self.links == Links::Sessions,
             ..self.empty.clone()
         }
@@ -324,6 +335,7 @@ impl ObservedJudge {
 
 const NO_COMMON_TIME: &str = "it depends on clocks, and traces have no common time";
 
+/// Wraps a property, and sets it aside at once if no run could check it.
 fn observed(spec: &SystemSpec, property: AnyProperty) -> ObservedProperty {
     let mut observed = ObservedProperty {
         name: property.name,
@@ -341,7 +353,8 @@ fn observed(spec: &SystemSpec, property: AnyProperty) -> ObservedProperty {
     observed
 }
 
-/// Whether the system has a [`ModelSystem::left_behind`] of its own: the default reads nothing.
+/// Returns whether the system has a [`ModelSystem::left_behind`] of its own: the default reads
+/// nothing.
 fn names_leftovers(spec: &SystemSpec, system: Arc<dyn DynSystem>, bounds: &Bounds) -> bool {
     let settings = Settings {
         bounds: *bounds,
@@ -356,6 +369,8 @@ fn names_leftovers(spec: &SystemSpec, system: Arc<dyn DynSystem>, bounds: &Bound
     read != Parts::FAULTS
 }
 
+/// Checks a property on every node, every pair or the whole cluster. `None` stands for
+/// `left_behind`.
 fn judge_state(
     system: &dyn DynSystem,
     property: Option<AnyProperty>,
