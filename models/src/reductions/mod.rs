@@ -1,5 +1,5 @@
-//! Reductions: states that a search leaves out, because others stand for them. Each has its argument at
-//! the top of its file.
+//! Reductions: states that a search leaves out, because other states represent them. The argument
+//! for each reduction is at the top of its file.
 //!
 //! | file | leaves out |
 //! |---|---|
@@ -10,12 +10,12 @@
 //! The definition of what a cluster can do is the plain model in
 //! `impls/support/systems/tests/models/plain/`, which has no reduction. A property test compares the two.
 //!
-//! No reduction knows a seeded bug. A search verifies that no judgement could notice its shortcuts, that
-//! the messages which it dropped were harmless (`checking/dead_audit.rs`), and that the nodes which it
-//! took for alike were so. Otherwise it begins again without that reduction. It takes on trust only what
-//! a system promises in so many words: [`crate::ModelSystem::VOUCHES_FOR_REDUCTIONS`],
-//! [`crate::ModelSystem::is_symmetric`] and [`crate::ModelSystem::judges_without_names`]. A `Protocol`
-//! promises none of these.
+//! No reduction knows a seeded bug. A search verifies that no judgement could notice its shortcuts,
+//! that the messages which it dropped were harmless (`checking/dead_audit.rs`), and that the nodes
+//! which it treated as interchangeable really are. Otherwise it restarts without that reduction. It
+//! only trusts what a system promises explicitly: [`crate::ModelSystem::VOUCHES_FOR_REDUCTIONS`],
+//! [`crate::ModelSystem::is_symmetric`] and [`crate::ModelSystem::judges_without_names`]. A
+//! `Protocol` promises none of these.
 //!
 //! Reports call the reductions by these names:
 //!
@@ -34,13 +34,15 @@ pub(crate) mod unlimited;
 
 /// The form in which a node keeps the messages that wait for its disk.
 ///
-/// Those that wait for the same persist leave in one step, so the network cannot tell their order. A
-/// counterexample is replayed with [`HeldMessages::AsSent`].
+/// Messages that wait for the same persist leave in one step, so the network cannot tell their
+/// order. A counterexample is replayed with [`HeldMessages::AsSent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeldMessages {
     AsSent,
-    /// A broadcast goes by the names of its receivers, so that renamed nodes would differ otherwise.
+    /// Sorted by receiver. A broadcast is ordered by its receivers' names, so renamed nodes would
+    /// otherwise differ.
     ByReceiver,
-    /// Sorted, and each once. A node that answers every copy of a message would have no end of states.
+    /// Sorted, without duplicates. A node that answers every copy of a message would otherwise have
+    /// infinitely many states.
     AsSet,
 }

@@ -1,13 +1,14 @@
-//! Steps that a search skips for as long as no judgement could tell.
+//! Shortcuts: steps that a search skips as long as no judgement (a property, goal or hook) could
+//! notice.
 //!
-//! Each of these shortcuts leaves out states that differ from a visited one in only a few parts. That
-//! is sound if no property, goal or hook reads those parts. Systems do not declare what they read, so
-//! a search notes it ([`crate::state::read_tracking`]). At the first read that could reveal a
-//! shortcut, the search begins again without that shortcut.
+//! Each shortcut leaves out states that differ from a visited state in only a few parts. That is
+//! sound if no property, goal or hook reads those parts. Systems do not declare what they read, so
+//! a search records it ([`crate::state::read_tracking`]). At the first read that could reveal a
+//! shortcut, the search restarts without that shortcut.
 //!
-//! Why the reads of the visited states are enough: a judgement is a pure function. If it has read
-//! none of those parts in a visited state, it takes the same course in every state that was left out
-//! for that one.
+//! The reads of the visited states are enough, because a judgement is a pure function. If it has
+//! read none of those parts in a visited state, it takes the same course in every skipped state
+//! that the visited state represents.
 //!
 //! A system that [vouches for its judgements](crate::ModelSystem::VOUCHES_FOR_REDUCTIONS) keeps all
 //! shortcuts, whatever it reads.
@@ -24,7 +25,7 @@ use crate::steps::model::AnyModel;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shortcut {
-    /// A message that is never delivered stands for a lost one.
+    /// A message that is never delivered represents a lost one.
     Losses,
     /// A message that its receiver ignores stays in flight.
     IgnoredMessages,
@@ -48,12 +49,12 @@ impl Shortcut {
         Shortcut::HarmlessPersists,
     ];
 
-    /// The parts in which a state that is left out can differ from the one that stands for it.
+    /// The parts in which a skipped state can differ from the state that represents it.
     #[inline]
     pub(crate) fn revealed_by(self) -> Parts {
         match self {
             Shortcut::Losses => Parts::MESSAGES,
-            // To duplicate such a message spends a budget.
+            // Duplicating such a message spends a budget.
             Shortcut::IgnoredMessages => Parts::MESSAGES | Parts::BUDGETS,
             Shortcut::Refusals => Parts::CLIENTS | Parts::GHOST,
             // A node that crashes no longer owes its responses.
@@ -82,17 +83,19 @@ impl Shortcut {
 }
 
 impl AnyModel {
+    /// Returns whether a shortcut is enabled, and no known read could reveal it.
     #[inline]
     pub(crate) fn uses(&self, shortcut: Shortcut) -> bool {
         shortcut.is_among(self.settings.reductions) && !self.read.overlaps(shortcut.revealed_by())
     }
 
-    /// Ends the search if a judgement that has read these parts could tell that it takes a shortcut.
+    /// Ends the search if a judgement that has read these parts could notice one of its shortcuts.
     pub(crate) fn note_read(&self, read: Parts) {
         if self.is_vouched_for {
             return;
         }
         let is_revealed = |shortcut: &Shortcut| {
+            // With atomic persists, that shortcut skips nothing.
             let has_effect = *shortcut != Shortcut::HarmlessPersists
                 || self.settings.granularity == Granularity::Staged;
             has_effect && self.uses(*shortcut) && read.overlaps(shortcut.revealed_by())
@@ -102,8 +105,8 @@ impl AnyModel {
         }
     }
 
-    /// The same model without the shortcuts that its judgements could notice, as far as that is known
-    /// before a search. `read` is what earlier searches have found them to read.
+    /// Returns the model without the shortcuts that its judgements could notice, as far as that is
+    /// known before a search. `read` has the parts that they read in earlier searches.
     pub(crate) fn without_revealed(self, spec: &SystemSpec, read: Parts) -> Self {
         if self.is_vouched_for {
             return self;
@@ -124,10 +127,10 @@ impl AnyModel {
         model.judging_only(self.only)
     }
 
-    /// The parts that are known to matter before any search: those that the judgements of the first
-    /// state read, and those on which the steps of this system depend.
+    /// Returns the parts that are known to matter before any search: the parts that the judgements
+    /// of the first state read, and the parts on which this system's steps depend.
     fn read_at_start(&self) -> Parts {
-        // The search reports a panic, when it judges the same state.
+        // Ignore a panic here. The search reports it when it judges the same state.
         let judge = || {
             catch_panic(|| {
                 (
@@ -147,7 +150,7 @@ impl AnyModel {
         read | Parts::CLIENTS.only_if(has_sequences || has_recoveries)
     }
 
-    /// Whether no node can tell a persist that completes at once from one that takes its time.
+    /// Returns whether no node can tell a persist that completes at once from one that takes time.
     fn has_harmless_persists(&self) -> bool {
         // A broken session takes the messages that wait for the disk with it, so that later ones
         // can leave before the persist completes.

@@ -1,4 +1,4 @@
-//! Full symmetry of nodes that are alike, without any code in the protocol.
+//! Symmetry reduction for interchangeable nodes, without any code in the protocol.
 //!
 //! # The argument
 //!
@@ -12,14 +12,15 @@
 //! 2. a twin has exactly the renamed actions of its state;
 //! 3. a twin is judged like its state.
 //!
-//! For then the twins of the visited states include the start, and every successor of one of them.
+//! Then the twins of the visited states include the start, and every successor of such a twin.
 //!
 //! # It verifies itself
 //!
-//! The twin of a node, a message, a ghost or a history is its *image*. It is learnt when the value first
-//! appears. Every different reaction is then compared once with those of the twins, even one without an
-//! effect. A second image of a value would break 1, and another kind of reaction 2. For 3, all twins are
-//! judged. At the first difference the search ends, and is repeated without symmetry.
+//! The twin of a node, a message, a ghost or a history is its *image*. The image is learnt when the
+//! value first appears. Every distinct reaction is then compared once with the twins' reactions,
+//! even if it has no effect. A second image of a value would break condition 1, and another kind of
+//! reaction condition 2. For condition 3, all twins are judged. At the first difference the search
+//! ends, and is repeated without symmetry.
 //!
 //! [`crate::ModelSystem::judges_without_names`] promises that the ghost, the properties and the dead messages
 //! do not depend on names. Then only the reactions are compared, which saves most of the judgements.
@@ -28,14 +29,15 @@
 //!
 //! # When it is used
 //!
-//! Once a search has 50,000 states, it tries which nodes are alike. If some are, it begins again with
-//! symmetry. With three nodes, that leaves as little as a sixth of the states. It uses at most 24
-//! renamings, which are all those of four nodes. A protocol that breaks ties by the numbers of nodes
-//! is still checked in full, and for a user's protocol a note names the reaction that depends on names.
+//! Once a search has 50,000 states, it tests which nodes are interchangeable. If some are, it
+//! restarts with symmetry. With three nodes, that leaves as little as a sixth of the states. It
+//! uses at most 24 renamings, which are all those of four nodes. A protocol that breaks ties by the
+//! numbers of nodes is still checked in full, and for a user's protocol a note names the reaction
+//! that depends on names.
 //!
-//! These searches go without it: those with a checkpoint, breadth-first ones, those with membership
-//! changes or transfers, those that assume a time of arrival, generated ones that may have fewer than
-//! 200,000 states, and those of models without a cluster.
+//! Symmetry is not used by searches with a checkpoint, breadth-first searches, searches with
+//! membership changes or transfers, searches that assume a time of arrival, generated searches that
+//! may have fewer than 200,000 states, and models without a cluster.
 //!
 //! | file | content |
 //! |---|---|
@@ -70,12 +72,15 @@ use crate::state::memo::{AnyReaction, ReactionKey};
 use crate::state::shared::Shared;
 use crate::steps::model::AnyModel;
 
+/// The renamings of one search, with the images that it has learnt and the comparisons that it has
+/// made.
 pub(crate) struct Symmetry {
-    /// The first changes nothing.
+    /// The renamings of the nodes. The first is the identity.
     renamings: Vec<Renaming>,
     /// The same model without symmetry, in which the twins take their steps.
     plain: AnyModel,
-    /// Whether only the reactions are compared.
+    /// True if the system promises that its judgements ignore names, so that only reactions are
+    /// compared.
     is_promised: bool,
     /// The images of a node, for each position that it may have.
     nodes: Vec<Images<AnyNode>>,
@@ -89,7 +94,8 @@ pub(crate) struct Symmetry {
 }
 
 impl Symmetry {
-    /// The model must intern its states, and keep held messages in a fixed order.
+    /// Learns the images of the start. The model must intern its states, and keep held messages in
+    /// a fixed order.
     pub(crate) fn new(plain: AnyModel, renamings: Vec<Renaming>, threads: usize) -> Self {
         let start = &plain.start;
         let symmetry = Symmetry {
@@ -115,6 +121,7 @@ impl Symmetry {
         self.difference.get().map(String::as_str)
     }
 
+    /// Records the first difference and stops the search.
     fn refute(&self, describe: impl FnOnce() -> String) {
         self.difference.get_or_init(describe);
         self.plain.stats.set_stopped(true);
@@ -136,6 +143,7 @@ impl Symmetry {
         }
     }
 
+    /// Builds the twin of a state under the renaming at `index`, from the images of its parts.
     fn twin(&self, state: &AnyCluster, index: usize) -> AnyCluster {
         let renaming = &self.renamings[index];
         let mut twin = state.clone();

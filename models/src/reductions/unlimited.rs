@@ -1,27 +1,29 @@
-//! Any number of duplicates and crashes: the bound [`ANY`].
+//! Searches with any number of duplicates and crashes: the bound [`ANY`].
 //!
-//! Such a budget is never spent, so states that differ only in it are one. That is all for crashes.
+//! Such a budget is never spent, so states that would differ only in it are the same state. Crashes
+//! need nothing more.
 //!
 //! # The network as a set
 //!
-//! If a message can be duplicated for free, one copy of it allows whatever two do. And a message that stays
-//! in a bag allows whatever one that is gone does, because it need never be delivered. So every delivery
-//! leaves its message in flight, and a message that is in flight is not added again. Each path with counted
-//! duplicates has one here through the same nodes, ghosts and histories. Each path here is one with
-//! duplicates, and is replayed as that.
+//! If a message can be duplicated for free, one copy allows every behaviour that two do. And a
+//! message that stays in a bag allows every behaviour that its absence does, because it need never
+//! be delivered. So every delivery leaves its message in flight, and a message that is in flight is
+//! not added again. Each path with counted duplicates has a counterpart here through the same
+//! nodes, ghosts and histories. Each path here is a path with duplicates, and is replayed as such.
 //!
-//! Some deliveries change nothing but add messages, as when a node repeats its answer. The state after
-//! such a step can do all that the state before can. So the step is taken at once, and alone. Each adds a
-//! message, so there is no cycle of them that could put off another step for ever.
+//! Some deliveries only add messages, as when a node repeats its response. The state after such a
+//! step can do all that the state before can. So the step is taken at once, and no other step is
+//! tried. Each such step adds a message, so no cycle of them can put off another step forever.
 //!
 //! # What it needs
 //!
-//! A message in flight must hinder nothing. So it needs a bag without a limit on its size, and without an
-//! assumption on the time of arrival. Elsewhere, the copies are kept, and only the budget is unlimited.
+//! A message in flight must not hinder anything. So the set needs a bag without a limit on its
+//! size, and without an assumption on the time of arrival. Otherwise the copies are kept, and only
+//! the budget is unlimited.
 //!
-//! A judgement that looks at the messages, or at these two budgets, would see something else here. If one
-//! does, the search ends with an error. So it does if only a message keeps a cluster from being stuck,
-//! because here that message never goes away.
+//! A judgement that reads the messages, or these two budgets, would see different values here. If a
+//! judgement does, the search ends with an error. The search also fails if only a message keeps a
+//! cluster from being stuck, because here that message never goes away.
 
 use std::fmt;
 
@@ -38,26 +40,29 @@ use crate::state::read_tracking::{Parts, track_reads};
 use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::model::AnyModel;
 
-/// To try this many messages takes about as long as to visit a state with counted duplicates.
+/// The number of messages that take about as long to try as one state with counted duplicates takes
+/// to visit.
 const MESSAGES_PER_STATE: usize = 8;
 
-/// The finite searches of the built-in systems stay far below this. Beyond it, each state costs as much as
-/// hundreds, so a search would fill the memory long before any limit on states ends it.
+/// The limit on the messages in flight. The finite searches of the built-in systems stay far below
+/// it. Beyond it, each state costs as much as hundreds, so a search would fill the memory long
+/// before any limit on states ends it.
 const IN_FLIGHT_MAX: usize = 250;
 
-/// The same for the pending disk writes of a node. A crash can keep any number of them, so the cost of a
-/// state grows with their square.
+/// The limit on the pending disk writes of a node. A crash can keep any number of them, so the cost
+/// of a state grows with their square.
 const OUTSTANDING_MAX: u8 = 24;
 
-/// A search that only tries [`ANY`] gives up at this depth. Those that end are rarely deeper than 50, and
+/// The depth at which a trial of [`ANY`] gives up. Finite searches are rarely deeper than 50, and
 /// stateright's memory grows with the square of the depth.
 pub(crate) const TRIAL_DEPTH_MAX: usize = 300;
 
-/// A counter that grows with each repeat overflows in the end, which says nothing about a protocol. So such a
-/// search also gives up at a violation whose path has more repeats than this.
+/// The maximum number of repeats (crashes and duplicates) on a trial's path to a violation. With
+/// more, the trial gives up: a counter that grows with each repeat overflows in the end, which says
+/// nothing about a protocol.
 pub(crate) const TRIAL_REPEATS_MAX: usize = 40;
 
-/// Why a search needs numbers in place of [`ANY`].
+/// The reason why a search needs finite bounds in place of [`ANY`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NeedsNumbers {
     JudgementCounts,
@@ -100,7 +105,7 @@ impl Bounds {
 }
 
 impl AnyModel {
-    /// Whether a set can stand for its network.
+    /// Returns whether the network can be treated as a set.
     pub(crate) fn allows_set(&self) -> bool {
         let bounds = &self.settings.bounds;
         bounds.get(Limit::Duplicates) == ANY
@@ -110,8 +115,8 @@ impl AnyModel {
             && self.uses(Shortcut::Losses)
     }
 
-    /// Ends the search if the state was judged by something that is not counted. `read` is what its
-    /// invariants and goals have read.
+    /// Ends the search if a judgement of the state depends on something that is not counted. `read`
+    /// has the parts that its invariants and goals have read.
     pub(crate) fn require_no_counts(&self, state: &AnyCluster, read: Parts) {
         let ask = || {
             (
@@ -145,6 +150,7 @@ impl AnyModel {
         actions: &mut Vec<Action>,
         mut only_adds: impl FnMut(&Action) -> bool,
     ) {
+        // Every message of a set is tried in every state, so charge for the size of the set.
         self.stats
             .add_surcharge((state.network.len() / MESSAGES_PER_STATE) as u64);
 
@@ -181,6 +187,7 @@ impl AnyModel {
                 .is_some_and(|it| it.property == property)
             {
                 path = walk.replay_path();
+                // The path got shorter, so the remaining indices are stale. Start again.
                 if path.len() < plainer.len() {
                     return self.without_needless_copies(path, property);
                 }
@@ -190,7 +197,7 @@ impl AnyModel {
     }
 }
 
-/// The crashes of a path, and its deliveries of a message that has arrived before.
+/// Counts the crashes of a path, and its deliveries of a message that has arrived before.
 pub(crate) fn count_repeats(path: &ReplayPath) -> usize {
     let is_repeat = |place: &usize| match &path[*place].0 {
         ReplayStep::Step(step) => matches!(step, ModelStep::Crash { .. }),
@@ -201,7 +208,7 @@ pub(crate) fn count_repeats(path: &ReplayPath) -> usize {
 }
 
 impl CoreDelta {
-    /// Whether nothing happens but that a message enters the set.
+    /// Returns whether the only effect is that a new message enters the set.
     pub(crate) fn only_adds(&self, state: &AnyCluster, action: &Action) -> bool {
         let is_unseen = self.ghost.is_none() && self.history.is_none() && self.broken.is_none();
         is_unseen
@@ -210,7 +217,7 @@ impl CoreDelta {
                 .any(|it| !state.network.bag().contains(it))
     }
 
-    /// Sends equal messages once.
+    /// Removes duplicates from the messages that the step sends.
     pub(crate) fn merge_sent(&mut self, action: &Action) {
         let mut distinct = SentMessages::new();
         for envelope in self.sent(action) {
@@ -225,7 +232,8 @@ impl CoreDelta {
 }
 
 impl NetworkDelta {
-    /// Removes the messages that the step sends again, so that each is there once afterwards.
+    /// Removes the messages that the step sends again, so that the set has one copy of each
+    /// afterwards.
     pub(crate) fn make_room(&mut self, before: &Network, action: &Action, effect: &CoreDelta) {
         for sent in effect.sent(action) {
             self.remove_if(before, |known| known == sent);

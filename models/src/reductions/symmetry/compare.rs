@@ -1,6 +1,8 @@
-//! Learns images, and compares every step and judgement with those of the twins.
+//! Verifies symmetry: learns the images (renamed counterparts) of values, and compares every step
+//! and judgement of a state with those of its twins (the renamed states).
 //!
-//! After a difference, a value without images becomes its own. The threads can then finish their states.
+//! After a difference, a value without images becomes its own image. The threads can then finish
+//! their current states.
 
 use tribunal_machine::NodeId;
 
@@ -16,15 +18,16 @@ use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::Shared;
 use crate::steps::action::{Action, ModelStep};
 
-/// All that an effect on the ghost or the history depends on, by the numbers of the values.
+/// The key for an effect on the ghost or the history: the numbers of all interned values that it
+/// depends on.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Observation {
     /// A ghost, and a reaction.
     OfGhost(u32, u32),
-    /// A history and a reaction. Then the node, the operation that it is asked for, and whether it goes
-    /// down and its answers are lost.
+    /// A history, a reaction, the node, the operation that is requested from it, and two flags:
+    /// whether the node goes down, and whether its responses are lost.
     OfClients(u32, u32, NodeId, Option<u8>, [bool; 2]),
-    /// Where symmetry is promised, only a new value needs its images.
+    /// A new ghost. If symmetry is promised, only a new value needs its images.
     NewGhost(u32),
     NewHistory(u32),
 }
@@ -32,7 +35,7 @@ pub(super) enum Observation {
 type Envelopes<'a> = Vec<&'a Shared<AnyEnvelope>>;
 
 impl Symmetry {
-    /// Takes the start for its own twin.
+    /// Assumes that the start is its own twin, and records a difference if that cannot be so.
     pub(super) fn learn_start(&self) {
         let (start, count) = (&self.plain.start, self.renamings.len());
         let system = &self.plain.system;
@@ -56,8 +59,8 @@ impl Symmetry {
         }
     }
 
-    /// The reaction that `react` returns, which is compared with those of the twins at the first time. Use it
-    /// for every reaction that decides about an action.
+    /// Returns the result of `react`, and compares it with the twins' reactions the first time. Use
+    /// this for every reaction that decides about an action.
     pub(crate) fn compared_reaction(
         &self,
         (id, node): (NodeId, &Shared<AnyNode>),
@@ -85,6 +88,8 @@ impl Symmetry {
             return;
         }
 
+        // The twins reacted differently. Report that, and make the reaction's values their own
+        // images.
         let subject = || match input {
             AnyInput::Message(message) => {
                 format!("the reaction to {}", self.plain.describe_envelope(message))
@@ -97,6 +102,7 @@ impl Symmetry {
         self.learn_reactions(id, &vec![own.clone(); self.renamings.len()]);
     }
 
+    /// Computes the reaction of the renamed node to the renamed input. `None` after a difference.
     fn twin_reaction(
         &self,
         (id, node): (NodeId, &Shared<AnyNode>),
@@ -125,7 +131,8 @@ impl Symmetry {
         Some(reaction)
     }
 
-    /// Takes the reaction under each renaming. Returns whether they agree.
+    /// Learns images from the same reaction under each renaming. Returns whether the reactions
+    /// agree.
     fn learn_reactions(&self, id: NodeId, reactions: &[Shared<AnyReaction>]) -> bool {
         if reactions.iter().any(|it| shape(it) != shape(&reactions[0])) {
             return false;
@@ -133,16 +140,19 @@ impl Symmetry {
 
         let (mut nodes, mut sent) = (Vec::new(), Vec::new());
         for reaction in reactions {
+            // A reaction without an effect has no values to learn.
             let AnyReaction::Effect { node, left, .. } = &**reaction else {
                 return true;
             };
             nodes.push(node.clone());
             sent.push(left.iter().filter_map(AnyOutput::envelope).collect());
         }
+        // Use `&`, so that the messages get images even if the node's images disagree.
         self.learn_node(id, &nodes[0].clone(), nodes) & self.learn_messages(&sent)
     }
 
-    /// Returns whether the images are the known ones, and enable the same actions.
+    /// Learns the images of a node. Returns whether they equal the known images, and enable the
+    /// same actions.
     fn learn_node(&self, id: NodeId, node: &Shared<AnyNode>, images: Vec<Shared<AnyNode>>) -> bool {
         let label = |id: NodeId, node: &AnyNode| {
             let timers = Vec::from_iter(node.timers.iter().map(|it| (it.name, it.limit)));
@@ -159,8 +169,9 @@ impl Symmetry {
         self.images_of_node(id).learn(node, images) && are_alike
     }
 
-    /// Takes a list of messages under each renaming. The image of the second one between two nodes is the
-    /// second one between the renamed nodes.
+    /// Learns images from the same list of messages under each renaming. The image of the nth
+    /// message between two nodes is the nth message between the renamed nodes. Returns whether the
+    /// lists agree.
     fn learn_messages(&self, lists: &[Envelopes<'_>]) -> bool {
         let own = &lists[0];
         let mut agrees = lists.iter().all(|list| list.len() == own.len());
@@ -186,9 +197,11 @@ impl Symmetry {
         agrees
     }
 
-    /// Call it for every effect on the core of a state.
+    /// Compares an effect with the twins' effects, unless that was done before. Call this for every
+    /// effect on the core of a state.
     pub(crate) fn compare_effect(&self, state: &AnyCluster, action: &Action, effect: &CoreDelta) {
-        // The condition of a rule may read any part of the state.
+        // The condition of a rule may read any part of the state, so this comparison cannot be
+        // cached.
         if action.breaks_rule() {
             return self.learn_effect(state, action, effect);
         }
@@ -206,6 +219,8 @@ impl Symmetry {
         }
     }
 
+    /// Takes the renamed step in each twin, and learns the images of the resulting ghost and
+    /// history.
     fn learn_effect(&self, state: &AnyCluster, action: &Action, effect: &CoreDelta) {
         let ghost = effect.ghost.as_ref().unwrap_or(&state.ghost);
         let history = effect.history.as_ref().unwrap_or(&state.history);
@@ -214,6 +229,7 @@ impl Symmetry {
 
         for ((renaming, twin), index) in self.twins(state).into_iter().zip(1..) {
             let mut step = renaming.of_step(action.step);
+            // The message may be in another slot of the twin's network.
             if let ModelStep::Deliver { slot, .. } = &mut step {
                 let message = self.envelopes.get(state.network.at(*slot), index);
                 *slot = twin
@@ -233,6 +249,7 @@ impl Symmetry {
         }
 
         agrees &= histories.iter().all(|it| have_same_clients(it, history));
+        // After a difference there are no twins, so fill in the values themselves.
         ghosts.resize(self.renamings.len(), ghost.clone());
         histories.resize(self.renamings.len(), history.clone());
         if !(self.ghosts.learn(ghost, ghosts) & self.histories.learn(history, histories) && agrees)
@@ -241,7 +258,8 @@ impl Symmetry {
         }
     }
 
-    /// Call it for every answer to the question whether a message is dead.
+    /// Verifies that a message is dead in the twins exactly if `is_dead`. Call this whenever the
+    /// system is asked whether a message is dead.
     pub(crate) fn compare_death(
         &self,
         envelope: &Shared<AnyEnvelope>,
@@ -290,6 +308,7 @@ impl Symmetry {
     }
 }
 
+/// Returns the keys for an action's effects on the ghost and on the history.
 fn observations(state: &AnyCluster, action: &Action) -> [Option<Observation>; 2] {
     let Some(node) = action.node() else {
         return [None, None];
@@ -311,8 +330,8 @@ fn observations(state: &AnyCluster, action: &Action) -> [Option<Observation>; 2]
     [Some(of_ghost), concerns_clients.then_some(of_clients)]
 }
 
-/// The facts about a reaction that decide which actions it gives: whether it has panicked, changed the
-/// node or broken a rule, and what it tells which client.
+/// Returns the facts about a reaction that decide which actions follow from it: whether it
+/// panicked, changed the node or violated a rule, and which operations it answers or refuses.
 fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
     match reaction {
         AnyReaction::NoOp => None,
@@ -331,7 +350,8 @@ fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
     }
 }
 
-/// Whether the clients can do the same, and wait alike.
+/// Returns whether the clients of two histories can take the same steps, and wait for the same
+/// operations.
 fn have_same_clients(one: &AnyHistory, other: &AnyHistory) -> bool {
     let progress = |it: &OpProgress<()>| (it.stage.clone(), it.attempts, it.owing != 0);
     let [one, other] = [one, other].map(|it| it.operations.iter().map(progress));

@@ -1,4 +1,4 @@
-//! The images of interned values.
+//! Stores the images of interned values: their counterparts under each renaming of the nodes.
 
 use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
@@ -15,12 +15,13 @@ impl<T> Default for Images<T> {
 }
 
 impl<T> Images<T> {
-    /// The value must have been learnt.
+    /// Returns the image of a value under a renaming. The value must have been learnt.
     pub(super) fn get(&self, value: &Shared<T>, renaming: usize) -> Shared<T> {
         self.0.read()[&value.number()][renaming].clone()
     }
 
-    /// The value is its own image under the first renaming. Returns false if it has other images already.
+    /// Stores the images of a value, of which the first is the value itself. Returns false if it
+    /// has other images already.
     pub(super) fn learn(&self, value: &Shared<T>, images: Vec<Shared<T>>) -> bool {
         let mut all = self.0.write();
         let known = all.entry(value.number());

@@ -1,8 +1,9 @@
-//! Decides whether a search begins again with symmetry.
+//! Decides whether a search restarts with symmetry.
 //!
-//! A small search spends its time on new reactions, and each twin needs its own. So a search begins without
-//! symmetry. Once it has proved large, a few random walks try which pairs of nodes are alike. They only
-//! choose the renamings, which the search then verifies.
+//! A small search spends its time on new reactions, and each twin (renamed state) needs its own. So
+//! a search begins without symmetry. Once it has proved large, a few random walks test which pairs
+//! of nodes are interchangeable. The walks only choose the renamings, which the search then
+//! verifies.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,13 +20,16 @@ use crate::engine::ThreadCache;
 use crate::reductions::HeldMessages;
 use crate::steps::model::AnyModel;
 
-/// About a sixth of a second. Raft gains from symmetry from twice this size.
+/// The default number of states before the probe, which take about a sixth of a second. Raft gains
+/// from symmetry from twice this size.
 pub(crate) const USUAL_STATES_BEFORE: u64 = 50_000;
 
-/// Together, they take a few hundredths of a second.
+/// The number of random walks for a pair of nodes. Together, they take a few hundredths of a
+/// second.
 const WALKS: usize = 30;
 const STEPS_MAX: usize = 60;
 
+/// Counts down the states of a search, and then looks for interchangeable nodes.
 pub(crate) struct SymmetryProbe {
     states_left: AtomicI64,
     /// The renamings, or why there are none.
@@ -33,9 +37,10 @@ pub(crate) struct SymmetryProbe {
 }
 
 impl SymmetryProbe {
-    /// `None` if this model cannot use symmetry.
+    /// Creates a probe that runs after `states` states. `None` if this model cannot use symmetry.
     pub(crate) fn after(states: u64, model: &AnyModel) -> Option<Self> {
-        // The requests of these two name nodes, and deadlines ask the system about whole states.
+        // Requests for changes and transfers name nodes, and deadlines ask the system about whole
+        // states.
         let bounds = model.settings.bounds;
         let names_nodes = bounds.get(Limit::Changes) > 0 || bounds.get(Limit::Transfers) > 0;
         let is_possible = model.settings.reductions.symmetry
@@ -50,7 +55,7 @@ impl SymmetryProbe {
         })
     }
 
-    /// Counts a state. At the last one, stops the search if some nodes are alike.
+    /// Counts a state. When the countdown ends, stops the search if some nodes are interchangeable.
     pub(crate) fn count_state(&self, model: &AnyModel) {
         // Threads share the counter, so a large search only reads it.
         let left = &self.states_left;
@@ -62,12 +67,14 @@ impl SymmetryProbe {
         }
     }
 
-    /// `None` if the search was too small.
+    /// Returns the result of the probe, or `None` if the search was too small to run it.
     pub(crate) fn finding(&self) -> Option<Result<Vec<Renaming>, String>> {
         self.finding.get().cloned()
     }
 }
 
+/// Groups the nodes into classes of interchangeable nodes, and returns the renamings within the
+/// classes. Returns the last difference if there are none.
 fn find_renamings(model: &AnyModel) -> Result<Vec<Renaming>, String> {
     let mut classes: Vec<Vec<NodeId>> = Vec::new();
     let mut last_difference = String::new();
@@ -85,12 +92,14 @@ fn find_renamings(model: &AnyModel) -> Result<Vec<Renaming>, String> {
     }
 
     let renamings = Renaming::within(&classes, model.start.size());
+    // Only the identity is left.
     if renamings.len() == 1 {
         return Err(last_difference);
     }
     Ok(renamings)
 }
 
+/// Swaps two nodes on random walks, and returns the first difference that this makes.
 fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<String> {
     let mut model = original.uncached();
     model.recoveries.clear();
@@ -106,6 +115,7 @@ fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<St
     let symmetry = Arc::new(Symmetry::new(model.clone(), renamings, 1));
     model.symmetry = Some(Arc::clone(&symmetry));
 
+    // A fixed seed makes the result repeatable.
     let (mut cache, mut random) = (ThreadCache::default(), ChaCha8Rng::seed_from_u64(0));
     for _ in 0..WALKS {
         walk(&model, &mut cache, &mut random);

@@ -5,7 +5,8 @@ use tribunal_machine::NodeId;
 use crate::erased::dyn_system::AnyInput;
 use crate::steps::action::ModelStep;
 
-/// Those of four nodes. Each costs a twin of every reaction, and a hash of every successor.
+/// The maximum number of renamings: all permutations of four nodes. Each costs a twin of every
+/// reaction, and a hash of every successor.
 pub(super) const RENAMINGS_MAX: usize = 24;
 
 /// The new name of each node.
@@ -17,20 +18,21 @@ impl Renaming {
         Renaming((1..=nodes as u8).map(NodeId).collect())
     }
 
-    /// The same, but these two nodes get each other's new names.
+    /// Returns this renaming with the new names of two nodes swapped.
     pub(super) fn with_swap(&self, one: NodeId, other: NodeId) -> Self {
         let mut names = self.0.clone();
         names.swap(usize::from(one.0) - 1, usize::from(other.0) - 1);
         Renaming(names)
     }
 
-    /// All renamings that keep each node in its class, the identity first. If they are too many, the first
-    /// nodes of a class keep their names.
+    /// Returns all renamings that keep each node in its class, the identity first. If they are too
+    /// many, the first nodes of a class keep their names.
     pub(super) fn within(classes: &[Vec<NodeId>], nodes: usize) -> Vec<Self> {
         let mut all = vec![Renaming::identity(nodes)];
         for class in classes {
             let mut moved = Vec::new();
             for &node in class.iter().rev() {
+                // Adding a node to `n` permuted nodes multiplies the renamings by `n + 1`.
                 if all.len() * (moved.len() + 1) > RENAMINGS_MAX {
                     break;
                 }
@@ -58,7 +60,7 @@ impl Renaming {
         members.fold(0, |set, (new, _)| set | 1 << new.0)
     }
 
-    /// A message is left as it is.
+    /// Renames the node in an input. A message is left unchanged.
     pub(super) fn of_input<'a>(&self, input: AnyInput<'a>) -> AnyInput<'a> {
         match input {
             AnyInput::Link(peer, up) => AnyInput::Link(self.of(peer), up),
@@ -66,7 +68,7 @@ impl Renaming {
         }
     }
 
-    /// A slot is left as it is.
+    /// Renames the nodes in a step. The slot of a message is left unchanged.
     pub(super) fn of_step(&self, mut step: ModelStep) -> ModelStep {
         use ModelStep::*;
         match &mut step {

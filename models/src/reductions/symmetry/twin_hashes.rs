@@ -1,7 +1,9 @@
-//! The fingerprint of a set of twins.
+//! Computes one fingerprint for a state and all its twins (the same state with renamed nodes), so
+//! that a search visits only one of them.
 //!
-//! The hash of each twin is a sum over its components, as in [`crate::engine`], so those of a successor
-//! follow from the components that change. The fingerprint does not depend on the order of the twins.
+//! The hash of each twin is a sum over its components, as in [`crate::engine`], so the hashes of a
+//! successor follow from the components that change. The fingerprint does not depend on the order
+//! of the twins.
 
 use std::cell::RefMut;
 
@@ -24,7 +26,7 @@ use crate::steps::action::Action;
 /// One hash for each renaming.
 type Sums = SmallVec<[u64; RENAMINGS_MAX]>;
 
-/// Positions. Nodes use their numbers, from 1.
+/// The first of the positions that salt the components. A node's position is its number, from 1.
 const HISTORY: u64 = 1 << 8;
 const GHOST: u64 = 2 << 8;
 const HALTED: u64 = 3 << 8;
@@ -32,7 +34,7 @@ const MESSAGE: u64 = 4 << 8;
 const LANE: u64 = 5 << 8;
 const TWIN: u64 = 6 << 8;
 
-/// A thread's copy of the hashes of the images, which it reads without a lock.
+/// A thread's copy of the hashes of the images (renamed values), which it reads without a lock.
 #[derive(Default)]
 pub(super) struct ImageHashes {
     nodes: Vec<HashRows>,
@@ -41,6 +43,7 @@ pub(super) struct ImageHashes {
     histories: HashRows,
 }
 
+/// A row of hashes for each interned value, with one hash for each renaming.
 #[derive(Default)]
 struct HashRows {
     /// For the number of each value, the end of its row; 0 if it has none.
@@ -49,7 +52,8 @@ struct HashRows {
 }
 
 impl HashRows {
-    /// The hash of each image of the value, at the position that `place` gives for its renaming.
+    /// Returns the hash of each image of the value, salted with the position that `place` gives for
+    /// its renaming.
     #[inline]
     fn get<T>(
         &mut self,
@@ -58,6 +62,7 @@ impl HashRows {
         place: impl Fn(usize) -> u64,
     ) -> &[u64] {
         let number = value.number() as usize;
+        // Compute the row on first use.
         if self.ends.get(number).is_none_or(|end| *end == 0) {
             let hash = |index| mix_position(place(index), images.get(value, index).entry().hash);
             self.hashes.extend((0..count).map(hash));
@@ -74,19 +79,21 @@ pub(crate) struct TwinHashes<'a> {
     rows: Rows<'a>,
     state: &'a AnyCluster,
     whole: Sums,
-    /// The part of `whole` that is the network's.
+    /// The network's part of `whole`.
     network: Sums,
-    /// The hash of what is the same in all twins.
+    /// The hash of the parts that are the same in all twins.
     common: u64,
 }
 
+/// Looks up the hashes of components in this thread's tables.
 struct Rows<'a> {
     symmetry: &'a Symmetry,
     known: RefMut<'a, ImageHashes>,
 }
 
 impl Symmetry {
-    /// A thread can have only one at a time.
+    /// Computes the hashes of a state's twins. A thread can hold only one result at a time, because
+    /// it borrows the thread's tables.
     pub(crate) fn hashes<'a>(&'a self, state: &'a AnyCluster) -> TwinHashes<'a> {
         let mut rows = self.rows();
         let network = rows.network(&state.network);
@@ -101,7 +108,7 @@ impl Symmetry {
         }
     }
 
-    /// The same for all states whose cores are twins.
+    /// Returns a fingerprint that is the same for all states whose cores are twins.
     pub(crate) fn core_fingerprint(&self, state: &AnyCluster) -> u64 {
         let core = self.rows().core(state);
         let rest = (state.had_faults, &state.broken);
@@ -132,6 +139,7 @@ impl TwinHashes<'_> {
     ) -> u64 {
         let (rows, state) = (&mut self.rows, self.state);
         let mut differences = [0; RENAMINGS_MAX];
+        // For each twin, subtract the hashes of the replaced components and add the new ones.
         let sums = &mut differences[..self.whole.len()];
         if let Some(outcome) = action.outcome() {
             subtract(sums, rows.node(outcome.id, state.node(outcome.id)));
@@ -175,6 +183,7 @@ impl TwinHashes<'_> {
         let mut budget = state.budget;
         match action.step.spent_limit() {
             Some(limit) => budget.spend(limit),
+            // Nothing in the common part has changed.
             None if effect.had_faults == state.had_faults && effect.broken == state.broken => {
                 return self.common;
             }
@@ -211,6 +220,7 @@ impl Rows<'_> {
             let first =
                 renamings.map(|it| mix_position(place(it.of(to), it.of(from)), lane.state as u64));
             let mut hashes = Sums::from_iter(first);
+            // Order matters in a lane, so chain the hashes instead of adding them.
             for envelope in &lane.queue {
                 for (hash, image) in hashes.iter_mut().zip(self.message(envelope)) {
                     *hash = mix_position(*image, *hash);
@@ -258,7 +268,8 @@ fn common_hash(had_faults: bool, broken: &Option<Shared<Violation>>, budget: Bud
     content_hash(TWIN, &(had_faults, broken, budget))
 }
 
-/// Mixes each hash first, since plain sums would forget which components are in the same twin.
+/// Combines the hashes of all twins. Each hash is mixed first, since plain sums would forget which
+/// components are in the same twin.
 fn fold(twins: impl Iterator<Item = u64>) -> u64 {
     let mixed = twins.map(|hash| mix_position(TWIN, mix_position(TWIN, hash)));
     mixed.fold(0, u64::wrapping_add)
