@@ -1,4 +1,5 @@
-//! Every system that can be checked, type-erased. [`ModelSystem`] describes most methods.
+//! The trait `System`, through which commands check, simulate and explore any system without
+//! knowing its types. [`ModelSystem`] describes most methods.
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpListener};
@@ -30,10 +31,10 @@ pub trait System: Send + Sync {
     /// A description in one sentence.
     fn about(&self) -> &'static str;
 
-    /// The system whose server runs this machine, if its name differs.
+    /// The system whose server runs this state machine, if its name differs.
     fn part_of(&self) -> Option<&'static str>;
 
-    /// The bounds of a check that is given none.
+    /// The bounds of a check when the user gives none.
     fn default_bounds(&self) -> Bounds;
 
     /// Wider bounds, for a check that may take minutes.
@@ -44,7 +45,7 @@ pub trait System: Send + Sync {
         vec![Profile::new(WHOLE, self.default_bounds())]
     }
 
-    /// Whether bounds from the command line apply to each of its profiles.
+    /// Returns whether bounds from the command line apply to each of the system's profiles.
     fn bounds_are_for_all(&self) -> bool {
         false
     }
@@ -55,7 +56,7 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// All that its verdicts take for granted, each in a few words.
+    /// The assumptions behind the system's verdicts, each in a few words.
     fn assumptions(&self) -> Vec<String> {
         Vec::new()
     }
@@ -69,18 +70,18 @@ pub trait System: Send + Sync {
     /// The properties and goals.
     fn properties(&self) -> Vec<AboutProperty>;
 
-    /// The names and descriptions of its prefixes.
+    /// The names and descriptions of the system's prefixes.
     fn prefixes(&self) -> Vec<(&'static str, &'static str)>;
 
     /// The prefix that a check starts from by default, if any.
     fn usual_start(&self, bounds: &Bounds) -> Option<&'static str>;
 
     /// Explores every state within bounds. Calls `progress` several times a second, which may stop
-    /// it.
+    /// the search.
     fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report>;
 
-    /// Like [`System::check`], with further options and results. A model without a cluster has no
-    /// use for them.
+    /// Like [`System::check`], with further options and results. A model without a cluster ignores
+    /// the further options.
     fn search(
         &self,
         options: &CheckOptions,
@@ -91,7 +92,8 @@ pub trait System: Send + Sync {
         self.check(options, progress).map(SearchOutcome::from)
     }
 
-    /// The things from which searches are generated. `None` for a model without a cluster.
+    /// The bases and features from which searches are generated. `None` for a model without a
+    /// cluster.
     fn ingredients(&self) -> Option<Ingredients> {
         None
     }
@@ -102,8 +104,8 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// The configuration of a node within these bounds, as the machine's own type. `None` if no
-    /// process can follow a script of this system.
+    /// The configuration of a node within these bounds, as the state machine's own type. `None` if
+    /// no process can follow a script of this system.
     fn config(
         &self,
         bounds: &Bounds,
@@ -114,20 +116,20 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// Whether the system can be simulated.
+    /// Returns whether the system can be simulated.
     fn simulates(&self) -> bool {
         true
     }
 
     /// Lets later simulations take their operations from these workloads: in all seeds, or with
-    /// `keeps_plan` in half of them. Returns the names of those that the model supports.
+    /// `keeps_plan` in half of them. Returns the names of the workloads that the model supports.
     fn use_workloads(&mut self, all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {
         let _ = (all, keeps_plan);
         Vec::new()
     }
 
     /// Simulates seeds, each a separate cluster in virtual time. Calls `progress` several times a
-    /// second, which may stop it.
+    /// second, which may stop the simulation.
     fn simulate(
         &self,
         options: &SimulateOptions,
@@ -168,7 +170,8 @@ pub trait System: Send + Sync {
     }
 
     /// Like [`System::simulate_under`], with all options that a simulation has. The default ignores
-    /// those that change no verdict: the time for shortening, and the early notice of a violation.
+    /// the options that change no verdict: the time for shortening, and the early notice of a
+    /// violation.
     fn simulate_with_extras(
         &self,
         options: &SimulateOptions,
@@ -190,15 +193,15 @@ pub trait System: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// Whether a cluster of this size and with these settings must make progress while the nodes in
-    /// `gone` are gone for good. Simulations require the same.
+    /// Returns whether a cluster of this size and with these settings must make progress while the
+    /// nodes in `gone` are gone for good. Simulations require the same.
     fn does_without(&self, nodes: u8, gone: &[NodeId], settings: &[(&str, u8)]) -> bool {
         let _ = (nodes, gone, settings);
         false
     }
 
-    /// Begins to step through the model by hand. With `operations`, clients perform those of a
-    /// simulation instead of the system's plan.
+    /// Begins to step through the model by hand. With `operations`, clients perform these
+    /// operations of a simulation instead of the system's plan.
     fn exploration(
         &self,
         _options: &CheckOptions,
@@ -210,8 +213,9 @@ pub trait System: Send + Sync {
         )))
     }
 
-    /// Serves stateright's explorer until the process ends. Reports the address once it is free;
-    /// the port may be left to the system (`127.0.0.1:0`). Returns only on an error.
+    /// Serves stateright's explorer until the process ends. Calls `announce` with the address once
+    /// that is known to be free; the port may be left to the operating system (`127.0.0.1:0`).
+    /// Returns only on an error.
     ///
     /// stateright prefers files from a folder `ui` in the current directory to its own.
     fn explore(
@@ -229,7 +233,7 @@ pub struct AboutProperty {
     pub name: &'static str,
     /// A description.
     pub about: &'static str,
-    /// Whether it must always hold or be reached.
+    /// The kind: an invariant that must always hold, or a goal that must be reached.
     pub kind: PropertyKind,
 }
 
@@ -351,9 +355,11 @@ impl System for SystemSpec {
     fn use_workloads(&mut self, mut all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {
         let bounds = (self.default_bounds)();
         all.retain(|_| self.clients != Clients::None);
+        // Keep a workload if the model accepts a sample of its operations.
         all.retain(|it| (self.build_for)(&bounds, None, &(it.draw)(0)).is_some());
         let all = &*all.leak();
         if !all.is_empty() {
+            // One `None` for each workload makes half of the seeds use the system's own plan.
             let plans = all.iter().filter(|_| keeps_plan).map(|_| None);
             self.workloads = all.iter().map(Some).chain(plans).collect::<Vec<_>>().leak();
         }
@@ -445,6 +451,7 @@ impl System for SystemSpec {
     }
 }
 
+/// Serves stateright's web explorer for a model.
 pub(crate) fn serve_explorer<M: SearchModel>(
     model: M,
     options: &CheckOptions,
