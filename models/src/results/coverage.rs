@@ -34,7 +34,7 @@ named_enum! {
         Invoke = "invoke",
         /// A client retries.
         Retry = "retry",
-        /// An answer is lost.
+        /// A response is lost.
         LoseAnswer = "lose-answer",
         /// An operator sends a request.
         Administer = "administer",
@@ -62,25 +62,28 @@ pub(crate) struct SearchStats {
     slots: ThreadLocal<ThreadCounters>,
     is_stopped: AtomicBool,
     needs_numbers: OnceLock<NeedsNumbers>,
-    /// The parts whose reading has revealed a shortcut, and so has ended the search.
+    /// The parts of a state whose reading revealed a shortcut, and so ended the search.
     revealing: AtomicU16,
     most_events: Mutex<MostEvents>,
-    /// Whether the search gives up at [`TRIAL_DEPTH_MAX`].
+    /// True if the search gives up at [`TRIAL_DEPTH_MAX`].
     pub(crate) is_trial: bool,
+    /// A bit set of the limits that have disabled an action.
     limits: AtomicU32,
+    /// A bit set of the limits whose events have happened.
     spent: AtomicU32,
     /// The states that the search may still judge, if they are limited.
     states_left: Option<AtomicI64>,
-    /// The further states that costly steps have counted as, if they do.
+    /// The extra states that slow steps are charged against the budget, if they are charged.
     surcharge: Option<AtomicU64>,
 }
 
-/// The flag of [`crate::ModelSystem::OWN_BOUND`], next to those of the limits.
+/// The flag in `limits` for [`crate::ModelSystem::OWN_BOUND`].
 const OWN_BOUND: u32 = 1 << 31;
 
-/// The flag for a state in which the cluster must not stop, next to those of the spent limits.
+/// The flag in `spent` for a state in which the cluster must not stop.
 const OWED_STEP: u32 = 1 << 31;
 
+/// Counters that a thread keeps for itself, and adds to `SearchStats` from time to time.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct LocalCounts {
     pub(crate) judged: u64,
@@ -98,6 +101,7 @@ impl LocalCounts {
     }
 }
 
+/// A snapshot of a search's counters and flags.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Coverage {
     pub(crate) actions: Vec<(ActionKind, u64)>,
@@ -117,6 +121,7 @@ struct ThreadCounters {
     goals: [AtomicU64; GOALS_MAX],
 }
 
+/// The maximum number of goals. A set of goals is stored in a `u16`.
 pub(crate) const GOALS_MAX: usize = 16;
 
 impl SearchStats {
@@ -128,14 +133,15 @@ impl SearchStats {
         }
     }
 
-    /// Ends the search at the first state beyond its limit.
+    /// Counts one state against the limit, and ends the search at the first state beyond it.
     pub(crate) fn spend_state(&self) {
         self.spend_states(1);
     }
 
     pub(crate) fn spend_states(&self, count: u64) {
         let count = count.cast_signed();
-        // It stops only once, because the path to a violation is rebuilt afterwards.
+        // Stop only when the limit is crossed, not on later calls: the path to a violation is
+        // rebuilt afterwards, which needs actions.
         if let Some(left) = &self.states_left
             && (0..count).contains(&left.fetch_sub(count, Ordering::Relaxed))
         {
@@ -171,7 +177,7 @@ impl SearchStats {
         self.limits.load(Ordering::Relaxed) & OWN_BOUND != 0
     }
 
-    /// Also ends the search.
+    /// Records why the search needs finite bounds, and ends it.
     pub(crate) fn mark_needs_numbers(&self, why: NeedsNumbers) {
         if self.needs_numbers.set(why).is_ok() {
             self.set_stopped(true);
@@ -189,9 +195,10 @@ impl SearchStats {
         self.needs_numbers.get().copied()
     }
 
-    /// Also ends the search.
+    /// Records that reading these parts has revealed a shortcut, and ends the search.
     pub(crate) fn mark_revealing(&self, read: Parts) {
-        // It stops only once, because the path to a violation is rebuilt afterwards.
+        // Stop only the first time: the path to a violation is rebuilt afterwards, which needs
+        // actions.
         if self.revealing.fetch_or(read.0, Ordering::Relaxed) == 0 {
             self.set_stopped(true);
         }
@@ -214,12 +221,13 @@ impl SearchStats {
         self.spent.fetch_or(OWED_STEP, Ordering::Relaxed);
     }
 
-    /// Whether any state so far could have been stuck.
+    /// Returns whether any state so far could have been stuck.
     pub(crate) fn has_owed_step(&self) -> bool {
         self.spent.load(Ordering::Relaxed) & OWED_STEP != 0
     }
 
-    /// Ends the search: states no longer have actions.
+    /// Sets or clears the stop flag. While it is set, states have no actions, which ends the
+    /// search.
     pub(crate) fn set_stopped(&self, is_stopped: bool) {
         self.is_stopped.store(is_stopped, Ordering::Relaxed);
     }
@@ -315,7 +323,8 @@ impl SearchStats {
     }
 }
 
-/// Writing to a shared cache line makes threads wait, so this only sets a missing flag.
+/// Sets a flag if it is missing. Writing to a shared cache line makes threads wait, so it reads
+/// first.
 fn set_flag(flags: &AtomicU32, limit: Limit) {
     if !is_set(flags, limit) {
         flags.fetch_or(1 << limit as u32, Ordering::Relaxed);

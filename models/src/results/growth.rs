@@ -1,7 +1,7 @@
 //! Finds values that grow without bound in a cluster whose state space is infinite.
 //!
 //! All budgets are bounded, so a search that gets ever deeper has found a cycle of messages in
-//! which some value grows. On a long walk, the same field then differs at every look.
+//! which some value grows. On a long walk, the same field then differs in every sample.
 
 use stateright::Model;
 
@@ -10,8 +10,8 @@ use crate::results::coverage::ActionKind;
 use crate::state::cluster::AnyCluster;
 use crate::steps::model::AnyModel;
 
-/// A depth that no path should exceed in a cluster with finitely many states: budgets bound the
-/// actions that start something, and messages only follow from those.
+/// Returns a depth that no path should exceed in a cluster with finitely many states: budgets bound
+/// the actions that start something, and messages only follow from those actions.
 pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
     let counted = Limit::ALL.into_iter().filter(|it| *it != Limit::InFlight);
     // Repeats that are not counted must lead back to known states.
@@ -20,12 +20,15 @@ pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
     500 * (counted + 5)
 }
 
-/// A search that was cut at this depth is worth a walk. Those that end are rarely deeper than 50.
+/// The depth at which a search that was cut is worth a walk. Finite searches are rarely deeper than 50.
 pub(crate) const SUSPICIOUS_DEPTH: u64 = 250;
 
 const SAMPLES: usize = 4;
+/// The number of steps between two samples.
 const STEPS: usize = 250;
 
+/// Takes a long random walk without faults, and describes a field or a number of messages that
+/// grows from each sample to the next.
 pub(crate) fn find_growth(model: &AnyModel) -> Option<String> {
     let mut state = model.start.clone();
     let mut samples: Vec<AnyCluster> = Vec::new();
@@ -35,6 +38,7 @@ pub(crate) fn find_growth(model: &AnyModel) -> Option<String> {
         model.actions(&state, &mut actions);
         use ActionKind::{Crash, Damage, Halt, Lose};
         actions.retain(|action| !matches!(action.kind(), Crash | Damage | Halt | Lose));
+        // A linear congruential generator, whose high bits are the more random.
         random = random
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
@@ -64,6 +68,8 @@ pub(crate) fn find_growth(model: &AnyModel) -> Option<String> {
     node.or_else(messages)
 }
 
+/// Finds a field whose value grows from each `Debug` text to the next, and returns its name and
+/// values.
 fn growing_field(texts: &[String]) -> Option<(String, Vec<String>)> {
     let split = |text| debug_fields(text).unwrap_or(vec![("state", text)]);
     let all: Vec<_> = texts.iter().map(String::as_str).map(split).collect();
@@ -77,6 +83,7 @@ fn growing_field(texts: &[String]) -> Option<(String, Vec<String>)> {
     })
 }
 
+/// Measures a printed value by its largest number, and then by its length.
 fn magnitude(value: &str) -> (u128, usize) {
     let numbers = value.split(|c: char| !c.is_ascii_digit());
     let largest = numbers.filter_map(|number| number.parse().ok()).max();

@@ -1,4 +1,4 @@
-//! Common causes of a violation, recognised on its path.
+//! Recognises common causes of a violation on its path, and words them as hints for the report.
 
 use tribunal_machine::NodeId;
 
@@ -10,8 +10,8 @@ use crate::results::path::StatePath;
 use crate::state::encoding::first_change;
 use crate::steps::model::AnyModel;
 
-/// A hint for a violation. `number` is that of the walk's first step. Anything that the correct
-/// version also does on this walk is not reported.
+/// Returns a hint for a violation. `number` is the number of the walk's first step. Anything that
+/// the correct version also does on this walk is not reported.
 pub(crate) fn find_hint(
     model: &AnyModel,
     walk: &StatePath,
@@ -25,7 +25,7 @@ pub(crate) fn find_hint(
     }
 }
 
-/// Adds what is known of a violation without its path, each on a further line.
+/// Joins the hints from the path with the hints that do not depend on a path, one per line.
 pub(crate) fn with_general_hints(
     of_path: impl IntoIterator<Item = Option<String>>,
     spec: &SystemSpec,
@@ -37,13 +37,15 @@ pub(crate) fn with_general_hints(
     Some(lines.join("\n")).filter(|text| !text.is_empty())
 }
 
+/// An output that left a node while the node still had pending disk writes.
 struct EarlyOutput {
     node: NodeId,
     index: usize,
     text: String,
 }
 
-/// An output left a node before its data was durable, and a crash lost that data.
+/// Looks for an output that left a node before its data was durable, where a crash then lost that
+/// data.
 fn undone_output(
     model: &AnyModel,
     walk: &StatePath,
@@ -61,12 +63,14 @@ fn undone_output(
         let ModelStep::Crash { node, kept, .. } = action.step else {
             return None;
         };
+        // Find the node's last early output whose writes were still pending at the crash.
         let written = |index: usize| walk.state_after(index).node(node).outstanding == 0;
         let undone = outputs.iter().rev().find(|output| {
             let since = output.index..crash;
             let is_undone = output.index < crash && !since.into_iter().any(written);
             output.node == node && is_undone && !is_right(output)
         });
+        // A crash that keeps all pending writes undoes nothing.
         let output = undone.filter(|_| state.node(node).outstanding > kept)?;
         Some(format!(
             "in step {}, {node} says `{}` before its disk writes are complete, and the crash in step \
@@ -94,7 +98,7 @@ fn early_outputs(model: &AnyModel, walk: &StatePath) -> Vec<EarlyOutput> {
     early
 }
 
-/// A timer expired and was not set again, so nobody retries.
+/// Looks for a timer that expired and was not set again, so that no node retries.
 fn forgotten_timer(model: &AnyModel, walk: &StatePath, number: usize) -> Option<String> {
     let mut steps = walk.steps.iter().enumerate().rev();
     let is_unset = |node, timer| walk.end.node(node).timer_index(timer).is_none();

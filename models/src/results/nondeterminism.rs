@@ -1,5 +1,5 @@
-//! Detects machines that break their contract, which makes every verdict worthless. The flaw is
-//! then reported instead.
+//! Detects state machines that break their contract, for example by being nondeterministic. Such a
+//! *flaw* makes every verdict worthless, so it is reported instead of a verdict.
 
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -13,17 +13,18 @@ use crate::checking::handlers::Version;
 use crate::results::growth::truncate;
 use crate::state::node::{Cause, Host, Node, NodeEffects, Stimulus};
 
-/// The first reactions of a thread are all repeated, later ones only sometimes.
+/// The number of a thread's first reactions that are all repeated. Later, one in `REPEAT_EVERY` is.
 const REPEAT_FIRST: u64 = 1_000;
 const REPEAT_EVERY: u64 = 64;
 
 const CHARS_MAX: usize = 160;
 
-/// The searches and simulations that are running. Tests have several at once, so the flaw of a
-/// seeded bug must neither end a search of another version nor be cleared by one.
+/// The watches of the running searches and simulations. Tests run several at once, so the flaw of a
+/// seeded bug must neither end a search of another version nor be cleared by such a search.
 static WATCHES: Mutex<Vec<Weak<FlawWatch>>> = Mutex::new(Vec::new());
 
-/// Receives the first flaw that is noted of one version, for as long as it lives.
+/// Receives the first flaw that is reported for one version (a system with its seeded bug) while
+/// the watch lives.
 pub(crate) struct FlawWatch {
     version: Version,
     flaw: OnceLock<String>,
@@ -53,7 +54,7 @@ impl FlawWatch {
     }
 }
 
-/// Whether the next reaction of this thread is one to repeat.
+/// Counts a reaction of this thread, and returns whether it should be repeated.
 pub(crate) fn is_repeat_due() -> bool {
     thread_local! {
         static COUNT: Cell<u64> = const { Cell::new(0) };
@@ -63,7 +64,8 @@ pub(crate) fn is_repeat_due() -> bool {
     count < REPEAT_FIRST || count.is_multiple_of(REPEAT_EVERY)
 }
 
-/// Repeats a reaction and notes a difference: a machine must be a function of its inputs.
+/// Repeats a reaction and reports any difference, because a state machine must be a function of its
+/// inputs.
 pub(crate) fn repeat_reaction<M: Machine>(
     version: Version,
     (id, node): (NodeId, &Node<M>),
@@ -96,13 +98,13 @@ pub(crate) fn repeat_reaction<M: Machine>(
     });
 }
 
-/// Notes a flaw of a system with this seeded bug, or with none. That ends its searches. Only the
-/// first flaw is reported.
+/// Reports a flaw of a system with this seeded bug, or with none. That ends its searches. Only the
+/// first flaw is kept.
 pub fn report_flaw(version: (&'static str, Option<&'static str>), flaw: impl FnOnce() -> String) {
     tell_watches(|watched| watched == version, flaw);
 }
 
-/// Notes a flaw that ends the searches of a system, whichever seeded bug they have.
+/// Reports a flaw that ends the searches of a system, whichever seeded bug they have.
 ///
 /// This stays for programs of earlier releases. Prefer [`report_flaw`], which leaves the searches
 /// of other versions alone.
@@ -126,7 +128,7 @@ fn tell_watches(is_concerned: impl Fn(Version) -> bool, flaw: impl FnOnce() -> S
 /// Describes two different reactions, beginning shortly before their difference.
 pub fn contrast(verb: &str, one: &impl Debug, other: &impl Debug) -> String {
     let (one, other) = (format!("{one:?}"), format!("{other:?}"));
-    // Skip the common beginning.
+    // Skip the common beginning, except for 40 characters of context.
     let same = one.chars().zip(other.chars());
     let same = same.take_while(|(a, b)| a == b).count();
     let skipped = same.saturating_sub(40);

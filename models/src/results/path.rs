@@ -1,4 +1,4 @@
-//! Paths to a violation: replaying, shortening, describing.
+//! Replays, shortens and describes the paths that lead to a violation.
 
 use tribunal_machine::NodeId;
 
@@ -12,9 +12,11 @@ use crate::state::labels::AnyEnvelope;
 use crate::steps::action::{Action, DiskFate, ModelStep, ReplayStep};
 use crate::steps::model::AnyModel;
 
-/// Actions in order. The flag says whether the answers are lost.
+/// Actions in order, each with a flag that is true if its responses are lost.
 pub(crate) type ReplayPath = Vec<(ReplayStep, bool)>;
 
+/// A replayed path, or *walk*: each state with the action taken in it, the last state, and its
+/// violation.
 pub(crate) struct StatePath {
     pub(crate) steps: Vec<(AnyCluster, Action)>,
     pub(crate) end: AnyCluster,
@@ -22,7 +24,8 @@ pub(crate) struct StatePath {
 }
 
 impl AnyModel {
-    /// Follows `path` until a property breaks. If `strict`, an impossible step ends the walk.
+    /// Follows `path` until a property is violated. An impossible step ends the walk if `strict`,
+    /// and is skipped otherwise.
     pub(crate) fn replay(&self, path: &[(ReplayStep, bool)], strict: bool) -> StatePath {
         let mut walk = StatePath::new(self);
         for step in path {
@@ -37,7 +40,7 @@ impl AnyModel {
         walk
     }
 
-    /// Removes steps that are not needed to break the same property, until the model is stopped.
+    /// Removes steps that are not needed to violate the same property, until the model is stopped.
     pub(crate) fn shorten(&self, path: ReplayPath, property: &'static str) -> ReplayPath {
         minimize(path, |rest| {
             if self.is_stopped() {
@@ -58,6 +61,7 @@ impl AnyModel {
         (walk.steps.len() == path.len()).then_some((walk, broken))
     }
 
+    /// Describes the steps of a walk, numbered from `first`.
     pub(crate) fn path_steps(&self, walk: &StatePath, first: usize, prefix: bool) -> Vec<PathStep> {
         let describe = |(index, (before, action)): (usize, &(AnyCluster, Action))| PathStep {
             number: first + index,
@@ -164,6 +168,7 @@ impl AnyModel {
         }
     }
 
+    /// Describes a step's effects: the changed nodes, the outputs, and any violation.
     pub(crate) fn describe_changes(
         &self,
         before: &AnyCluster,
@@ -236,7 +241,7 @@ impl AnyModel {
         Some(text)
     }
 
-    /// Whether the node's answer to an operation reaches its client.
+    /// Returns whether the node's response to an operation reaches its client.
     fn is_heard(&self, before: &AnyCluster, action: &Action, index: usize, node: NodeId) -> bool {
         let may_retry = self.plan[index].may_retry;
         match action.step {
@@ -253,6 +258,7 @@ fn changed_fields(was: &str, now: &str) -> Option<String> {
     let (was, now) = (debug_fields(was)?, debug_fields(now)?);
     let changed = now.into_iter().filter(|field| !was.contains(field));
     let text = changed.map(|(name, value)| format!("{name}: {value}"));
+    // No field changed and no note follows, so the change is that the pending writes are gone.
     let text = text.collect::<Vec<_>>().join(", ") + behind;
     let text = text.trim_start_matches("; ");
     Some(match text.is_empty() {
@@ -261,9 +267,9 @@ fn changed_fields(was: &str, now: &str) -> Option<String> {
     })
 }
 
-/// Removes needless parts of a list, large ones first (after Zeller's delta debugging). `attempt`
-/// tries a candidate and returns the part that it used, or `None` if it no longer has the desired
-/// effect.
+/// Removes needless parts of a list, large parts first (after Zeller's delta debugging). `attempt`
+/// tries a candidate and returns the part that it used, or `None` if the candidate no longer has
+/// the desired effect.
 pub(crate) fn minimize<T: Clone>(
     list: Vec<T>,
     mut attempt: impl FnMut(&[T]) -> Option<Vec<T>>,
@@ -271,6 +277,7 @@ pub(crate) fn minimize<T: Clone>(
     let mut best = list;
     let mut chunk = best.len() / 2;
     while chunk > 0 {
+        // Try to remove each chunk, from the end of the list to its start.
         let mut from = best.len();
         while from > 0 {
             from = from.saturating_sub(chunk);

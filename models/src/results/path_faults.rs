@@ -1,4 +1,5 @@
-//! The faults on the path to a violation. The protocol may be right, and only lack an assumption.
+//! Names the faults on the path to a violation. The protocol may be right, and only lack an
+//! assumption.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,8 @@ use crate::state::shared::Shared;
 use crate::steps::action::ModelStep;
 use crate::steps::model::AnyModel;
 
-/// A line for each kind of fault on a path, with the way to rule it out. `number` is that of the
-/// walk's first step.
+/// Returns a line for each kind of fault on a path, with the way to rule it out. `number` is the
+/// number of the walk's first step.
 pub(crate) fn name_faults(
     model: &AnyModel,
     spec: &SystemSpec,
@@ -55,14 +56,15 @@ fn first_faults(model: &AnyModel, walk: &StatePath) -> BTreeMap<PathFault, usize
     if assumes_final_loss(model, walk) {
         faults.entry(PathFault::Loss).or_insert(walk.steps.len());
     }
-    // Most paths reorder something by chance, so that is worth a word only if it is all there is.
+    // Most paths reorder something by chance, so mention that only if there is no other fault.
     if faults.is_empty() && !model.links.keep_order() {
         faults.extend(first_overtaking(model, walk).map(|index| (PathFault::Overtaking, index)));
     }
     faults
 }
 
-/// Whether the violation is one of progress, for which the last messages count as lost.
+/// Returns whether the violation is about progress, for which the messages still in flight count as
+/// lost.
 fn assumes_final_loss(model: &AnyModel, walk: &StatePath) -> bool {
     let Some(broken) = &walk.broken else {
         return false;
@@ -73,9 +75,10 @@ fn assumes_final_loss(model: &AnyModel, walk: &StatePath) -> bool {
     (is_recovery || broken.property == NO_STUCK_STATE) && model.has_losable_messages(&walk.end)
 }
 
-/// The first delivery of a message while an earlier one on its link is still in flight.
+/// Finds the first delivery of a message while an earlier message on its link is still in flight.
 fn first_overtaking(model: &AnyModel, walk: &StatePath) -> Option<usize> {
-    // The order of the messages of the start is not known, so none of them overtakes.
+    // The order of the initial messages is not known, so they share one rank and none overtakes
+    // another.
     let at_start = model.start.network.bag().iter();
     let mut in_flight: Vec<(&Shared<AnyEnvelope>, usize)> = at_start.map(|it| (it, 0)).collect();
     let mut sent_count = 0;

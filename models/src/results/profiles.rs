@@ -1,4 +1,4 @@
-//! Combines several searches into one check.
+//! Combines the reports of several searches into the report of one check.
 
 use std::time::Duration;
 
@@ -42,9 +42,9 @@ impl Report {
         }
     }
 
-    /// Adds a search without a violation, and keeps the verdict. A goal that it has missed is only
-    /// not tested: a wider search may reach it. Of a search that was cut, only the goals that it
-    /// has reached count, and the properties that it has left undecided.
+    /// Adds a search without a violation, and keeps the verdict. A goal that the search missed
+    /// counts as not tested, because a wider search may reach it. A search that was cut only adds
+    /// the goals that it reached and the properties that it left undecided.
     pub fn add_search(&mut self, mut other: Report) {
         for property in &mut other.properties {
             if property.result == PropertyResult::NotReached {
@@ -93,7 +93,7 @@ impl Report {
         let wrong: Vec<_> = reports.iter().map(|(_, report)| refuted(report)).collect();
         let reports = reports.into_iter().map(|(_, report)| report);
         let merged = reports.reduce(merge_reports).expect("at least one search");
-        // A goal that another search reached is no failure of this one.
+        // A search does not fail for missing a goal that another search reached.
         let known = refuted(&merged);
         for (profile, wrong) in profiles.iter_mut().zip(wrong) {
             let mut wrong = wrong.iter();
@@ -138,7 +138,7 @@ impl Report {
         }
     }
 
-    /// Forgives unreached goals, and returns them: a search on another machine may reach them.
+    /// Marks unreached goals as unknown, and returns them. A search on another host may reach them.
     pub fn defer_goals(&mut self) -> Vec<&'static str> {
         let is_deferred =
             |it: &&mut PropertyReport| it.result == PropertyResult::NotReached && !it.everywhere;
@@ -223,11 +223,14 @@ fn merge_properties(all: &mut Vec<PropertyReport>, others: Vec<PropertyReport>) 
     }
 }
 
+/// Merges the result of a further search into the known result of a property or goal.
 fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
     use PropertyResult::{Holds, NotReached, NotTested, Reached, Unknown, Violated};
     let count = known.count.map(|count| count + other.count.unwrap_or(0));
     match (known.result, other.result) {
+        // A goal that every search must reach stays missed.
         (NotReached, Reached) if known.everywhere => {}
+        // The new result overrides the known one.
         (_, Violated)
         | (Holds | NotTested, Unknown)
         | (NotTested, Holds | Reached | NotReached)
@@ -242,6 +245,7 @@ fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
     known.count = count.or(known.count);
 }
 
+/// Returns the overall verdict. A refuted property outweighs an unfinished search.
 fn verdict(properties: &[PropertyReport], profiles: &[ProfileReport]) -> Verdict {
     let unknown = profiles.iter().find_map(|profile| match &profile.verdict {
         Verdict::Unknown(why) if profile.name.is_empty() => Some(why.clone()),

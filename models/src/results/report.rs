@@ -22,7 +22,7 @@ pub struct Report {
     pub bounds: Vec<(&'static str, u64)>,
     /// The system's own settings, which `bounds` includes.
     pub settings: &'static [Setting],
-    /// The prefix that it started from, if any.
+    /// The prefix that the search started from, if any.
     pub from: Option<&'static str>,
     /// The engine.
     pub engine: Engine,
@@ -40,7 +40,7 @@ pub struct Report {
     pub depth: u64,
     /// The duration.
     pub time: Duration,
-    /// Whether a limit ended the search before it visited every state.
+    /// True if a limit ended the search before it visited every state.
     pub is_cut_short: bool,
     /// The highest observed memory use of the process, if it can be measured.
     pub memory_peak: Option<u64>,
@@ -65,13 +65,13 @@ pub struct ProfileReport {
     pub name: &'static str,
     /// All bounds by name.
     pub bounds: Vec<(&'static str, u64)>,
-    /// The prefix that it started from, if any.
+    /// The prefix that the search started from, if any.
     pub from: Option<&'static str>,
     /// The conclusion.
     pub verdict: Verdict,
-    /// The violated property, the missed goal or the limit, unless it is valid.
+    /// The violated property, the missed goal or the limit, unless the search is valid.
     pub why: Option<String>,
-    /// The goal that it did not reach, if that is why it is invalid.
+    /// The goal that the search did not reach, if that is why it is invalid.
     pub missed_goal: Option<&'static str>,
     /// Generated states, including repeated ones.
     pub states_generated: u64,
@@ -84,7 +84,7 @@ pub struct ProfileReport {
 /// The conclusion of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Every state within the bounds is right, and every goal was reached.
+    /// Every state within the bounds satisfies the properties, and every goal was reached.
     Valid,
     /// A property is violated, or a goal is unreachable.
     Invalid,
@@ -99,11 +99,11 @@ pub struct PropertyReport {
     pub name: &'static str,
     /// A description.
     pub about: &'static str,
-    /// Whether it must always hold or be reached.
+    /// The kind: an invariant that must always hold, or a goal that must be reached.
     pub kind: PropertyKind,
     /// The result.
     pub result: PropertyResult,
-    /// Whether every search with sufficient bounds must reach it, rather than any one.
+    /// True if every search with sufficient bounds must reach the goal, rather than any one search.
     pub everywhere: bool,
     /// For a goal, the number of unique states that reach it. For a recovery property, the number
     /// of states that were judged.
@@ -117,16 +117,16 @@ pub struct PropertyReport {
     pub hint: Option<String>,
     /// The path to the violation.
     pub path: Vec<PathStep>,
-    /// Whether no shorter path exists within the bounds.
+    /// True if no shorter path exists within the bounds.
     pub is_shortest: bool,
-    /// The same path for real processes.
+    /// The path as a script for real processes.
     pub script: Option<Script>,
 }
 
 /// The kind of a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PropertyKind {
-    /// It must hold in every state.
+    /// An invariant, which must hold in every state.
     Always,
     /// A goal: some state must reach it.
     Sometimes,
@@ -135,15 +135,15 @@ pub enum PropertyKind {
 /// The result for a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PropertyResult {
-    /// It holds in every state.
+    /// The property holds in every state.
     Holds,
-    /// It is violated in the last state of the path.
+    /// The property is violated in the last state of the path.
     Violated,
     /// The goal was reached.
     Reached,
     /// No state reaches the goal.
     NotReached,
-    /// Nothing happened that could have violated it.
+    /// Nothing happened that could have violated the property.
     NotTested,
     /// The search ended too early to know.
     Unknown,
@@ -156,7 +156,7 @@ pub struct PathStep {
     /// The number, from 1.
     #[serde(rename = "step")]
     pub number: usize,
-    /// Whether it belongs to the prefix.
+    /// True if the step belongs to the prefix.
     pub prefix: bool,
     /// A description of the action.
     pub action: String,
@@ -189,7 +189,8 @@ impl PropertyResult {
 }
 
 impl PropertyReport {
-    /// A property without a violation so far.
+    /// Reports a property without a violation. It holds if the search is `exhausted`, and is
+    /// unknown otherwise.
     pub(crate) fn always(name: &'static str, about: &'static str, exhausted: bool) -> Self {
         PropertyReport {
             name,

@@ -1,4 +1,4 @@
-//! A path for real processes.
+//! Turns a path of the model into a script that real processes can follow.
 //!
 //! See [`tribunal_machine::transition`] for its parts.
 
@@ -41,6 +41,7 @@ impl AnyModel {
             let at = (id, &**state.node(id));
             self.system.transition(at, input, &self.settings)
         };
+        // A halt is not an input to the node, so build its transition from that of a tick.
         if let ModelStep::Halt { node } = action.step {
             let mut last = react(node, AnyInput::Tick);
             (last.event, last.state) = (Event::Halt, None);
