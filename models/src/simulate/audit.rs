@@ -14,7 +14,7 @@ use super::seed::{Keeping, SeedRun, SimSetup, run};
 use super::swarm::SwarmConfig;
 use super::world::SimCluster;
 
-/// A seed's run, its cluster at the start, and its path as a search would take it.
+/// Runs a seed. Returns the run, its cluster at the start, and its path as a search would take it.
 fn run_seed(
     spec: &SystemSpec,
     seed: u64,
@@ -27,7 +27,8 @@ fn run_seed(
     (outcome, world, path.expect("it was possible before"))
 }
 
-/// Every action taken is one that the model offers. Returns the number of actions.
+/// Asserts that the model offers every action that a simulation takes. Returns the number of
+/// actions.
 pub fn actions_are_offered<S: ModelSystem>() -> usize {
     let spec = &SystemSpec::of::<S>();
     let mut actions = 0;
@@ -68,7 +69,7 @@ pub fn cut_short<S: ModelSystem>() -> usize {
     cut_short
 }
 
-/// Consecutive seeds cover every pair of features. Returns the number of pairs.
+/// Asserts that consecutive seeds cover every pair of features. Returns the number of pairs.
 pub fn pairs_of_features<S: ModelSystem>() -> usize {
     let spec = &SystemSpec::of::<S>();
     let setup = SimSetup::new(spec, None, &[], None).expect("no bug");
@@ -92,15 +93,17 @@ pub fn pairs_of_features<S: ModelSystem>() -> usize {
     count
 }
 
-/// Recorded choices lead to the same end again, in place and with the steps of a search.
+/// Asserts that recorded choices lead to the same end again, both in place and with the steps of a
+/// search.
 pub fn leads_to_the_same_end<S: ModelSystem>() {
     for seed in 1..=20 {
         assert_eq!(compare_with_search::<S>(seed, None), None, "seed {seed}");
     }
 }
 
-/// Steps in place lead through the same states as those of a search, and each state gets the same
-/// verdict from all properties. Returns the property that the last one breaks, if any.
+/// Asserts that steps in place lead through the same states as the steps of a search, and that each
+/// state gets the same verdict from all properties. Returns the property that the last state
+/// violates, if any.
 pub fn compare_with_search<S: ModelSystem>(
     seed: u64,
     bug: Option<&'static str>,
@@ -123,8 +126,8 @@ pub fn compare_with_search<S: ModelSystem>(
     world.broken.map(|violation| violation.property)
 }
 
-/// Counts actions after which the clients' history was linearizable, and others. Compares
-/// incremental judgement with judgement of the whole history.
+/// Asserts that the incremental check of a history agrees with a check of the whole history.
+/// Returns the numbers of actions after which the history was and was not linearizable.
 pub fn verdicts<S: ModelSystem>(bug: Option<&'static str>) -> [usize; 2] {
     let spec = SystemSpec::of::<S>();
     let mut verdicts = [0; 2];

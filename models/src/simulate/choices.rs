@@ -1,7 +1,8 @@
-//! The steps that a seed chooses: whether one is possible, and the path that they make.
+//! Tests whether a step that a simulation chooses is possible, and turns its choices into a path of
+//! the model.
 //!
-//! A simulation does not compute all actions of a state to draw one. Budgets are refilled before
-//! every step, since the drawn conditions already bound a run.
+//! A simulation does not compute all actions of a state in order to choose one. Budgets are
+//! refilled before every step, since the seed's random conditions already bound a run.
 
 use tribunal_machine::assumptions::Links;
 
@@ -12,7 +13,7 @@ use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
 use crate::steps::action::{Action, DiskFate, ModelStep, ReplayStep};
 use crate::steps::model::AnyModel;
 
-/// A step, and whether its answers are lost.
+/// A step, and a flag that is true if its responses are lost.
 pub(super) type SimChoice = (ReplayStep, bool);
 
 impl AnyModel {
@@ -38,9 +39,11 @@ impl AnyModel {
             Choose { node, case } => {
                 undecided == Some(node) && case < state.node(node).choice.cases
             }
+            // While a node waits for a free choice, no other step is possible.
             _ if undecided.is_some() => false,
             _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
             Deliver { copy: true, .. } => self.links == Links::Lossy,
+            // A repeated request can only arrive as a duplicate.
             Deliver { slot, .. } => !state.network.at(slot).is_repeated_request,
             Lose { slot } => self.may_lose(state, state.network.at(slot)),
             Expire { node, timer, .. } => {
@@ -73,26 +76,27 @@ impl AnyModel {
         self.settings.bounds.get(Limit::Retries) > 0
     }
 
-    /// Whether the operation can be requested. A retry is possible even after an answer.
+    /// Returns whether the operation can be requested. A retry is possible even after a response.
     pub(super) fn may_ask(&self, state: &AnyCluster, index: usize, again: bool) -> bool {
         let is_retry = state.ops()[index].stage != Stage::Planned;
         again == is_retry && (!again || self.has_retries()) && self.may_request(state, index)
     }
 
-    /// The action of a choice as a search computes it, which leaves the state as it is.
+    /// Computes the action of a choice as a search would, without changing the state.
     pub(super) fn chosen_action(&self, state: &AnyCluster, choice: &SimChoice) -> Option<Action> {
         let mut action = self.action(state, self.resolve(state, &choice.0)?);
         action.answer_lost = choice.1;
         Some(action)
     }
 
-    /// Takes choices that a simulation has taken, with the steps of a search. Records every state,
-    /// and judges the last one completely.
+    /// Replays a simulation's choices with the steps of a search. Records every state, and judges
+    /// the last one completely.
     pub(super) fn path_of(&self, choices: &[SimChoice]) -> Option<StatePath> {
         let mut state = self.start.clone();
         let mut steps = Vec::new();
         for choice in choices {
-            // A simulation judges a long history only at its end.
+            // A simulation judges a long history only at its end, so the violation may show earlier
+            // here.
             if state.broken.is_some() {
                 break;
             }

@@ -1,4 +1,4 @@
-//! Requests of clients and operators, and retries.
+//! The clients and operators of a simulation: when they send which request, and when they retry.
 
 use std::collections::BTreeSet;
 
@@ -16,46 +16,50 @@ use super::repeats::Repeats;
 use super::step_judge::Dependencies;
 use super::swarm::{Micros, RESERVED};
 
+/// The requests that clients send in a phase.
 pub(super) enum ClientLoad {
     /// All operations except the reserved writes, in any order.
     Drawn,
-    /// Any operation that is requested and answered in this phase, reserved ones first.
+    /// Operations until one that was requested in this phase succeeds. Reserved operations come
+    /// first.
     One { asked: BTreeSet<usize>, at: Micros },
-    /// None, until the cluster has come to its aim.
+    /// No requests, until the cluster has reached its aim.
     Settling(Settling),
-    /// None, until these nodes owe no answer.
+    /// No requests, until these nodes owe no response.
     Awaiting(Vec<NodeId>),
-    /// Planned operations once more, outside the history.
+    /// Repeats of planned operations, outside the history.
     Repeats(Repeats),
 }
 
+/// A wait for the cluster to reach an aim, with the latest result of checking that.
 pub(super) struct Settling {
     aim: SettlingAim,
     is_settled: bool,
     dependencies: Dependencies,
 }
 
-/// What a cluster without requests must come to.
+/// The condition that a cluster without requests must reach.
 pub(super) enum SettlingAim {
     /// These nodes leave nothing behind.
     NothingLeft(Vec<NodeId>),
-    /// The property of the end with this index holds.
+    /// The property of the final state with this index holds.
     End(usize),
-    /// Nothing: time only passes.
+    /// No condition: time only passes.
     None,
 }
 
-/// The operations that are not reserved for later, by what clients can do with them.
+/// The operations that are not reserved for later, grouped by whether clients can request or retry
+/// them.
 #[derive(Default)]
 pub(super) struct Requestable {
     first_time: Vec<usize>,
     again: Vec<usize>,
-    /// The number of those that are open.
+    /// The number of open operations.
     open: usize,
 }
 
 impl SimPhase {
-    /// Stops the clients, and begins to wait until the cluster has come to an aim.
+    /// Stops the clients, and begins to wait until the cluster has reached an aim.
     pub(super) fn begin_settling(&mut self, aim: SettlingAim) {
         self.make_choices();
         self.load = ClientLoad::Settling(Settling {
@@ -66,6 +70,7 @@ impl SimPhase {
         self.note_changes(Parts::NONE);
     }
 
+    /// Updates the cached results that depend on the `changed` parts of the state.
     pub(super) fn note_changes(&mut self, changed: Parts) {
         if changed.overlaps(Parts::CLIENTS) {
             self.requestable = None;
@@ -82,6 +87,7 @@ impl SimPhase {
         }
     }
 
+    /// Schedules the next request, and sends one if a client has any to send.
     pub(super) fn send_request(&mut self) {
         let think = self.conditions.think;
         let next = self.now + self.rng.between(think / 2, think * 3 / 2) + 1;
@@ -101,6 +107,7 @@ impl SimPhase {
         }
     }
 
+    /// Schedules the next operator request, and sends a random one.
     pub(super) fn administer(&mut self) {
         let every = self.conditions.administered;
         let next = self.now + self.rng.between(every / 2, every * 3 / 2) + 1;
@@ -123,6 +130,7 @@ impl SimPhase {
         }
     }
 
+    /// Returns whether the clients have what they wait for, which ends the phase.
     pub(super) fn is_done(&self) -> bool {
         let operations = self.world.state.ops();
         let answered = |index: &usize| matches!(operations[*index].stage, Stage::Ok(_));
@@ -135,7 +143,7 @@ impl SimPhase {
         }
     }
 
-    /// Draws an operation that is not reserved for later, for the first time or again.
+    /// Chooses a random operation that is not reserved for later. The flag is true for a retry.
     fn draw_operation(&mut self) -> Option<(usize, bool)> {
         if self.requestable.is_none() {
             self.requestable = Some(self.find_requestable());
@@ -166,7 +174,7 @@ impl SimPhase {
             if reserved.contains(&index) {
                 continue;
             }
-            // Clients of a long run go on after an operation that nobody will answer.
+            // In a long run, clients do not wait for an operation that no node will answer.
             let is_waited_for = progress.owing != 0 || !self.world.has_long_history();
             found.open +=
                 usize::from(is_waited_for && matches!(progress.stage, Stage::Open { .. }));
@@ -188,12 +196,13 @@ impl SimPhase {
         reserved
     }
 
-    /// Whether the plan has an operation that a client can still request.
+    /// Returns whether the plan has an operation that a client can still request.
     pub(super) fn has_operation_left(&self) -> bool {
         self.next_operation(&BTreeSet::new(), self.now).is_some()
     }
 
-    /// The first operation that a client may request, reserved ones first, after a timeout.
+    /// Returns the first operation that a client may request, reserved ones first. `None` while an
+    /// earlier request is pending and has not timed out.
     fn next_operation(&self, asked: &BTreeSet<usize>, at: Micros) -> Option<(usize, bool)> {
         let (model, state) = (&self.world.model, &self.world.state);
         let operations = state.ops();
@@ -213,7 +222,8 @@ impl SimPhase {
             }
         });
 
-        // The object may refuse one operation for good, such as a transaction with a condition.
+        // The object may refuse one operation for good, such as a transaction with a condition. So
+        // after a while, try the operations in turn.
         let timeouts = self.now / self.conditions.election;
         if timeouts < INSISTING_TIMEOUTS {
             return possible.next();
@@ -223,6 +233,7 @@ impl SimPhase {
         Some(possible[turn])
     }
 
+    /// Chooses the node for a request, often a leader. `None` if that node is down or paused.
     fn pick_node(&mut self) -> Option<NodeId> {
         let leader = match self.rng.chance(self.conditions.to_leader) {
             true => self.draw_leader(),
@@ -234,8 +245,9 @@ impl SimPhase {
     }
 }
 
-/// How long a client waits for an answer, in election timeouts.
+/// The time that a client waits for a response, in election timeouts.
 const CLIENT_TIMEOUT: u64 = 8;
 
-/// After so many election timeouts without a success, clients try their operations in turn.
+/// The number of election timeouts without a success after which clients try their operations in
+/// turn.
 const INSISTING_TIMEOUTS: u64 = 32;

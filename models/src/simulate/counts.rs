@@ -16,10 +16,11 @@ pub struct Counts {
     pub virtual_micros: u64,
     /// Actions by kind, in the order of [`ActionKind::ALL`].
     pub actions: [u64; ActionKind::ALL.len()],
-    /// Faults in the order of [`Fault::ALL`]: how many struck, and how many of those had an effect.
+    /// For each fault in [`Fault::ALL`], how often it was injected, and how often that had an
+    /// effect.
     pub faults: [(u64, u64); Fault::ALL.len()],
-    /// Goals by name. Bounds and settings determine which goals a seed can reach.
-    /// In a report, it also has the entries that [`super::Report::judged`] reads.
+    /// Goals by name. Bounds and settings determine which goals a seed can reach. In a report, the
+    /// map also has the entries that [`super::Report::judged`] reads.
     pub goals: BTreeMap<&'static str, GoalCount>,
     /// Operations that completed, stayed open, and failed.
     pub operations: [u64; 3],
@@ -34,7 +35,7 @@ pub struct Counts {
 pub struct GoalCount {
     /// A description of the goal.
     pub about: &'static str,
-    /// The number of seeds that reached it.
+    /// The number of seeds that reached the goal.
     pub runs: u64,
 }
 
@@ -44,7 +45,7 @@ impl Counts {
         self.actions[kind as usize] += 1;
     }
 
-    /// Notes the goals of a seed, and those that this cluster of it has reached.
+    /// Records the goals of a seed, and which of them this cluster has reached.
     pub(super) fn count_goals(&mut self, world: &SimCluster) {
         for (place, goal) in world.model.goals.iter().enumerate() {
             let count = self.goals.entry(goal.name).or_insert(GoalCount {
@@ -55,7 +56,7 @@ impl Counts {
         }
     }
 
-    /// Notes a goal of the simulator itself, by its name and description.
+    /// Records that a goal of the simulator itself was reached, by its name and description.
     pub(super) fn reach(&mut self, (name, about): (&'static str, &'static str)) {
         self.goals.insert(name, GoalCount { about, runs: 1 });
     }
@@ -71,6 +72,7 @@ impl Counts {
     /// Adds the counters of another phase of the same seed.
     pub(super) fn add_phase(&mut self, later: &Counts) {
         self.add(later);
+        // These count seeds, so each is at most 1 within a seed.
         self.healed = self.healed.min(1);
         for reached in self.goals.values_mut() {
             reached.runs = reached.runs.min(1);

@@ -1,4 +1,4 @@
-//! Planned events.
+//! The queue of a simulation's future events, in virtual time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,7 +20,7 @@ pub(super) enum SimEvent {
     Lane { from: NodeId, to: NodeId },
     /// A node learns whether its session with a peer is up.
     Link(NodeId, NodeId, bool),
-    /// A timer expires, unless it was set again after the setting with this number.
+    /// A timer expires, unless it was set again. The number is the id that it got when it was set.
     Expire(NodeId, TimerName, u64),
     /// A disk completes some writes.
     Disk(NodeId),
@@ -30,7 +30,7 @@ pub(super) enum SimEvent {
     Request,
     /// An operator sends a request.
     Administer,
-    /// The next fault strikes.
+    /// The next fault is injected.
     Fault,
     /// A paused or crashed node continues.
     Resume(NodeId),
@@ -41,14 +41,14 @@ pub(super) enum SimEvent {
 /// Events by time. Events at the same time happen in the order in which they were planned.
 #[derive(Default)]
 pub(super) struct EventQueue {
-    /// The time of each event, its number, and its place in `events`.
+    /// The time of each event, its sequence number, and its index in `events`.
     order: BinaryHeap<Reverse<QueueKey>>,
     events: Vec<Option<SimEvent>>,
     free_places: Vec<u32>,
     planned: u32,
 }
 
-/// Three numbers in one, which is compared without a branch.
+/// An event's time, sequence number and index, packed so that comparing needs no branch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct QueueKey(u128);
 
@@ -79,7 +79,7 @@ impl EventQueue {
         self.order.push(Reverse(key));
     }
 
-    /// The next event, unless it comes after `limit`.
+    /// Removes the next event, unless it comes after `limit`.
     pub(super) fn pop_until(&mut self, limit: Micros) -> Option<(Micros, SimEvent)> {
         let Reverse(key) = *self.order.peek().filter(|next| next.0.at() <= limit)?;
         self.order.pop();

@@ -1,8 +1,8 @@
-//! Faults and their effects until they are healed.
+//! Injects faults into a simulation, and applies their effects to events until they are healed.
 //!
 //! A crashed node is modelled as one that pauses first and crashes when it returns, since it would
-//! lose everything in between anyway. Messages to it are lost, while messages to a paused node
-//! wait.
+//! lose everything in between anyway. Messages to a crashed node are lost, while messages to a
+//! paused node wait.
 //!
 //! A node can crash between two messages of one step. Its connections break either at once or when it
 //! restarts.
@@ -22,19 +22,24 @@ use super::event_queue::SimEvent;
 use super::phase::SimPhase;
 use super::swarm::Fault;
 
+/// The faults that are in force: the outage of each node, and the cut links.
 pub(super) struct ActiveFaults {
     outages: Vec<Option<NodeOutage>>,
     cut: BTreeSet<(NodeId, NodeId)>,
-    /// Events held by the cut links; `None` if these drop them.
+    /// The events that the cut links hold back, or `None` if the links drop them.
     held: Option<Vec<SimEvent>>,
+    /// True if the current partition has blocked an event, which is counted once.
     had_effect: bool,
-    /// Whether no session comes up on the cut links.
+    /// True if no session comes up on the cut links.
     is_severed: bool,
 }
 
 enum NodeOutage {
+    /// The node has crashed, and will restart.
     Down { damaged: bool },
+    /// The node is paused, with the events that wait for it.
     Paused(Vec<SimEvent>),
+    /// The node never returns.
     Gone,
 }
 
@@ -49,7 +54,7 @@ impl ActiveFaults {
         }
     }
 
-    /// The same nodes are down, and there is no other fault.
+    /// Returns a copy in which the same nodes are down, without any other fault.
     pub(super) fn only_crashes(&self) -> Self {
         let mut copy = ActiveFaults::none(self.outages.len());
         for (copied, outage) in copy.outages.iter_mut().zip(&self.outages) {
@@ -76,7 +81,7 @@ impl ActiveFaults {
         {
             self.cut.extend([(node, other), (other, node)]);
         }
-        // This is no fault that a report counts.
+        // Reports do not count this as a fault.
         self.had_effect = true;
     }
 
@@ -84,7 +89,7 @@ impl ActiveFaults {
     pub(super) fn sever(&mut self, one: NodeId, other: NodeId) {
         self.cut.extend([(one, other), (other, one)]);
         self.is_severed = true;
-        // This is no fault that a report counts.
+        // Reports do not count this as a fault.
         self.had_effect = true;
     }
 
@@ -94,6 +99,7 @@ impl ActiveFaults {
 }
 
 impl SimPhase {
+    /// Returns the event if it can happen. Otherwise a fault delays or drops it.
     pub(super) fn apply_faults(&mut self, event: SimEvent) -> Option<SimEvent> {
         let Some(node) = event.node() else {
             return Some(event);
@@ -104,6 +110,7 @@ impl SimPhase {
                 waiting.push(event);
                 return None;
             }
+            // Reliable links try again later.
             Some(NodeOutage::Down { .. }) if is_resent => {
                 let later = self.now + self.conditions.election;
                 self.events.push(later, event);
@@ -115,6 +122,7 @@ impl SimPhase {
             }
             None => {}
         }
+        // A severed link also blocks the start of a session.
         let link = match event {
             SimEvent::Link(node, peer, true) if self.faults.is_severed => Some((node, peer)),
             _ => event.link(),
@@ -135,6 +143,7 @@ impl SimPhase {
         }
     }
 
+    /// Holds back or drops an event on a cut link.
     fn block_event(&mut self, event: SimEvent) {
         if !std::mem::replace(&mut self.faults.had_effect, true) {
             self.counts.count_effect(Fault::Partition);
@@ -185,7 +194,8 @@ impl SimPhase {
         }
     }
 
-    /// Sometimes crashes a node between the messages of one step, as a host sends them singly.
+    /// Sometimes crashes a node between the messages of one step, since a server sends them one by
+    /// one.
     pub(super) fn crash_amid_sends(&mut self, node: NodeId, effects: &StepEffects) {
         let loses_none = self.world.is_lossless() || self.world.has_reliable_links();
         let may = self.conditions.faults.contains(&Fault::Kill) && !loses_none;
@@ -194,6 +204,7 @@ impl SimPhase {
             return;
         }
         self.stop_node(node, Fault::Kill);
+        // The first `left` messages got out. The others are lost, or their session breaks.
         let left = self.rng.between(0, count - 1) as usize;
         for unsent in effects.sent().skip(left) {
             if self.world.is_bag() {
@@ -210,6 +221,7 @@ impl SimPhase {
         self.take_step(ModelStep::break_between(one, other));
     }
 
+    /// Pauses or crashes a node, and schedules its return.
     fn stop_node(&mut self, node: NodeId, fault: Fault) {
         if self.faults.is_out(node) {
             return;
@@ -221,17 +233,18 @@ impl SimPhase {
                 damaged: fault == Fault::Damage,
             },
         });
-        // A node that stayed down would lose messages, while properties still take it for running.
+        // Restart at once. A node that stayed down would lose messages, while properties still
+        // treat it as running.
         if fault != Fault::Pause && self.world.is_lossless() {
             return self.resume_node(node);
         }
 
-        // Some processes return before anybody notices.
+        // Some processes return before any peer notices.
         let at_once = fault != Fault::Pause && self.rng.chance(300);
         let longest = self.conditions.fault_lasts;
         let until = self.now + self.rng.between(0, if at_once { 0 } else { longest });
         self.events.push(until, SimEvent::Resume(node));
-        // Peers notice a dead process by its sessions, but not a dead machine.
+        // Peers notice a dead process by its sessions, but not a dead host.
         if fault != Fault::Pause && !self.world.is_bag() && self.rng.chance(700) {
             let nodes = self.world.state.nodes();
             for peer in nodes.filter(|peer| *peer != node) {
@@ -243,6 +256,8 @@ impl SimPhase {
     pub(super) fn resume_node(&mut self, node: NodeId) {
         match self.faults.outage(node).take() {
             Some(NodeOutage::Down { damaged }) => {
+                // The crash happens only at this point. A random number of the pending writes
+                // survives it.
                 let outstanding = self.world.state.node(node).outstanding as u64;
                 let kept = self.rng.between(0, outstanding) as u8;
                 self.writing.remove(&node);
@@ -263,12 +278,12 @@ impl SimPhase {
         }
     }
 
-    /// Returns whether the node has noticed its crash.
+    /// Restarts a crashed node. Returns whether the crash had an effect on it.
     fn restart(&mut self, node: NodeId, kept: u8) -> bool {
         self.restart_without_folder(node) || self.take_step(ModelStep::crash(node, kept, false))
     }
 
-    /// Draws the targets of a fault: a leader, one node, a minority, a majority or all.
+    /// Chooses the targets of a fault at random: a leader, one node, a minority, a majority or all.
     fn draw_targets(&mut self) -> Vec<NodeId> {
         let all: Vec<NodeId> = self.world.state.nodes().collect();
         if self.rng.chance(self.conditions.at_leader) {
@@ -290,6 +305,7 @@ impl SimPhase {
         self.rng.pick(&leaders).copied()
     }
 
+    /// Cuts a leader or up to half of the nodes off from the rest, and schedules the heal.
     fn partition(&mut self) {
         let all: Vec<NodeId> = self.world.state.nodes().collect();
         if !self.faults.cut.is_empty() || all.len() < 2 {
@@ -303,6 +319,7 @@ impl SimPhase {
                 self.rng.sample(all.clone(), size)
             }
         };
+        // A third of the partitions cut only one direction.
         let (outward, inward) = match self.rng.between(1, 6) {
             1 => (true, false),
             2 => (false, true),
@@ -315,6 +332,8 @@ impl SimPhase {
             }
         }
         self.faults.had_effect = false;
+        // Half of the partitions delay messages instead of dropping them, and all do if none may be
+        // lost.
         let holds =
             self.rng.chance(500) || self.world.is_lossless() || self.world.has_reliable_links();
         self.faults.held = holds.then(Vec::new);
@@ -339,6 +358,7 @@ impl SimPhase {
 }
 
 impl SimEvent {
+    /// Returns the node whose outage would block this event.
     fn node(&self) -> Option<NodeId> {
         match self {
             Self::Arrive(envelope) => Some(envelope.to),
@@ -355,6 +375,7 @@ impl SimEvent {
         }
     }
 
+    /// Returns the link on which this event travels.
     fn link(&self) -> Option<(NodeId, NodeId)> {
         match self {
             Self::Arrive(envelope) => Some((envelope.from, envelope.to)),

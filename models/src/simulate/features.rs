@@ -1,9 +1,9 @@
-//! Features of a run, and the pair that each seed is sure to have.
+//! The features of a simulated run, and the pair of features that each seed is sure to have.
 //!
-//! Many mistakes need two rare features at once, such as a compaction and a restart, or a
-//! membership change and a lossy link. Chance can miss some pairs for a long time. So each seed
-//! gets one pair by its number and the other features by chance, and a few dozen consecutive seeds
-//! cover all pairs.
+//! Many bugs need two rare features at once, such as a compaction and a restart, or a membership
+//! change and a lossy link. Chance can miss some pairs for a long time. So each seed gets one pair
+//! by its number and the other features by chance, and a few dozen consecutive seeds cover all
+//! pairs.
 
 use crate::definition::bounds::Limit;
 use crate::erased::dyn_system::SystemSpec;
@@ -11,6 +11,7 @@ use crate::erased::dyn_system::SystemSpec;
 use super::swarm::Fault;
 use super::world::ON_OFF_LIMITS;
 
+/// Something that a seed turns on or off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SwarmFeature {
     Fault(Fault),
@@ -22,6 +23,7 @@ pub(super) enum SwarmFeature {
     EarlyTimers,
 }
 
+/// Returns the features that this system can have, with these faults.
 pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeature> {
     let strikes = faults.iter().copied().map(SwarmFeature::Fault);
     let limits = ON_OFF_LIMITS.into_iter().map(SwarmFeature::Has);
@@ -42,6 +44,7 @@ pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeat
         .collect()
 }
 
+/// Returns the pair of features for a seed. Consecutive seeds cycle through all pairs.
 pub(super) fn pair_for_seed(features: &[SwarmFeature], seed: u64) -> Vec<SwarmFeature> {
     let count = features.len();
     let mut pairs = (0..count).flat_map(|one| (one + 1..count).map(move |other| [one, other]));

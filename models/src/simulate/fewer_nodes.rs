@@ -1,22 +1,22 @@
 //! Looks for the violation of a seed in a smaller cluster.
 //!
-//! The steps of five nodes mean little to three, whose majority and whose roles differ. But the
-//! conditions of a failing seed are good for its mistake. So they run again with fewer nodes, and with
-//! other random numbers that follow from the seed.
+//! The steps of five nodes cannot be replayed on three, whose majority and roles differ. But the
+//! conditions of a failing seed suit its bug. So the same conditions run again with fewer nodes,
+//! and with other random numbers that follow from the seed.
 
 use crate::state::shared::content_hash;
 
 use super::seed::{Keeping, SeedRun, SimSetup, run_under};
 use super::swarm::SMALL_NODES;
 
-/// The steps of all tries with one size, a second's work. A time limit would not give the same path
-/// everywhere.
+/// The limit on the steps of all tries with one size, which is a second's work. A time limit would
+/// not give the same path on every host.
 const STEPS_MAX: u64 = 500_000;
 
-/// Starting a cluster takes about as long as this many steps.
+/// The cost of starting a cluster, in steps.
 const START_STEPS: u64 = 50;
 
-/// A run of the smallest cluster that breaks the same property, with its choices.
+/// Returns a run of the smallest cluster that violates the same property, with its choices.
 pub(super) fn fail_with_fewer_nodes(
     setup: &SimSetup<'_>,
     failing: &SeedRun,
@@ -42,11 +42,13 @@ fn fail_with(
 
     let mut steps = 0;
     while steps < STEPS_MAX {
+        // Derive a new seed for each try.
         let seed = content_hash(failing.seed, &steps);
         let run = |keeping| run_under(setup, conditions.clone(), seed, keeping, stopped);
         let tried = run(Keeping::Nothing)?;
         if is_same(&tried) {
-            // Such a run judges each step, and may find something else first.
+            // Repeat the run to record its choices. Such a run judges each step, and may find
+            // another violation first.
             if let Some(kept) = run(Keeping::Choices).filter(is_same) {
                 return Some(kept);
             }

@@ -1,5 +1,5 @@
-//! The last messages of a cluster that is stuck. Heartbeats would push all others out of a plain
-//! list, so only the last message of each kind is kept for each link.
+//! Records the last messages of a cluster, for the report of a stall. Heartbeats would push all
+//! other messages out of a plain list, so only the last message of each kind is kept for each link.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,17 +12,19 @@ use crate::steps::model::AnyModel;
 
 use super::swarm::Micros;
 
-/// Enough for a question and an answer on each link of a node, and few enough to read.
+/// The number of messages that a report shows: enough for a question and an answer on each link of
+/// a node, and few enough to read.
 const SHOWN_MAX: usize = 12;
 
-/// A message can contain a whole log.
+/// The number of characters of a message that a report shows. A message can contain a whole log.
 const CHARACTERS_MAX: usize = 200;
 
-/// By sender, receiver and kind.
+/// The last message for each sender, receiver and kind.
 #[derive(Clone, Default)]
 pub(super) struct LastMessages(BTreeMap<(NodeId, NodeId, MessageKind), SentMessage>);
 
-/// The variant, and the beginning of the description, which has the variants of embedded protocols.
+/// The message's variant, and the beginning of its description, which names the variants of
+/// embedded protocols.
 type MessageKind = (u64, String);
 
 #[derive(Clone)]
@@ -56,7 +58,8 @@ impl LastMessages {
         }
     }
 
-    /// A heading, then the messages from and to the node, oldest first. Without a node, those of all.
+    /// Returns a heading, then the messages from and to the node, oldest first. Without a node, it
+    /// lists the messages of all nodes.
     pub(super) fn describe(&self, node: Option<NodeId>) -> Vec<String> {
         let mut messages = Vec::new();
         for ((from, to, _), sent) in &self.0 {
@@ -81,7 +84,8 @@ impl LastMessages {
     }
 }
 
-/// Removes old messages until few enough are left, first those whose kind comes again.
+/// Removes old messages until few enough are left, starting with messages whose kind comes again
+/// later.
 fn thin_out(messages: &mut Vec<&SentMessage>) {
     while messages.len() > SHOWN_MAX {
         let comes_again = |place: &usize| {

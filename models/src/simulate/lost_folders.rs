@@ -1,9 +1,10 @@
-//! A node that returns from a crash with an empty folder.
+//! Simulates a node that returns from a crash with an empty folder.
 //!
-//! The node and its peers greet each other by the rules of a server ([`tribunal_machine::folders`]). If
-//! every greeting is refused, the node ends without a message, and its operator starts it with its own folder
-//! again. If one is accepted, the node takes part with an empty disk, and the properties show the harm.
-//! `liveness/lone_node.rs` judges what the node tells clients before any greeting.
+//! The node and its peers greet each other by the rules of a server
+//! ([`tribunal_machine::folders`]). If every greeting is refused, the node exits without a message,
+//! and its operator restarts it with its own folder. If a greeting is accepted, the node takes part
+//! with an empty disk, and the properties show the harm. `liveness/lone_node.rs` checks what the
+//! node tells clients before any greeting.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::folders::{FolderGuard, FolderId, FolderIds};
@@ -17,7 +18,7 @@ const REFUSED: (&str, &str) = (
     "a node returns with an empty folder, and all its peers refuse it",
 );
 
-/// One in so many restarts has an empty folder.
+/// One restart in this many has an empty folder.
 const LOST_EVERY: u64 = 8;
 
 /// The folder that replaces a lost one. The first folder of a node has the node's number.
@@ -26,9 +27,11 @@ pub(super) fn empty_folder() -> FolderIds {
 }
 
 impl SimPhase {
-    /// Sometimes starts a crashed node with an empty folder. Returns whether it runs with that now.
+    /// Sometimes starts a crashed node with an empty folder. Returns whether the node keeps running
+    /// with that folder.
     pub(super) fn restart_without_folder(&mut self, node: NodeId) -> bool {
-        // The digest is as good as a random number, and leaves the later steps of the seed as they are.
+        // The digest is as good as a random number, and using it leaves the seed's later steps
+        // unchanged.
         let is_lost = self.digest.is_multiple_of(LOST_EVERY);
         // A node without peers cannot tell a loss from a first start.
         if !is_lost || self.world.state.size() < 2 {
@@ -49,9 +52,10 @@ impl SimPhase {
     }
 }
 
-/// Whether a node with an empty folder gets a link with a peer, in either direction.
+/// Returns whether a node with an empty folder gets a link with a peer, in either direction.
 fn is_accepted(node: NodeId, peer: NodeId, guard: FolderGuard) -> bool {
     let first_folder = |id: NodeId| FolderIds::new(FolderId(id.0.into()), true);
+    // First let the peer meet the node's original folder, then greet it from the empty one.
     let mut of_peer = first_folder(peer);
     let earlier = of_peer.meet(node, Some(first_folder(node).greeting_for(peer)), guard);
     earlier.expect("nodes accept each other at their first start");

@@ -1,8 +1,8 @@
 //! Simulation: a cluster in virtual time, driven by a seed.
 //!
-//! Actions come from the model, but a seed draws one after the other instead of trying all. So it
-//! can be much longer than the paths of a search, with more nodes, clients and faults.
-//! `step_judge.rs` says when each property is judged.
+//! Actions come from the model, but a seed chooses one after the other at random instead of trying
+//! all. So a run can be much longer than the paths of a search, with more nodes, clients and
+//! faults. `step_judge.rs` says when each property is judged.
 //!
 //! A search and a simulation run the same steps and properties. A search keeps every state, so it
 //! copies what a step changes. A simulation changes one state in place (`world.rs`). In tests,
@@ -80,25 +80,26 @@ pub struct SimulateOptions {
 #[derive(Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct ExtraOptions<'a> {
-    /// The faults that may strike, unless all that the system has.
+    /// The faults that may be injected. `None` means all that the system has.
     pub faults: Option<&'a [Fault]>,
     /// Fixed values for some of the system's own settings.
     pub fixed: &'a [(&'static str, u8)],
     /// The time for shortening the path of a violation. Without it, a fixed amount of work is spent,
     /// which takes a few seconds and gives the same path everywhere.
     pub shortening: Option<Duration>,
-    /// Is told the first failing seed and its violation, before the path is shortened.
+    /// A callback for the first failing seed and its violation, before the path is shortened.
     pub on_violation: Option<OnViolation<'a>>,
 }
 
-/// Is told a seed and its violation.
+/// A callback that receives a seed and its violation.
 pub type OnViolation<'a> = &'a dyn Fn(u64, &Violation);
 
-/// A workload that draws the operations of simulations.
+/// A workload that generates the operations of simulations.
 pub struct SimWorkload {
-    /// Its name.
+    /// The name of the workload.
     pub name: &'static str,
-    /// Draws operations for a seed, which takes as many writes and reads as it needs from the front.
+    /// Generates the operations for a seed, which takes as many writes and reads as it needs from
+    /// the front.
     pub draw: Box<dyn Fn(u64) -> Vec<WorkloadOp> + Send + Sync>,
 }
 
@@ -149,13 +150,13 @@ impl Seeds {
 pub struct Progress {
     /// Completed seeds, without gaps.
     pub seeds: u64,
-    /// Their actions.
+    /// The number of actions in those seeds.
     pub steps: u64,
     /// Seeds per second.
     pub seeds_per_second: f64,
     /// Actions per second.
     pub steps_per_second: f64,
-    /// Whether a seed failed and its path is being shortened.
+    /// True if a seed failed and its path is being shortened.
     pub shortening: bool,
 }
 
@@ -169,7 +170,8 @@ const SHORTENING: Progress = Progress {
     shortening: true,
 };
 
-/// Runs the seeds until one fails. Calls `progress` several times a second, which may stop it.
+/// Runs the seeds until one fails. Calls `progress` several times a second, which may stop the
+/// simulation.
 pub fn simulate<S: ModelSystem>(
     options: &SimulateOptions,
     progress: OnSimProgress<'_>,
@@ -182,6 +184,7 @@ pub fn simulate<S: ModelSystem>(
     )
 }
 
+/// Validates the options, runs the seeds, and shortens the path of a failing seed.
 pub(crate) fn simulate_any(
     spec: &SystemSpec,
     options: &SimulateOptions,
@@ -223,15 +226,16 @@ pub fn trace<S: ModelSystem>(bug: Option<&str>, seed: u64) -> CheckResult<Vec<St
     Ok(SimSetup::new(&SystemSpec::of::<S>(), None, &[], bug)?.trace_seed(seed))
 }
 
-/// A path of more steps is hard to read, and another seed often has a shorter one.
+/// The longest path that is easy to read. For a longer path, another seed often has a shorter one.
 const READABLE_STEPS: usize = 60;
 
-/// The most failing seeds whose paths are compared, and the most seeds that are run to find them.
-/// A time limit would not give the same path everywhere.
+/// The maximum number of failing seeds whose paths are compared. `TRIED_MAX` limits the seeds that
+/// are run to find them. A time limit would not give the same path on every host.
 const COMPARED_MAX: usize = 5;
 const TRIED_MAX: u64 = 100;
 
-/// The path of the first failing seed. If it is long, the next failing ones are tried too.
+/// Returns the shortened path of the first failing seed. If that is long, the next failing seeds
+/// are tried too.
 fn shortest_finding(
     setup: &SimSetup<'_>,
     first: u64,
@@ -241,6 +245,7 @@ fn shortest_finding(
 ) -> CheckResult<SeedFinding> {
     let budget = &mut ShorteningBudget::new(extra.shortening);
     let mut best = shorten_seed(setup, first, budget, extra.on_violation, progress)?;
+    // Try at most four times as many further seeds as the first failure took.
     let ran = first - options.seeds.first + 1;
     let last = first.saturating_add(TRIED_MAX.min(4 * ran));
     let last = options.seeds.last.min(last);
@@ -270,6 +275,7 @@ fn shortest_finding(
     Ok(best)
 }
 
+/// Runs a failing seed again to record its choices, tries a smaller cluster, and shortens the path.
 fn shorten_seed(
     setup: &SimSetup<'_>,
     seed: u64,

@@ -1,4 +1,4 @@
-//! One phase of a run: takes events from the queue and plans their consequences.
+//! One phase of a simulated run: takes events from the queue and schedules their consequences.
 //!
 //! | event | time |
 //! |---|---|
@@ -30,9 +30,11 @@ use super::rng::SimRng;
 use super::swarm::{Micros, SwarmConfig};
 use super::world::{SharedEnvelope, SimCluster, TakenStep};
 
-/// A phase ends with more messages in flight. That is a hundred for each operation of a long seed.
+/// The number of messages in flight beyond which a phase ends. That is a hundred for each operation
+/// of a long seed.
 const IN_FLIGHT_MAX: usize = 25_000;
 
+/// A running phase: the cluster, the virtual time, the scheduled events and the active faults.
 pub(super) struct SimPhase {
     pub(super) world: SimCluster,
     pub(super) conditions: SwarmConfig,
@@ -41,11 +43,13 @@ pub(super) struct SimPhase {
     pub(super) events: EventQueue,
     pub(super) faults: ActiveFaults,
     pub(super) load: ClientLoad,
-    /// `None` after the clients' history has changed.
+    /// The cached operations that clients can request. `None` after the clients' history has
+    /// changed.
     pub(super) requestable: Option<Requestable>,
-    /// The latest setting of each timer, as a number.
+    /// The id of each timer's latest setting. An expiry with another id is stale.
     timer_ids: Map<(NodeId, TimerName), u64>,
     timers_set: u64,
+    /// The nodes for which the end of a disk write is scheduled.
     pub(super) writing: Set<NodeId>,
     /// Pending session reports: the node, its peer, and whether the session is up.
     pub(super) link_events: BTreeSet<(NodeId, NodeId, bool)>,
@@ -55,7 +59,8 @@ pub(super) struct SimPhase {
     pub(super) record: RunRecord,
 }
 
-/// What a run keeps of its steps. Most runs keep nothing: one that fails is simply run again.
+/// The record that a run keeps of its steps. Most runs keep nothing: a run that fails is simply
+/// repeated.
 #[derive(Clone, Default)]
 pub(super) struct RunRecord {
     pub(super) taken: Option<Vec<SimChoice>>,
@@ -64,7 +69,7 @@ pub(super) struct RunRecord {
 }
 
 impl SimPhase {
-    /// Continues from the state of `world`, and plans everything in progress again.
+    /// Continues from the state of `world`, and schedules everything that is in progress again.
     pub(super) fn new(
         world: SimCluster,
         swarm: SwarmConfig,
@@ -102,7 +107,8 @@ impl SimPhase {
         }
     }
 
-    /// A copy of the cluster and of its crashes, to heal them. This phase goes on undisturbed.
+    /// Returns a copy of the cluster and its crashed nodes, for the caller to heal. This phase goes
+    /// on undisturbed.
     pub(super) fn fork(&self, rng: SimRng) -> Self {
         let (world, conditions) = (self.world.fork(), self.conditions.clone());
         let mut fork = SimPhase::without_events(world, conditions, rng, ClientLoad::Drawn);
@@ -121,6 +127,8 @@ impl SimPhase {
         self.plan_everything();
     }
 
+    /// Schedules the timers, disk writes, ticks and messages of the current state, and the first
+    /// request and fault.
     fn plan_everything(&mut self) {
         for node in self.world.state.nodes() {
             let timers = self.world.state.node(node).timers.clone();
@@ -134,8 +142,9 @@ impl SimPhase {
             }
         }
 
-        // Where time waits for messages, a second copy that never arrived would stop all clocks.
-        // Reliable links deliver every copy too.
+        // Schedule every copy of a message if all must arrive. Where time waits for messages, a
+        // second copy that never arrived would stop all clocks. Reliable links deliver every copy
+        // too.
         let network = &self.world.state.network;
         let must_all_arrive = self.world.is_lossless() || self.world.has_reliable_links();
         let in_flight: Vec<SharedEnvelope> = if must_all_arrive && network.is_bag() {
@@ -152,7 +161,7 @@ impl SimPhase {
             self.events.push(self.now, SimEvent::Administer);
         }
         if !self.conditions.faults.is_empty() {
-            // The first fault may strike immediately, since much is decided early.
+            // The first fault may come immediately, since much is decided early.
             let first = self.rng.between(0, self.conditions.fault_every);
             self.events.push(self.now + first, SimEvent::Fault);
         }
@@ -192,7 +201,7 @@ impl SimPhase {
         true
     }
 
-    /// Whether messages multiply, so that virtual time would hardly pass any more.
+    /// Returns whether messages have multiplied so much that virtual time hardly passes.
     pub(super) fn is_flooded(&self) -> bool {
         self.world.state.network.len() > IN_FLIGHT_MAX
     }
@@ -210,6 +219,7 @@ impl SimPhase {
                 self.take_step(ModelStep::Tell { node, peer, up });
             }
             SimEvent::Expire(node, timer, id) => {
+                // Ignore the expiry if the timer was cancelled or set again.
                 if self.timer_ids.get(&(node, timer)) == Some(&id) {
                     self.expire(node, timer, id);
                 }
@@ -244,7 +254,7 @@ impl SimPhase {
             .lines
             .is_some()
             .then(|| self.world.state.clone());
-        // Only the safety phase may use up operations in vain.
+        // Only the safety phase may use up operations on refusals.
         let is_drawn = matches!(self.load, ClientLoad::Drawn);
         self.world.skips_refusals = !(is_drawn && self.conditions.counts_refusals);
         let loses_answers = &mut || self.rng.chance(self.conditions.answer_loss);
@@ -262,6 +272,7 @@ impl SimPhase {
         if self.world.broken.is_some() {
             return true;
         }
+        // In the middle of a step, wait until the free choice is made.
         if self.world.model.undecided_node(&self.world.state).is_none() {
             self.note_changes(taken.changed);
         }
@@ -272,7 +283,8 @@ impl SimPhase {
             repeats.note_step(node, &mut self.world);
         }
 
-        // A consequence may be another step.
+        // A consequence may be another step, which would overwrite the effects. So move them out
+        // meanwhile.
         let effects = std::mem::take(&mut self.world.effects);
         self.plan_consequences(taken.step, &effects);
         let is_noticed = !effects.is_no_op();
@@ -281,7 +293,8 @@ impl SimPhase {
         is_noticed
     }
 
-    /// Lets each undecided node take a random case. Taking one case leads here again.
+    /// Lets each undecided node take a random case. Each step calls this again, until all nodes are
+    /// decided.
     pub(super) fn make_choices(&mut self) {
         if let Some(node) = self.world.model.undecided_node(&self.world.state) {
             let last = self.world.state.node(node).choice.cases - 1;
@@ -340,6 +353,7 @@ impl SimPhase {
 
     fn expire(&mut self, node: NodeId, timer: TimerName, id: u64) {
         let SimCluster { model, state, .. } = &self.world;
+        // If the timer may not expire yet, try again soon.
         if !model.may_expire(state, node, timer) {
             let soon = self.now + self.conditions.tick / 4 + 1;
             self.events.push(soon, SimEvent::Expire(node, timer, id));
@@ -365,7 +379,7 @@ impl SimPhase {
         self.events.push(at, SimEvent::Expire(node, timer, id));
     }
 
-    /// The time until a timer expires. Any time is possible, but most are realistic.
+    /// Chooses the time until a timer expires. Any time is possible, but most are realistic.
     fn timer_length(&mut self, span: Span) -> Micros {
         let conditions = &self.conditions;
         let (least, most) = match span {
@@ -379,8 +393,10 @@ impl SimPhase {
         self.rng.between(least, most)
     }
 
+    /// Schedules the arrival or the loss of a message.
     fn plan_message(&mut self, envelope: &SharedEnvelope) {
         let mut at = self.now + self.delay();
+        // A repeated request only arrives as often as duplicates do, and late.
         if envelope.is_repeated_request {
             if !self.rng.chance(self.conditions.copied) {
                 return;
@@ -399,12 +415,13 @@ impl SimPhase {
         self.events.push(at, event);
     }
 
-    /// Plans an event after the delay of a message.
+    /// Schedules an event after the delay of a message.
     pub(super) fn plan_delayed(&mut self, event: SimEvent) {
         let at = self.now + self.delay();
         self.events.push(at, event);
     }
 
+    /// Chooses the delay of a message. Some are slower than several election timeouts.
     fn delay(&mut self) -> Micros {
         let longest = if self.rng.chance(self.conditions.slow) {
             5 * self.conditions.election
@@ -422,12 +439,14 @@ impl SimPhase {
         if self.world.has_reliable_links() || !self.rng.chance(self.conditions.copied) {
             return self.arrive_once(envelope);
         }
+        // Deliver a duplicate, and let the remaining copy arrive later.
         self.take(ReplayStep::Deliver(envelope.clone(), true));
         let later = self.now + self.delay() + self.rng.between(0, self.conditions.election);
         self.events.push(later, SimEvent::Arrive(envelope));
     }
 
-    /// Reliable links lose a message only after a crash, which may have come while it was in flight.
+    /// Delivers a message without duplicating it. Reliable links lose a message only after a crash,
+    /// which may have come while it was in flight.
     fn arrive_once(&mut self, envelope: SharedEnvelope) {
         let may_lose =
             self.world.has_reliable_links() && self.world.state.has_faulty_end(&envelope);
@@ -438,6 +457,7 @@ impl SimPhase {
         }
     }
 
+    /// Delivers the next message of a session.
     fn arrive_in_order(&mut self, from: NodeId, to: NodeId) {
         let network = &self.world.state.network;
         match network.head(from, to).map(|(_, head)| head.clone()) {

@@ -1,7 +1,7 @@
-//! Clients that repeat planned operations, as often as needed.
+//! Clients that repeat planned operations as often as a liveness stage needs.
 //!
-//! A plan has a few dozen operations, because their history is judged. These requests stay outside
-//! the history, so only the arrival of their answers counts.
+//! A plan has only a few dozen operations, because their history is checked. Repeated requests stay
+//! outside the history, so only the arrival of their responses counts.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +13,22 @@ use super::clients::ClientLoad;
 use super::phase::SimPhase;
 use super::world::SimCluster;
 
-/// The number of the first repeated request. Those of planned operations fit into a byte.
+/// The number of the first repeated request. The numbers of planned operations fit into a byte.
 const FIRST_NUMBER: u32 = 256;
 
-/// What these clients have seen.
+/// The observations of the clients that repeat operations.
 #[derive(Clone, Default)]
 pub(super) struct Repeats {
     sent: u32,
-    /// The operation and the node of each request without an answer, by its number.
+    /// The operation and the node of each unanswered request, by its number.
     pub(super) open: BTreeMap<u32, (usize, NodeId)>,
-    /// Whether the phase ends when no request is open.
+    /// True if the phase ends when no request is open.
     pub(super) is_awaiting: bool,
     /// The operations that a node has refused.
     pub(super) refused: Vec<usize>,
-    /// Whether an operation has taken effect.
+    /// True if an operation has taken effect.
     pub(super) has_succeeded: bool,
-    /// The nodes that lead now.
+    /// The nodes that currently lead.
     pub(super) leaders: Vec<NodeId>,
     /// The nodes that have stopped leading, once for each time.
     pub(super) deposed: Vec<NodeId>,
@@ -39,7 +39,7 @@ impl Repeats {
         self.is_awaiting && self.open.is_empty()
     }
 
-    /// Notes the answers of the node's last step, and whether it leads.
+    /// Records the responses of the node's last step, and whether the node leads.
     pub(super) fn note_step(&mut self, node: NodeId, world: &mut SimCluster) {
         for answer in world.effects.outputs.iter().filter_map(AnyOutput::answer) {
             // Only the node that received a request can answer it.
@@ -76,6 +76,7 @@ impl SimPhase {
         repeats
     }
 
+    /// Sends a planned operation to a node again, outside the history.
     pub(super) fn repeat(&mut self, operation: usize, node: NodeId) {
         self.make_choices();
         if self.world.broken.is_some() {

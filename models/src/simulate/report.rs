@@ -26,7 +26,7 @@ pub struct Report {
     pub system: &'static str,
     /// The seeded bug, if any.
     pub bug: Option<&'static str>,
-    /// The system's own settings, with the values that seeds draw from.
+    /// The system's own settings, with the values that seeds choose from.
     pub settings: Vec<(&'static str, Vec<u8>)>,
     /// The requested seeds.
     pub seeds: Seeds,
@@ -54,7 +54,7 @@ pub struct FailingSeed {
     pub seed: u64,
     /// The first failing seed, whose path may be longer.
     pub first: u64,
-    /// Its conditions, as text.
+    /// The seed's conditions, as text.
     pub conditions: Vec<(&'static str, String)>,
     /// The number of actions until the violation.
     pub drawn: usize,
@@ -70,14 +70,16 @@ impl FailingSeed {
         }
     }
 
-    /// Says that the path is one of a smaller cluster than the seed has drawn.
+    /// Records that the path belongs to a smaller cluster than the seed chose.
     pub(super) fn note_fewer_nodes(&mut self, nodes: u8) {
+        // The first condition is the number of nodes.
         let (_, of_path) = &mut self.conditions[0];
         let drawn = std::mem::replace(of_path, nodes.to_string());
         self.conditions.insert(1, ("nodes before shrinking", drawn));
     }
 }
 
+/// The properties that simulations check for every system, with their descriptions.
 const BUILT_IN: [(&str, &str); 9] = [
     judge::BUILT_IN[0],
     judge::ABOUT_DEAD_MESSAGES,
@@ -124,6 +126,8 @@ impl Report {
         let verdict = verdict(spec, options, &totals, found.is_some());
         let system = (spec.build)(&(spec.default_bounds)(), bug);
         let own = system.properties().into_iter();
+        // List only what the simulation checked: no optional properties, no recovery paths, no dead
+        // messages with a seeded bug, and no liveness property that no seed tested.
         let always = own
             .filter(|property| !property.is_optional)
             .filter(|it| it.is_of_end() || !matches!(it.check, CheckKind::Recoverable(_)))
@@ -143,7 +147,7 @@ impl Report {
                 }
                 report
             });
-        // In the order of the system, followed by goals of only some runs.
+        // Sort the goals in the system's order, followed by the goals that only some runs have.
         let names: Vec<_> = system.goals().iter().map(|goal| goal.name).collect();
         let position = |name| names.iter().position(|other| *other == name);
         let mut goals: Vec<_> = totals.counts.goals.iter().collect();
@@ -171,7 +175,7 @@ impl Report {
         }
     }
 
-    /// For each property of progress, the seeds that judged it. Empty if a seed failed, because the
+    /// For each progress property, the seeds that checked it. Empty if a seed failed, because the
     /// stages after its violation did not run.
     pub fn judged(&self) -> Vec<JudgedSeeds> {
         if self.failing.is_some() {
@@ -206,6 +210,7 @@ fn verdict(
             Verdict::Unknown(format!("stopped by the time limit of {limit:?}; {covered}"))
         }
         Some(_) => Verdict::Unknown(format!("interrupted; {covered}")),
+        // A simulation that tested nothing is not valid.
         None if !has_clients && totals.counts.steps == 0 => {
             Verdict::Unknown("nothing happened in any seed".to_owned())
         }

@@ -1,4 +1,4 @@
-//! Random choices of a seed.
+//! The random numbers of a seed.
 
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 pub(super) struct SimRng(ChaCha8Rng);
 
-/// Each part of a run has its own random stream, so that they do not affect each other.
+/// The parts of a run. Each has its own random stream, so that they do not affect each other.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RngStream {
     Conditions,
@@ -30,11 +30,12 @@ impl SimRng {
         SimRng(random)
     }
 
-    /// Another generator, which follows from this one.
+    /// Returns a new generator that is seeded from this one.
     pub(super) fn split(&mut self) -> Self {
         SimRng(ChaCha8Rng::from_rng(&mut self.0))
     }
 
+    /// Returns a number from `least` to `most`, inclusive. If `most` is lower, returns `least`.
     pub(super) fn between(&mut self, least: u64, most: u64) -> u64 {
         self.0.random_range(least..=most.max(least))
     }
@@ -52,12 +53,15 @@ impl SimRng {
         *self.pick(from).expect("there is something to draw from")
     }
 
-    /// One of `from`, with a probability of `permille` in a thousand or `certainly`; otherwise 0.
+    /// Returns one of `from` with a probability of `permille` in a thousand, or always if
+    /// `certainly`. Otherwise returns 0.
     pub(super) fn one_or_zero(&mut self, from: &[u64], permille: u64, certainly: bool) -> u64 {
+        // Always consume both random numbers, so that `certainly` does not shift the stream.
         let (is_there, one) = (self.chance(permille), self.one_of(from));
         if is_there || certainly { one } else { 0 }
     }
 
+    /// Returns a random subset of at most `count` items, in their original order.
     pub(super) fn sample<T>(&mut self, mut from: Vec<T>, count: usize) -> Vec<T> {
         while from.len() > count {
             let gone = self.between(0, from.len() as u64 - 1);

@@ -1,12 +1,12 @@
-//! One seed: a safety phase, then a liveness phase.
+//! Runs one seed: a safety phase, then a liveness phase.
 //!
-//! In the safety phase, all faults that the seed drew may happen. Then a core of the nodes is
+//! In the safety phase, all faults that the seed chose may happen. Then a *core* of the nodes is
 //! healed: its nodes recover, and its messages are fast and never lost. All other nodes are gone
 //! for good. Healing all nodes would hide the effects of permanent faults (TigerBeetle's simulator
-//! has the same two phases). `liveness/` judges what the core does then.
+//! has the same two phases). `liveness/` checks what the core does then.
 //!
-//! A later restart or election often frees what was stuck. So copies of the cluster also go through
-//! the liveness phase in the middle of the safety phase.
+//! A later restart or election often unblocks a stuck cluster. So copies of the cluster also go
+//! through the liveness phase in the middle of the safety phase.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Links;
@@ -32,12 +32,14 @@ const LONG_HISTORY: &str = "a long history is judged";
 /// The number of states of a run from which the cluster must recover, evenly spread.
 const RECOVERIES: u64 = 3;
 
-/// In one of so many seeds, the last recovery also asks each node, watches leaders and measures a
-/// node. That takes a few times as long as a seed, and such mistakes seldom need rare faults.
+/// In one of this many seeds, the last recovery is *thorough*: it also asks each node, watches
+/// leaders and measures a node. That takes a few times as long as a seed, and such bugs seldom need
+/// rare faults.
 const THOROUGH_EVERY: u64 = 8;
 
+/// The outcome of one seed.
 pub(super) struct SeedRun {
-    /// The seed of its random numbers.
+    /// The seed of the run's random numbers.
     pub(super) seed: u64,
     pub(super) counts: Counts,
     pub(super) digest: u64,
@@ -46,16 +48,16 @@ pub(super) struct SeedRun {
     pub(super) taken: Vec<SimChoice>,
     pub(super) conditions: SwarmConfig,
     pub(super) core: Vec<NodeId>,
-    /// Whether the latest recovery was thorough.
+    /// True if the latest recovery was thorough.
     pub(super) is_thorough: bool,
-    /// Whether the latest recovery followed the whole safety phase.
+    /// True if the latest recovery followed the whole safety phase.
     pub(super) is_last: bool,
-    /// Whether only the liveness phase shows the violation, and no single step.
+    /// True if only the liveness phase shows the violation, and no single step.
     pub(super) has_stalled: bool,
     pub(super) lines: Vec<String>,
 }
 
-/// What all seeds of a simulation have in common.
+/// The setup that all seeds of a simulation share.
 pub(crate) struct SimSetup<'a> {
     pub(super) spec: &'a SystemSpec,
     pub(super) fixed: &'a [(&'static str, u8)],
@@ -63,14 +65,15 @@ pub(crate) struct SimSetup<'a> {
     pub(super) space: SwarmSpace,
 }
 
-/// What a run keeps of its steps.
+/// The kind of record that a run keeps of its steps.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Keeping {
     Nothing,
-    /// For a seed that fails. Every property is then judged after every step.
+    /// The choices, for a seed that fails. Every property is then judged after every step.
     Choices,
+    /// A line for each event, for a trace.
     Lines,
-    /// For the report of a stall.
+    /// The last messages, for the report of a stall.
     LastMessages,
 }
 
@@ -123,7 +126,7 @@ pub(super) fn run(
     )
 }
 
-/// The same under conditions that the seed has not drawn.
+/// Runs a seed under the given conditions, which it need not have chosen itself.
 pub(super) fn run_under(
     setup: &SimSetup<'_>,
     mut conditions: SwarmConfig,
@@ -132,6 +135,7 @@ pub(super) fn run_under(
     stopped: &dyn Fn() -> bool,
 ) -> Option<SeedRun> {
     let mut world = conditions.new_cluster(setup);
+    // Unless the exact failing step is needed, check the costly properties only now and then.
     if keeping != Keeping::Choices {
         world.lighten();
     }
@@ -175,6 +179,7 @@ impl SeedRunner<'_> {
     fn run(&mut self, mut safety: SimPhase) -> Option<()> {
         let (steps, time) = (safety.conditions.steps, safety.conditions.duration);
         let mut fork_rng = SimRng::new(self.seed, RngStream::Fork);
+        // Pause the safety phase at even intervals, and test that a copy of the cluster recovers.
         for part in 1..RECOVERIES {
             let (steps, time) = (steps * part / RECOVERIES, time * part / RECOVERIES);
             safety.run_until(steps, time, self.stopped).then_some(())?;
@@ -186,7 +191,8 @@ impl SeedRunner<'_> {
             if self.outcome.broken.is_none() {
                 continue;
             }
-            // A state that cannot be formatted comes first: no path could show it.
+            // The copy has failed. A panic in formatting takes precedence, because no path could
+            // show such a state.
             safety.world.broken = safety.world.format_panic();
             if safety.world.broken.is_some() {
                 break;
@@ -204,11 +210,12 @@ impl SeedRunner<'_> {
         self.recover(safety, &mut SimRng::new(self.seed, RngStream::Core))
     }
 
-    /// Ends a safety phase, and lets the liveness phase follow unless a property is broken.
+    /// Ends a safety phase, and runs the liveness phase unless a property is violated.
     fn recover(&mut self, mut safety: SimPhase, core_rng: &mut SimRng) -> Option<()> {
         self.outcome.has_stalled = false;
         if safety.world.broken.is_none() {
-            // A node that stays down is a fault too.
+            // Heal all nodes in a seed with varied settings or without faults. A node that stays
+            // down is a fault too.
             let needs_all = safety.conditions.is_varied || safety.conditions.faults.is_empty();
             self.outcome.core = draw_core(&safety.world, needs_all, core_rng);
             safety.heal(&core_or_all(&safety.world, &self.outcome.core));
@@ -247,7 +254,8 @@ impl SeedRunner<'_> {
         Some(())
     }
 
-    /// Judges a long history, which no step has done, and notes if the judge of any history gave up.
+    /// Checks a long history, which the steps have not done, and records if the check of any
+    /// history gave up.
     fn judge_whole_history(&mut self, world: &mut SimCluster) {
         if world.broken.is_some() {
             return;
@@ -290,7 +298,7 @@ pub(crate) fn system_faults(spec: &SystemSpec) -> Vec<Fault> {
     Fault::ALL.into_iter().filter(may).collect()
 }
 
-/// Draws at least a majority that must make progress together. If it need not, the core is all
+/// Chooses a random core of at least a majority. If that core need not make progress, returns all
 /// nodes, or none if even they need not.
 fn draw_core(world: &SimCluster, needs_all: bool, rng: &mut SimRng) -> Vec<NodeId> {
     let all: Vec<NodeId> = world.state.nodes().collect();
@@ -304,8 +312,8 @@ fn draw_core(world: &SimCluster, needs_all: bool, rng: &mut SimRng) -> Vec<NodeI
         .unwrap_or_default()
 }
 
-/// Whether a new cluster must make progress without the nodes in `gone`. False if it is too large
-/// for a model.
+/// Returns whether a new cluster must make progress without the nodes in `gone`. False if it is too
+/// large for a model.
 pub(crate) fn does_without(
     spec: &SystemSpec,
     nodes: u8,

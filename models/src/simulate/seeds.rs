@@ -1,4 +1,4 @@
-//! Many seeds on many threads, with a result that does not depend on the threads.
+//! Runs many seeds on many threads, with a result that does not depend on the threads.
 //!
 //! Threads take seeds in order and finish in any order. Results are added up in order, up to the
 //! first failing seed.
@@ -20,9 +20,10 @@ use super::liveness::UNJUDGED_HISTORY;
 use super::seed::{Keeping, SimSetup, run};
 use super::{OnSimProgress, Progress, Seeds};
 
+/// The combined results of the seeds that ran.
 #[derive(Default)]
 pub(super) struct SeedTotals {
-    /// The number of seeds without gaps, including the failing one.
+    /// The number of seeds that finished without gaps, including the failing one.
     pub(super) seeds: u64,
     pub(super) counts: Counts,
     pub(super) digest: u64,
@@ -39,13 +40,15 @@ struct SeedResult {
     failed: bool,
 }
 
+/// The state that the workers share: the next seed to take, and the finished results.
 struct SeedQueue {
     seeds: Seeds,
     next: AtomicU64,
-    /// The lowest seed known to fail. Later ones need not run.
+    /// The lowest seed known to fail. Later seeds need not run.
     failing: AtomicU64,
     stop: AtomicBool,
-    /// Results that were not collected yet. Waking the collector for each would cost a twentieth.
+    /// Results that were not collected yet. Waking the collector for each would cost a twentieth of
+    /// the time.
     finished: Mutex<Vec<SeedResult>>,
 }
 
@@ -127,6 +130,8 @@ impl SeedQueue {
             let is_last = all_ended.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout);
             let finished = std::mem::take(&mut *self.finished.lock());
             waiting.extend(finished.into_iter().map(|result| (result.seed, result)));
+            // Add results only in order, so that the totals do not depend on which thread was
+            // faster.
             while totals.failing.is_none()
                 && let Some(seed) = self.seeds.at(totals.seeds)
                 && let Some(next) = waiting.remove(&seed)
@@ -148,6 +153,7 @@ impl SeedQueue {
         // A failing seed is reported even if an earlier one was not finished.
         let lowest = self.failing.load(Ordering::Relaxed);
         totals.failing = totals.failing.or((lowest < u64::MAX).then_some(lowest));
+        // A limit only matters if it kept a seed from running.
         if totals.failing.is_none() && totals.seeds < self.seeds.count() {
             totals.ended = ended;
         }

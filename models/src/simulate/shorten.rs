@@ -1,8 +1,9 @@
 //! Shortens the path to a violation and replays it.
 //!
-//! A run is a list of random choices. A candidate is a part of this list, without the choices that
-//! are no longer possible, and replaces the list if it breaks the same property. The liveness phase
-//! is not shortened. It runs again after the shorter safety phase, with its own random stream.
+//! A run is a list of random choices. A *candidate* is a part of this list, without the choices
+//! that are no longer possible. It replaces the list if it violates the same property. The liveness
+//! phase is not shortened. It runs again after the shorter safety phase, with its own random
+//! stream.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -25,6 +26,7 @@ use super::report::FailingSeed;
 use super::seed::{Keeping, SeedRun, SimSetup};
 use super::world::{SimCluster, SimSnapshot};
 
+/// The violation of a failing seed, with its shortened path.
 pub(super) struct SeedFinding {
     pub(super) failing: FailingSeed,
     pub(super) broken: Violation,
@@ -34,15 +36,16 @@ pub(super) struct SeedFinding {
     pub(super) faults: Option<String>,
 }
 
-/// The most actions for all paths of a simulation, which take a few seconds, and for one attempt at
-/// one of them. A time limit would not give the same path everywhere.
+/// The limit on the actions for shortening all paths of a simulation, which take a few seconds.
+/// `ATTEMPT_ACTIONS_MAX` limits one attempt at one path. A time limit would not give the same path
+/// on every host.
 const ALL_ACTIONS_MAX: u64 = 2_000_000;
 const ATTEMPT_ACTIONS_MAX: u64 = 600_000;
 
 /// The work that is left for shortening paths.
 pub(super) enum ShorteningBudget {
     Actions(u64),
-    /// The user has asked for this much time.
+    /// The deadline for the time that the user has asked for.
     Until(Option<Instant>),
 }
 
@@ -54,7 +57,7 @@ impl ShorteningBudget {
         }
     }
 
-    /// Whether an attempt that has taken this many actions must end.
+    /// Returns whether an attempt that has taken this many actions must end.
     pub(super) fn is_spent_by(&self, actions: u64) -> bool {
         match *self {
             ShorteningBudget::Actions(left) => actions >= left.min(ATTEMPT_ACTIONS_MAX),
@@ -69,7 +72,7 @@ impl ShorteningBudget {
     }
 }
 
-/// The number of actions that take as long as the verdict of a long history.
+/// The cost of checking a long history, in actions.
 const LONG_HISTORY_COST: u64 = 100;
 
 /// Shortens and describes the path of a failing seed. `None` would be an internal error.
@@ -101,7 +104,7 @@ pub(super) fn shorten_outcome(
         tried: Vec::new(),
         cost: 0,
     };
-    // The better way depends on the path.
+    // Try with and without removing groups first. The better way depends on the path.
     let paths = [true, false].map(|groups_first| {
         shrinker.cost = 0;
         let spent = Cell::new(false);
@@ -117,7 +120,7 @@ pub(super) fn shorten_outcome(
     shrinker.into_finding(setup, &best, failing)
 }
 
-/// Returns the part of a candidate that was used, if it still breaks the property.
+/// Tries a candidate. Returns the part that was used, if it still violates the property.
 type Attempt<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
 
 /// Removes neighbours, groups and pairs of choices as long as that helps.
@@ -133,6 +136,7 @@ fn shrink_choices(
     };
     loop {
         let before = best.len();
+        // Start with the cheapest way, and use a costlier one only when that removes nothing.
         best = minimize(best, &mut *attempt);
         if best.len() == before {
             best = without_any_group(best, attempt);
@@ -154,7 +158,8 @@ fn without_any_group(list: Vec<SimChoice>, attempt: &mut Attempt<'_, SimChoice>)
 
 const GROUPS: usize = 4;
 
-/// The groups of a choice: its kind, its node, both, and messages of one kind on one link.
+/// Returns the groups of a choice: by its kind, by its node, by both, and by messages of one kind
+/// on one link.
 fn group_keys((step, _): &SimChoice) -> [u64; GROUPS] {
     let (kind, node, link) = match step {
         ReplayStep::Deliver(envelope, copy) => {
@@ -171,6 +176,7 @@ fn group_keys((step, _): &SimChoice) -> [u64; GROUPS] {
     [kind, content_hash(0, &node), both, link]
 }
 
+/// Tries to remove all choices of one group at once, for each group.
 fn without_groups<T: Clone>(
     list: Vec<T>,
     group: impl Fn(&T) -> u64,
@@ -187,8 +193,8 @@ fn without_groups<T: Clone>(
     })
 }
 
-/// Removes two choices at a time, such as a request and its answer. There are so many pairs that
-/// collecting them would take minutes once the budget is `spent`.
+/// Removes two choices at a time, such as a request and its response. It stops once the budget is
+/// `spent`, because merely listing all pairs would take minutes.
 fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Attempt<'_, T>) -> Vec<T> {
     let mut best = list;
     let mut first = 0;
@@ -208,7 +214,7 @@ fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Attempt<
     best
 }
 
-/// Tries candidates. The common beginning of two successive ones is only run once.
+/// Tries candidates. The common beginning of two successive candidates is only run once.
 struct PathShrinker<'a> {
     liveness: LivenessPhase<'a>,
     property: &'static str,
@@ -216,7 +222,7 @@ struct PathShrinker<'a> {
     world: SimCluster,
     /// The world before each choice of the last candidate, and after all of them.
     snapshots: Vec<SimSnapshot>,
-    /// Each choice of the last candidate, and the one taken instead.
+    /// Each choice of the last candidate, with the choice that was actually taken, if any.
     tried: Vec<(SimChoice, Option<SimChoice>)>,
     cost: u64,
 }
@@ -225,6 +231,7 @@ impl PathShrinker<'_> {
     fn try_candidate(&mut self, choices: &[SimChoice]) -> Option<Vec<SimChoice>> {
         self.replay(choices);
         let broken = self.world.broken.as_ref().map(|broken| broken.property);
+        // Some violations show in no single step, and need a check of their own at the end.
         let still = match broken {
             None if self.has_stalled => self.stalls(),
             None if self.property == NO_PANIC => self.world.format_panic().is_some(),
@@ -247,6 +254,7 @@ impl PathShrinker<'_> {
     }
 
     fn replay(&mut self, choices: &[SimChoice]) {
+        // Resume from the snapshot at the end of the common beginning.
         let pairs = self.tried.iter().zip(choices);
         let common = pairs.take_while(|((tried, _), choice)| tried == *choice);
         let common = common.count();
@@ -264,6 +272,7 @@ impl PathShrinker<'_> {
         }
     }
 
+    /// Returns whether the liveness phase still stalls with the same property.
     fn stalls(&mut self) -> bool {
         let Some((phase, stall)) = self.liveness.run(self.world.fork()) else {
             return false;
@@ -293,11 +302,13 @@ impl PathShrinker<'_> {
         };
         let panic = || world.format_panic().filter(|_| self.property == NO_PANIC);
         if let Some(broken) = walk.broken.clone().or_else(panic) {
-            // The first answer that contradicts a long history may break another of its properties.
+            // The first response that contradicts a long history may violate another of its
+            // properties.
             let is_expected = broken.property == self.property || world.has_long_history();
             return is_expected.then(|| finding(broken, path));
         }
 
+        // No step has a violation, so this is a stall. Run the liveness phase again to describe it.
         self.liveness.keeping = Keeping::LastMessages;
         let (_, stall) = self.liveness.run(world)?;
         let stall = stall.filter(|it| it.violation.property == self.property)?;

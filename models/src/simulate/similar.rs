@@ -1,4 +1,5 @@
-//! Takes the choices of a run again, after others were removed.
+//! Replays the choices of a run after shortening has removed others, and substitutes similar
+//! choices for those that have become impossible.
 
 use crate::steps::action::{ModelStep, ReplayStep};
 
@@ -6,7 +7,7 @@ use super::choices::SimChoice;
 use super::world::{SharedEnvelope, SimCluster};
 
 impl SimCluster {
-    /// Takes a choice or, if it is impossible, a similar one. Returns the choice taken.
+    /// Takes a choice or, if it is impossible, a similar one. Returns the choice that was taken.
     pub(super) fn take_similar(&mut self, (step, is_lost): &SimChoice) -> Option<SimChoice> {
         if let Some(taken) = self.take(step, &mut || *is_lost) {
             return Some((step.clone(), taken.answer_lost));
@@ -16,8 +17,8 @@ impl SimCluster {
         Some((similar, taken.answer_lost))
     }
 
-    /// After other choices were removed, messages have other content, fewer persists are
-    /// outstanding, and a retry may be a first request.
+    /// Adapts a step to the current state. After other choices were removed, messages have other
+    /// content, fewer persists are outstanding, and a retry may be a first request.
     fn similar_step(&self, step: &ReplayStep) -> Option<ReplayStep> {
         let outstanding = |node| self.state.node(node).outstanding;
         match *step {

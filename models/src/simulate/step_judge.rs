@@ -1,9 +1,11 @@
-//! Judges a cluster after each step, but only by what reads a part that the step has changed.
+//! Checks a simulated cluster after each step. Only the properties that read a changed part of the
+//! state are evaluated.
 //!
-//! A light run puts off the properties whose violations last, and judges them after several steps
-//! together. A run that has failed is repeated without that, to find the step.
+//! A *light* run defers the properties whose violations last, and checks them once for several
+//! steps. A run that has failed is repeated without deferring, to find the step.
 //!
-//! A long seed puts off all properties of states. Its history is judged as a whole, after each recovery.
+//! A long seed defers all properties of states. Its history is checked as a whole, after each
+//! recovery.
 
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::CheckKind;
@@ -11,12 +13,13 @@ use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
 use crate::state::read_tracking::{Parts, track_reads};
 use crate::steps::model::AnyModel;
 
-/// All parts that a judgement has ever read. It may read other ones each time, and for each node.
+/// All parts of the state that a judgement has ever read. It may read different parts each time,
+/// and for each node.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Dependencies(Option<Parts>);
 
 impl Dependencies {
-    /// Judges, unless the result cannot have changed since the last time.
+    /// Runs `judge`, unless its result cannot have changed since the last time.
     #[inline]
     pub(super) fn repeat<T>(&mut self, changed: Parts, judge: impl FnOnce() -> T) -> Option<T> {
         if self.0.is_some_and(|read| !read.overlaps(changed)) {
@@ -28,18 +31,19 @@ impl Dependencies {
     }
 }
 
-/// The number of steps after which a light run judges what it has put off. With this many, those
-/// properties take about a twentieth of the time of a run, so a larger number would gain little.
+/// The number of steps after which a light run checks the deferred properties. With this many, they
+/// take about a twentieth of the time of a run, so a larger number would gain little.
 const PUT_OFF_STEPS: u32 = 24;
 
-/// The properties of states, by their places in the model.
+/// The properties of states, by their indices in the model.
 type Invariants = Vec<(usize, Dependencies)>;
 
+/// The properties and goals of one run, with the parts of the state that each depends on.
 #[derive(Clone)]
 pub(super) struct StepJudge {
     each_step: Invariants,
     put_off: Invariants,
-    /// The number of steps since those were judged.
+    /// The number of steps since the deferred properties were checked.
     unjudged_steps: u32,
     /// The goals that were not reached yet.
     open_goals: Vec<(usize, Dependencies)>,
@@ -64,8 +68,8 @@ impl StepJudge {
         }
     }
 
-    /// Makes the run light. A long one puts off all properties of states: it is there for what builds
-    /// up over time, and its logs make each judgement slow.
+    /// Makes the run light. A long run defers all properties of states: it tests what builds up
+    /// over time, and its logs make each check slow.
     pub(super) fn lighten(&mut self, model: &AnyModel, is_long: bool) {
         let can_wait = |(place, _): &mut (usize, _)| is_long || model.properties[*place].is_lasting;
         self.put_off.extend(self.each_step.extract_if(.., can_wait));
@@ -87,13 +91,14 @@ impl StepJudge {
         }
     }
 
-    /// Judges what was put off.
+    /// Checks the deferred properties.
     pub(super) fn catch_up(
         &mut self,
         model: &AnyModel,
         state: &mut AnyCluster,
     ) -> Option<Violation> {
         self.unjudged_steps = 0;
+        // Any node may have changed since the last time.
         state.touched = ALL_TOUCHED;
         find_among(&mut self.put_off, model, state, Parts::ALL)
     }

@@ -1,5 +1,5 @@
-//! The conditions of a run, which each seed draws first: cluster size, requests, delays, and the
-//! kinds and frequency of faults.
+//! The conditions of a run, which each seed first chooses at random: cluster size, requests,
+//! delays, and the kinds and frequency of faults.
 //!
 //! This is swarm testing (Groce et al., ISSTA 2012). A run that can do everything does a little of
 //! everything, and misses states that need much of one thing or none of another. So each seed
@@ -33,43 +33,54 @@ const MS: Micros = 1_000;
 /// Conditions of a run. Probabilities are in thousandths, and periods are approximate.
 #[derive(Clone, Debug)]
 pub(super) struct SwarmConfig {
-    /// For retries and administration, it only matters whether the limit is 0.
+    /// The bounds of the run. For retries and administration, it only matters whether the limit is 0.
     pub(super) bounds: Bounds,
     /// The workload and its operations, unless clients follow the system's plan.
     pub(super) workload: Option<(&'static str, Vec<WorkloadOp>)>,
-    /// Whether a setting has a value that the system's rule for progress may not expect.
+    /// True if a setting has a value that the system's rule for progress may not expect.
     pub(super) is_varied: bool,
 
-    /// Election timers take one to two times this long.
+    /// The election timeout. Election timers take one to two times this long.
     pub(super) election: Micros,
-    /// Heartbeat timers take exactly this long.
+    /// The exact length of a heartbeat timer.
     pub(super) heartbeat: Micros,
+    /// The probability that a timer expires early.
     pub(super) early: u64,
+    /// The longest usual delay of a message.
     pub(super) delay: Micros,
-    /// How often a message is very slow, lost or duplicated.
+    /// The probability that a message is very slow.
     pub(super) slow: u64,
+    /// The probability that a message is lost.
     pub(super) lost: u64,
+    /// The probability that a message is duplicated.
     pub(super) copied: u64,
+    /// The period of a clock's ticks.
     pub(super) tick: Micros,
+    /// The longest delay of a disk write.
     pub(super) disk: Micros,
     pub(super) faults: Vec<Fault>,
     pub(super) fault_every: Micros,
     pub(super) fault_lasts: Micros,
-    /// How often a node crashes when it acts during a disk write, if crashes are on.
+    /// The probability that a node crashes when it acts during a disk write, if crashes are on.
     pub(super) amid_writes: u64,
-    /// How often a node crashes between the messages of one step, if crashes are on.
+    /// The probability that a node crashes between the messages of one step, if crashes are on.
     pub(super) amid_sends: u64,
+    /// The probability that a fault targets a leader.
     pub(super) at_leader: u64,
+    /// The time between two client requests.
     pub(super) think: Micros,
+    /// The maximum number of operations that clients keep open at once.
     pub(super) open: usize,
-    /// How often a request is sent again, if clients retry.
+    /// The probability that a request is a retry, if clients retry.
     pub(super) again: u64,
-    /// How often an answer is lost, if clients retry.
+    /// The probability that a response is lost, if clients retry.
     pub(super) answer_loss: u64,
     /// The time between two administrative requests; 0 for never.
     pub(super) administered: Micros,
+    /// The probability that a request goes to a leader.
     pub(super) to_leader: u64,
-    /// Whether an operation fails if a node refuses it at once. Otherwise its client asks another.
+    /// True if an operation fails when a node refuses it at once. Otherwise its client asks another
+    /// node.
     pub(super) counts_refusals: bool,
     pub(super) duration: Micros,
     pub(super) steps: u64,
@@ -94,32 +105,33 @@ named_enum! {
     }
 }
 
-/// Writes kept for the liveness phase: leaders that are about to step down may lose some.
+/// The number of writes that are kept for the liveness phase. Leaders that are about to step down
+/// may lose some.
 pub(super) const RESERVED: u8 = 4;
 
-/// One in so many seeds is long, if the system allows it. It takes as long as ten others.
+/// One seed in this many is long, if the system allows it. A long seed takes as long as ten others.
 const LONG_EVERY: u64 = 100;
 
-/// In one of so many seeds, a refusal ends an operation. Few properties look at refusals, and such a seed
-/// has fewer operations that take effect.
+/// In one of this many seeds, a refusal ends an operation. Few properties look at refusals, and
+/// such a seed has fewer operations that take effect.
 const REFUSALS_EVERY: u64 = 16;
 
-/// So many of a thousand seeds are small, unless the system has tuned its own searches.
+/// The share of small seeds in thousandths, unless the system has tuned its own searches.
 const SMALL_PERMILLE: u64 = 300;
 
-/// So many of a thousand others are busy.
+/// The share of busy seeds among the others, in thousandths.
 const BUSY_PERMILLE: u64 = 500;
 
 /// The smallest cluster that has a majority and a minority.
 pub(super) const SMALL_NODES: u8 = 3;
 
-/// What seeds draw from.
+/// The faults, features and settings that seeds choose from.
 pub(super) struct SwarmSpace {
     faults: Vec<Fault>,
     pub(super) features: Vec<SwarmFeature>,
     /// The values of each setting that the system lists.
     listed: SettingValues,
-    /// The same, but unlisted settings have other values too.
+    /// The values of each setting, including other values for the unlisted settings.
     pub(super) varied: SettingValues,
     has_small_seeds: bool,
 }
@@ -135,7 +147,8 @@ impl SwarmSpace {
             let values = profiles
                 .iter()
                 .map(|it| it.bounds.setting((spec.settings)(), setting.name));
-            // Any other setting may state an assumption that a property depends on.
+            // Only vary a setting that is a feature. Any other setting may state an assumption that
+            // a property depends on.
             let mut of_features = features.iter().flat_map(|it| &it.settings);
             let is_feature = of_features.any(|(name, _)| *name == setting.name);
             let near_default = setting.other_values().filter(|_| is_feature && !is_tuned);
@@ -157,7 +170,7 @@ impl SwarmConfig {
         SwarmConfig::draw_any(setup, seed).within_assumptions(setup.spec)
     }
 
-    /// Leaves out what the system has ruled out, so that a report does not list it.
+    /// Leaves out the events that the system has ruled out, so that a report does not list them.
     fn within_assumptions(mut self, spec: &SystemSpec) -> Self {
         if spec.clients == Clients::None {
             self.bounds = self.bounds.with(Limit::Operations, 0).with(Limit::Reads, 0);
@@ -170,6 +183,7 @@ impl SwarmConfig {
         self
     }
 
+    /// Chooses usual conditions, and then makes some seeds long, small or busy.
     fn draw_any(setup: &SimSetup<'_>, seed: u64) -> Self {
         let usual = SwarmConfig::draw_usual(setup, seed);
         let rng = &mut SimRng::new(seed, RngStream::Length);
@@ -185,9 +199,9 @@ impl SwarmConfig {
         usual
     }
 
-    /// Conditions under which a few operations on one key collide, in a small cluster that loses and
-    /// reorders much. In a usual seed, the first operation is mostly over before the second begins,
-    /// and some mistakes show only at the first decision.
+    /// Returns conditions under which a few operations on one key collide, in a small cluster that
+    /// loses and reorders many messages. In a usual seed, the first operation is mostly over before
+    /// the second begins, and some bugs show only at the first decision.
     fn narrow(self, setup: &SimSetup<'_>, rng: &mut SimRng) -> Self {
         let small = self.with_nodes(setup, SMALL_NODES).unwrap_or(self);
         let writes = rng.between(2, 4) as u8 + RESERVED;
@@ -197,7 +211,8 @@ impl SwarmConfig {
             .with(Limit::Operations, writes)
             .with(Limit::Reads, reads);
 
-        // The plan keeps to one key, but a workload that the user has chosen stays.
+        // Prefer the system's plan, which keeps to one key. A workload that the user has chosen
+        // stays.
         let has_plan = setup.spec.workloads.iter().any(Option::is_none);
         let workload = small.workload.clone().filter(|_| !has_plan);
         let delay = small.election / rng.one_of(&[2, 4, 8]);
@@ -220,8 +235,9 @@ impl SwarmConfig {
         }
     }
 
-    /// Conditions under which nearly all operations get an answer, a few of them between one change of
-    /// leaders and the next. In a usual seed, slow disks or links often let only a handful through.
+    /// Returns conditions under which nearly all operations get a response, a few of them between
+    /// one change of leaders and the next. In a usual seed, slow disks or links often let only a
+    /// handful through.
     fn make_busy(self, setup: &SimSetup<'_>, seed: u64, rng: &mut SimRng) -> Self {
         let small = self
             .with_nodes(setup, SMALL_NODES)
@@ -235,6 +251,7 @@ impl SwarmConfig {
             .with(Limit::Operations, writes)
             .with(Limit::Reads, reads);
 
+        // The bounds have changed, so take the workload's operations again.
         let workload = busy.workload.as_ref().and_then(|(name, _)| {
             let mut all = setup.spec.workloads.iter().flatten();
             Some((
@@ -263,7 +280,7 @@ impl SwarmConfig {
             fault_every: election,
             fault_lasts: 3 * election,
             think: election / rng.one_of(&[1, 1, 2]),
-            // The judge of histories can try every order of this many.
+            // The checker of histories can try every order of this many operations.
             open: 8,
             to_leader: 950,
             duration: 100 * election,
@@ -272,7 +289,7 @@ impl SwarmConfig {
         }
     }
 
-    /// The same conditions in a cluster of this size, if seeds may have it.
+    /// Returns the same conditions in a cluster of this size, if seeds may have that size.
     pub(super) fn with_nodes(&self, setup: &SimSetup<'_>, nodes: u8) -> Option<Self> {
         let bounds = self.bounds.with_nodes(nodes);
         let is_drawn = (setup.spec.draws)().nodes.contains(&nodes);
@@ -283,14 +300,15 @@ impl SwarmConfig {
         })
     }
 
-    /// Conditions under which hundreds of operations complete, with compactions, changes of members
-    /// and elections between them.
+    /// Returns conditions under which hundreds of operations complete, with compactions, membership
+    /// changes and elections between them.
     fn lengthen(self, rng: &mut SimRng) -> Self {
         let bounds = self.bounds;
         let bounds = bounds.with(Limit::Operations, rng.between(150, 200) as u8);
         let bounds = bounds.with(Limit::Reads, rng.between(20, 50) as u8);
         let bounds = bounds.with(Limit::Compactions, 1).with(Limit::Changes, 1);
-        // Each operation would need a session, and every snapshot would have them all.
+        // With retries, each operation would need a session, and every snapshot would have them
+        // all.
         let bounds = bounds.with(Limit::Retries, 0);
 
         let (election, quick) = (self.election, self.election / 20);
@@ -323,6 +341,7 @@ impl SwarmConfig {
     fn draw_usual(setup: &SimSetup<'_>, seed: u64) -> Self {
         let rng = &mut SimRng::new(seed, RngStream::Conditions);
         let faults = &setup.space.faults;
+        // The seed is sure to have this pair of features. All others are left to chance.
         let pair = features::pair_for_seed(&setup.space.features, seed);
         let has = |feature| pair.contains(&feature);
         let election = rng.one_of(&[20, 50, 150, 150, 300]) * MS;
@@ -377,7 +396,8 @@ impl SwarmConfig {
         SimCluster::new(setup.spec, &self.bounds, setup.bug, operations)
     }
 
-    /// The conditions of the liveness phase, in which a node may wait for so many ticks.
+    /// Returns the conditions of the liveness phase, in which a node may wait for `longest_wait`
+    /// ticks.
     pub(super) fn fault_free(&self, longest_wait: u64) -> Self {
         let quick = (self.election / 50).max(2);
         SwarmConfig {
@@ -400,6 +420,7 @@ impl SwarmConfig {
         }
     }
 
+    /// Lists the conditions as names and values, for a report.
     pub(super) fn named(&self, settings: &'static [Setting]) -> Vec<(&'static str, String)> {
         let time = |micros: Micros| format!("{:?}", std::time::Duration::from_micros(micros));
         let permille = |part: u64| format!("{} %", part as f64 / 10.0);
@@ -436,13 +457,15 @@ impl SwarmConfig {
 /// The time in which a healed cluster must make progress, in election timeouts.
 const LIVENESS_TIMEOUT: u64 = 100;
 
-/// A recovery may take this many of a node's longest waits. A clock that must not get ahead of the
-/// others skips up to half of its ticks, and a node may wait for a second lease after the first.
+/// The number of a node's longest waits that a recovery may take. A clock that must not get ahead
+/// of the others skips up to half of its ticks, and a node may wait for a second lease after the
+/// first.
 const WAIT_FACTOR: u64 = 4;
 
-/// How often to draw again if settings conflict with the fixed ones.
+/// The number of attempts to choose settings that do not conflict with the fixed ones.
 const DRAWS_MAX: usize = 100;
 
+/// Chooses the cluster size, the settings, the numbers of operations, and the on-off limits.
 fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
     let (spec, values) = (setup.spec, &setup.space.listed);
     let draws = (spec.draws)();
@@ -453,6 +476,7 @@ fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) ->
         with_settings(spec, nodes, values)
     });
     let drawn = drawn.find(fits);
+    // If no attempt fits, fall back on the fixed settings with defaults for the rest.
     let bounds = drawn.or_else(|| fixed_bounds(setup).find(fits));
     let bounds = bounds.expect("some cluster has the settings that are fixed");
     let operations = rng.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
@@ -467,19 +491,22 @@ fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) ->
     })
 }
 
-/// In half of the seeds, draws the settings that the system's [`crate::system::SeedParams`] leave out.
+/// In half of the seeds, varies the settings that the system's [`crate::system::SeedParams`] leave
+/// out.
 fn vary_settings(setup: &SimSetup<'_>, usual: Bounds, rng: &mut SimRng) -> Bounds {
     let (spec, mut bounds) = (setup.spec, usual);
     let pairs = setup.space.listed.iter().zip(&setup.space.varied);
     let is_varied = rng.chance(500);
     for (_, (name, values)) in pairs.filter(|(listed, all)| is_varied && listed != all) {
         let varied = bounds.with_setting((spec.settings)(), name, rng.one_of(values));
+        // Keep the new value only if the system accepts it.
         bounds = spec.refusal(&varied).map_or(varied, |_| bounds);
     }
     bounds
 }
 
-/// The values that seeds draw. Unlisted settings have their default, and their `other_values`.
+/// Returns the values that seeds choose from. Unlisted settings have their default, and their
+/// `other_values`.
 fn setting_values(
     spec: &SystemSpec,
     fixed: &[(&'static str, u8)],
@@ -520,9 +547,10 @@ fn fixed_bounds(setup: &SimSetup<'_>) -> impl Iterator<Item = Bounds> {
     sizes.map(|nodes| with_settings(spec, Bounds::of(*nodes), fixed.iter().copied()))
 }
 
+/// Fails if the system refuses the fixed settings at every cluster size.
 pub(super) fn check_settings(setup: &SimSetup<'_>) -> Result<(), String> {
     let refusals = fixed_bounds(setup).map(|bounds| setup.spec.refusal(&bounds));
-    // Any refusal will do, since all sizes are refused.
+    // `None` means that some size is accepted. Otherwise any of the refusals will do.
     let refused = refusals.collect::<Option<Vec<_>>>();
     refused.and_then(|mut all| all.pop()).map_or(Ok(()), Err)
 }

@@ -1,8 +1,8 @@
-//! A cluster that takes one step after the other, and keeps no earlier state.
+//! The cluster of a simulation, which takes one step after the other and keeps no earlier state.
 //!
-//! A search computes a new state for each step, because it needs the old one too. Here the same
-//! code of nodes, observers and properties works on the state in place. A copy of the cluster shares
-//! all parts with it until one of the two changes them.
+//! A search computes a new state for each step, because it needs the old state too. Here the same
+//! code of nodes, observers and properties works on the state in place. A copy of the cluster
+//! shares all parts with the original until one of the two changes them.
 
 use std::rc::Rc;
 
@@ -28,34 +28,40 @@ use crate::steps::observe::{client_events, earlier_violation};
 
 use super::step_judge::StepJudge;
 
+/// A cluster's state, with everything that is needed to change it in place and to check it.
 pub(super) struct SimCluster {
     pub(super) model: Rc<AnyModel>,
     pub(super) state: AnyCluster,
     pub(super) broken: Option<Violation>,
+    /// The span with which each running timer was set.
     pub(super) spans: TimerSpans,
     pub(super) judge: StepJudge,
-    /// What the node of the last step has done.
+    /// The effects of the last step on its node.
     pub(super) effects: StepEffects,
     stepper: Box<dyn DynStepper>,
     memos: Vec<NodeMemo>,
-    /// Whether a request that is refused at once counts as not made, so that its client can ask
+    /// True if a request that is refused at once counts as not made, so that its client can ask
     /// another node.
     pub(super) skips_refusals: bool,
     /// The rules about steps that apply only in some states.
     conditional_rules: Rc<[&'static str]>,
-    /// If not, the ghost and the history stand still, and only a panic is a violation.
+    /// True if properties are checked. If false, the ghost and the history stay unchanged, and only
+    /// a panic is a violation.
     is_judged: bool,
 }
 
 type TimerSpans = Map<(NodeId, TimerName), Span>;
 
-/// What is known of a node until it changes. Clients ask far more often than a leader is elected.
+/// Cached facts about a node, valid until it changes. Clients ask far more often than a leader is
+/// elected.
 #[derive(Clone, Default)]
 struct NodeMemo {
     leads: Option<bool>,
+    /// The requests that the node is known to refuse without any change.
     futile_requests: Vec<ModelStep>,
 }
 
+/// A step that was taken, with the parts of the state that it changed.
 #[derive(Clone, Copy)]
 pub(super) struct TakenStep {
     pub(super) step: ModelStep,
@@ -71,12 +77,13 @@ pub(super) struct SimSnapshot {
 
 pub(super) type SharedEnvelope = Shared<AnyEnvelope>;
 
+/// Lifts the limits on all events, except the on-off limits that the seed has turned off.
 fn relaxed_bounds(drawn: Bounds) -> Bounds {
     let left_out = ON_OFF_LIMITS.into_iter().filter(|it| drawn.get(*it) == 0);
     left_out.fold(unlimited(drawn), |bounds, limit| bounds.with(limit, 0))
 }
 
-/// Limits that a run has either without a bound or not at all.
+/// The limits that are either unbounded or zero in a run.
 pub(super) const ON_OFF_LIMITS: [Limit; 4] = [
     Limit::Retries,
     Limit::Compactions,
@@ -85,7 +92,7 @@ pub(super) const ON_OFF_LIMITS: [Limit; 4] = [
 ];
 
 impl SimCluster {
-    /// Without `operations`, clients follow the system's plan.
+    /// Starts a cluster. Without `operations`, clients follow the system's plan.
     pub(super) fn new(
         spec: &SystemSpec,
         drawn: &Bounds,
@@ -104,6 +111,7 @@ impl SimCluster {
         let mut state = model.start.clone();
 
         let mut spans = TimerSpans::default();
+        // The state does not store the spans of timers, so run each start again to get them.
         for node in state.nodes() {
             record_timers(&mut spans, node, &system.start(node, &settings).timers);
         }
@@ -127,7 +135,7 @@ impl SimCluster {
         }
     }
 
-    /// A cluster in the same state, which goes its own way.
+    /// Returns an independent cluster in the same state.
     pub(super) fn fork(&self) -> Self {
         SimCluster {
             model: Rc::clone(&self.model),
@@ -144,7 +152,8 @@ impl SimCluster {
         }
     }
 
-    /// A copy that can take [`SimCluster::repeat`]: properties know only the planned operations.
+    /// Returns a copy whose properties are not checked, so that it can take [`SimCluster::repeat`].
+    /// Properties know only the planned operations.
     pub(super) fn unjudged_fork(&self) -> Self {
         SimCluster {
             is_judged: false,
@@ -173,12 +182,12 @@ impl SimCluster {
         self.state.network.is_bag()
     }
 
-    /// Whether time waits for messages, so that links lose none.
+    /// Returns whether time waits for messages, so that links lose none.
     pub(super) fn is_lossless(&self) -> bool {
         self.model.synchrony.is_some()
     }
 
-    /// Whether the host resends, so that only a crash loses messages.
+    /// Returns whether the host resends, so that only a crash loses messages.
     pub(super) fn has_reliable_links(&self) -> bool {
         self.model.links.are_reliable()
     }
@@ -187,7 +196,7 @@ impl SimCluster {
         self.model.system.left_behind(&self.state, core)
     }
 
-    /// An operation that one of these nodes has received and not answered.
+    /// Returns an operation that one of these nodes has received and not answered.
     pub(super) fn owed_answer(&self, nodes: &[NodeId]) -> Option<(usize, NodeId)> {
         let mut operations = self.state.ops().iter().enumerate();
         operations.find_map(|(index, progress)| {
@@ -201,8 +210,8 @@ impl SimCluster {
         *self.memos[index_of(node)].leads.get_or_insert_with(ask)
     }
 
-    /// Takes a step, unless it is impossible or futile, and judges the result. `loses_answers` is
-    /// asked if a client would retry without the answers.
+    /// Takes a step, unless it is impossible or futile, and judges the result. If a client would
+    /// retry without the step's responses, `loses_answers` decides whether they are lost.
     pub(super) fn take(
         &mut self,
         choice: &ReplayStep,
@@ -220,7 +229,8 @@ impl SimCluster {
             ReplayStep::Deliver(envelope, _) => Some(envelope),
             ReplayStep::Lose(_) | ReplayStep::Step(_) => None,
         };
-        // No property has seen what the first part of an undecided step has changed.
+        // After a free choice, everything counts as changed: no property has seen what the first
+        // part of the step changed.
         let is_choice = matches!(step, ModelStep::Choose { .. });
         let mut taken = TakenStep {
             step,
@@ -248,7 +258,7 @@ impl SimCluster {
         Some(taken)
     }
 
-    /// Requests a planned operation once more, under a number of its own.
+    /// Requests a planned operation again, under a number of its own.
     pub(super) fn repeat(&mut self, operation: usize, node: NodeId, number: u32) -> TakenStep {
         debug_assert!(!self.is_judged);
         let mut taken = TakenStep {
@@ -265,8 +275,8 @@ impl SimCluster {
         taken
     }
 
-    /// Lets the node of a step react. Returns a violation if it heeds a message that is dead, or
-    /// breaks a rule about steps.
+    /// Lets the node of a step react. Returns a violation if the node reacts to a dead message, or
+    /// violates a rule about steps.
     fn react(&mut self, step: ModelStep, message: Option<&SharedEnvelope>) -> Option<Violation> {
         self.effects.clear();
         let id = step.node()?;
@@ -274,6 +284,8 @@ impl SimCluster {
             Some(message) => AnyInput::Message(message),
             None => step.local_input(&self.state)?,
         };
+        // Deadness and the conditions of rules depend on the state before the step, so evaluate
+        // them first.
         let dead = message.filter(|it| {
             self.model.judges_dead && self.model.system.is_dead(it, self.state.node(id))
         });
@@ -308,10 +320,11 @@ impl SimCluster {
         }
     }
 
-    /// Whether the step that a node has just reacted to does not count. It has changed nothing then.
+    /// Returns whether the step that a node has just reacted to does not count. Such a step has
+    /// changed nothing.
     fn is_futile(&mut self, step: ModelStep) -> bool {
         match step {
-            // These only matter if they have an effect.
+            // These steps only matter if they have an effect.
             ModelStep::Deliver { copy: true, .. }
             | ModelStep::Crash {
                 disk: DiskFate::Damaged,
@@ -336,7 +349,7 @@ impl SimCluster {
             && self.model.is_worth_losing(&self.state, outputs)
     }
 
-    /// Does all that follows the reaction of the node, and returns the first violation.
+    /// Updates the rest of the state after the node has reacted, and returns the first violation.
     fn complete(&mut self, taken: &mut TakenStep) -> Option<Violation> {
         self.state.touched = 0;
         self.update_budget(taken.step);
@@ -368,6 +381,7 @@ impl SimCluster {
                 self.state.halted |= 1 << node.0;
                 self.state.touched = ALL_TOUCHED;
             }
+            // A crash or a break only changes this part of the state the first time.
             ModelStep::Crash { .. } | ModelStep::Break { .. } if !self.state.had_faults => {}
             _ => return,
         }
@@ -414,6 +428,7 @@ impl SimCluster {
         events.defers_long_history = true;
 
         taken.changed |= Parts::CLIENTS | Parts::ANY_RESULT;
+        // A request's futility depends on the history too.
         for memo in &mut self.memos {
             memo.futile_requests.clear();
         }
@@ -421,12 +436,12 @@ impl SimCluster {
         self.model.system.update_history(history, &events, None)
     }
 
-    /// From now on, judges some properties only now and then.
+    /// Makes the rest of the run check some properties only now and then.
     pub(super) fn lighten(&mut self) {
         self.judge.lighten(&self.model, self.has_long_history());
     }
 
-    /// Judges what a light run has put off, unless a property is broken.
+    /// Checks the properties that a light run has deferred, unless a property is violated already.
     pub(super) fn catch_up(&mut self) {
         if self.broken.is_none() && self.is_judged {
             self.broken = or_panic(|| self.judge.catch_up(&self.model, &mut self.state));
@@ -437,17 +452,19 @@ impl SimCluster {
         self.state.ops().len() > SHORT_HISTORY_MAX
     }
 
-    /// Judges the clients' history, which steps do only if it is short.
+    /// Checks the clients' whole history. Steps check it only if it is short.
     pub(super) fn judge_history(&self) -> HistoryVerdict {
         self.model.system.judge_whole_history(&self.state.history)
     }
 
+    /// Returns a violation if formatting the state panics.
     pub(super) fn format_panic(&self) -> Option<Violation> {
         let panic = self.model.system.format_panic(&self.state)?;
         let why = format!("the state cannot be formatted: {panic}");
         Some(Violation::new(NO_PANIC, why))
     }
 
+    /// Counts the operations that completed, stayed open, and failed.
     pub(super) fn operations(&self) -> [u64; 3] {
         let mut counts = [0; 3];
         for progress in self.state.ops() {
@@ -466,7 +483,7 @@ fn index_of(node: NodeId) -> usize {
     usize::from(node.0) - 1
 }
 
-/// The violation that some work finds. A panic is one, too.
+/// Returns the violation that `work` finds. A panic counts as a violation too.
 fn or_panic(work: impl FnOnce() -> Option<Violation>) -> Option<Violation> {
     catch_panic(work).unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
 }

@@ -1,6 +1,7 @@
-//! Each healed node answers every request, even if only with a refusal.
+//! The liveness stage that checks that each healed node answers every request, even if only with a
+//! refusal.
 //!
-//! A later request often frees an earlier one, for example by setting a timer. So clients send
+//! A later request often unblocks an earlier one, for example by setting a timer. So clients send
 //! nothing new while they wait.
 
 use tribunal_machine::NodeId;
@@ -21,8 +22,9 @@ pub(super) const ALL_ANSWER: (&str, &str) = (
 );
 
 impl LivenessPhase<'_> {
-    /// Whether a healed node must still answer a request from the time of faults. If it has done so
-    /// in the settled cluster, only a thorough phase tests that no later request was needed.
+    /// Returns whether a healed node must still answer a request from the time of faults. If the
+    /// node has answered in the settled cluster, only a thorough phase tests that no later request
+    /// was needed.
     pub(super) fn must_await_answers(&self, at_heal: &SimCluster, settled: &SimCluster) -> bool {
         if self.only.is_some_and(|only| only != IS_ANSWERED) {
             return false;
@@ -38,6 +40,7 @@ impl LivenessPhase<'_> {
         core.iter().any(owes) && at_heal.model.system.must_answer(&at_heal.state, &core)
     }
 
+    /// Runs the cluster without new requests until the healed nodes have answered the old ones.
     pub(super) fn await_owed_answers(&self, world: SimCluster) -> Option<LivenessResult> {
         let core = core_or_all(&world, self.core);
         let mut phase = self.begin(world, RngStream::Calm, ClientLoad::Awaiting(core.clone()));
@@ -53,8 +56,8 @@ impl LivenessPhase<'_> {
     }
 }
 
-/// Sends a request to each node, all at once. Only this finds a node that ignores one: a planned
-/// request that changes nothing does not count as made.
+/// Sends a request to each node, all at once. Only this finds a node that ignores a request,
+/// because a planned request that changes nothing does not count as made.
 pub(super) fn ask_each_node(calm: &mut CalmCluster<'_>) -> StageResult {
     if !calm.must_answer() {
         return Ok(());
@@ -72,7 +75,7 @@ pub(super) fn ask_each_node(calm: &mut CalmCluster<'_>) -> StageResult {
     Ok(())
 }
 
-/// The violation that a node has not answered in time, unless the client may wait forever.
+/// Returns the stall of a node that has not answered in time, unless the client may wait forever.
 pub(super) fn overdue_answer(
     phase: &SimPhase,
     core: &[NodeId],

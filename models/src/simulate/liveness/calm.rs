@@ -1,4 +1,5 @@
-//! A copy of the healed cluster, with clients that a stage directs.
+//! The cluster on which a stage of the liveness phase runs: a copy of the healed cluster, with
+//! clients that the stage directs.
 
 use tribunal_machine::NodeId;
 
@@ -15,6 +16,7 @@ use super::answers::overdue_answer;
 use super::stall::Stall;
 use super::{LivenessPhase, core_or_all};
 
+/// A copy of the healed cluster, without faults.
 pub(super) struct CalmCluster<'a> {
     pub(super) liveness: &'a LivenessPhase<'a>,
     pub(super) phase: SimPhase,
@@ -24,9 +26,11 @@ pub(super) struct CalmCluster<'a> {
 
 /// The reason why a stage ends early.
 pub(super) enum StageEnd {
+    /// The simulation was stopped from outside.
     Stopped,
-    /// A client waits, and may do so. The stage cannot judge anything.
+    /// A client waits, and is allowed to. The stage cannot judge anything.
     Excused,
+    /// The stage has found a violation.
     Stalled(Box<Stall>),
 }
 
@@ -37,7 +41,7 @@ impl<'a> CalmCluster<'a> {
         Self::with_clients(liveness, start, Repeats::default())
     }
 
-    /// A copy that goes its own way.
+    /// Returns an independent copy.
     pub(super) fn fork(&mut self) -> Self {
         let clients = self.phase.repeats().clone();
         Self::with_clients(self.liveness, &self.phase.world, clients)
@@ -72,13 +76,13 @@ impl<'a> CalmCluster<'a> {
         world.model.system.must_answer(&world.state, &self.core)
     }
 
-    /// Any planned operation, if there is one.
+    /// Chooses a planned operation at random, if there is one.
     pub(super) fn draw_operation(&mut self) -> Option<usize> {
         let last = self.phase.world.model.plan.len().checked_sub(1)?;
         Some(self.phase.rng.between(0, last as u64) as usize)
     }
 
-    /// The length of so many election timeouts.
+    /// The length of `count` election timeouts.
     pub(super) fn timeouts(&self, count: u64) -> Micros {
         count * self.phase.conditions.election
     }
@@ -108,14 +112,15 @@ impl<'a> CalmCluster<'a> {
         if !self.phase.run_until(u64::MAX, end, self.liveness.stopped) {
             return Err(StageEnd::Stopped);
         }
+        // The copy's invariants are not judged, so a violation here is a panic.
         match self.phase.world.broken.clone() {
             Some(panic) => Err(self.stalled(panic, None)),
             None => Ok(()),
         }
     }
 
-    /// Adds a stage to the counts and the record of its phase, and returns its stall, if any.
-    /// `None` if it was stopped.
+    /// Adds a stage to the counts and the record of its phase, and returns its stall, if any. The
+    /// outer `None` means that the stage was stopped.
     pub(super) fn finish(
         self,
         result: StageResult,

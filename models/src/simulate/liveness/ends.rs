@@ -1,4 +1,5 @@
-//! The properties of the end hold, once all nodes are back and clients have stopped.
+//! The liveness stage that checks the properties of the final state, once all nodes are back and
+//! clients have stopped.
 //!
 //! Such a property is often true before anything has happened, or while a message is on its way. So
 //! it counts only after the cluster has run for a while.
@@ -15,7 +16,8 @@ use crate::simulate::world::SimCluster;
 use super::stall::{Stall, silence_hint, time_limit};
 use super::{LivenessPhase, LivenessResult};
 
-/// Election timeouts before a property counts. By then, every timer that was set has expired.
+/// The number of election timeouts before a property counts. By then, every timer that was set has
+/// expired.
 const UNJUDGED_TIMEOUTS: u64 = 3;
 
 impl LivenessPhase<'_> {
@@ -23,7 +25,9 @@ impl LivenessPhase<'_> {
         property.is_of_end() && self.only.is_none_or(|only| only == property.name)
     }
 
+    /// Heals all nodes, and waits until each property of the final state holds.
     pub(super) fn await_end(&self, world: SimCluster) -> Option<LivenessResult> {
+        // An empty core heals all nodes.
         let all_healed = LivenessPhase { core: &[], ..*self };
         let load = ClientLoad::Awaiting(Vec::new());
         let mut phase = all_healed.begin(world, RngStream::Calm, load);
@@ -49,6 +53,7 @@ impl LivenessPhase<'_> {
     }
 }
 
+/// Returns the stall for a property of the final state that still does not hold.
 fn missed_end(phase: &SimPhase, property: &AnyProperty) -> Option<Stall> {
     let world = &phase.world;
     let judged = world.model.system.judge(property.index, &world.state, &[]);

@@ -1,4 +1,5 @@
-//! The seeds in which each property of progress was judged, and the reasons for the others.
+//! Counts the seeds in which each progress property was checked, and gives the reasons for skipping
+//! the other seeds.
 
 use crate::definition::system::{
     Clients, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
@@ -8,17 +9,18 @@ use crate::simulate::counts::{Counts, GoalCount};
 
 use super::{PROGRESS, SERVES_NOBODY, answers, leaders, leaks, lone_node, partial, progress};
 
-/// The number of seeds in which a property of progress was judged.
+/// The number of seeds in which a progress property was checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JudgedSeeds {
     /// The property, or a case of it.
     pub name: &'static str,
-    /// The number of seeds that judged it.
+    /// The number of seeds that checked the property.
     pub judged: u64,
     /// The number of seeds that ran.
     pub seeds: u64,
-    /// The other seeds, if there are any. It completes "judged in 7 of 9 seeds; not …".
+    /// A description of the other seeds, if there are any. It completes "judged in 7 of 9 seeds;
+    /// not …".
     pub exemption: Option<String>,
 }
 
@@ -27,15 +29,17 @@ impl JudgedSeeds {
     pub const WHOLE_HISTORY: &str = "The whole history";
 }
 
-/// A property of progress, or a case of it.
+/// A line of the report: a progress property or a case of it, and how to count the seeds that
+/// checked it.
 struct Tally {
     name: &'static str,
     property: &'static str,
-    /// The goal that a seed reaches if it judges this. Without one, [`Counts::healed`] counts.
+    /// The goal that a seed reaches if it checks this property. Without a goal, [`Counts::healed`]
+    /// counts the seeds.
     goal: Option<&'static str>,
-    /// The seeds that the simulator itself leaves out.
+    /// A description of the seeds that the simulator itself leaves out.
     left_out: Option<&'static str>,
-    /// The exemption of a system that names none.
+    /// The default exemption, for a system that names none.
     exemption: &'static str,
 }
 
@@ -108,9 +112,10 @@ impl Tally {
     }
 }
 
-/// Whether this is a property of the liveness phase that no seed has judged.
+/// Returns whether this is a property of the liveness phase that no seed has checked.
 pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool {
-    // Few systems promise this, so it has no tally that would stand in the reports of all others.
+    // Few systems promise this property, so it has no tally, which would appear in every system's
+    // report.
     if property == SERVES_NOBODY {
         return !counts.goals.contains_key(lone_node::LEFT_ALONE.0);
     }
@@ -119,9 +124,10 @@ pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool 
     tally.is_some_and(|tally| tally.judged(counts) == 0)
 }
 
-/// Keeps each tally with the system's exemption among the goals: a report can get no new field.
+/// Stores each tally, with the system's exemption, among the goals, because a report cannot get a
+/// new field.
 pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
-    // The others are about requests.
+    // The other properties are about requests, so they need clients.
     let applies = |it: &&Tally| spec.clients != Clients::None || it.property == LEFT_BEHIND;
     for tally in TALLIES.iter().filter(applies) {
         let about = (spec.exemption)(tally.property).unwrap_or(tally.exemption);
@@ -130,7 +136,7 @@ pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
     }
 }
 
-/// Reads back what [`add_tallies`] has kept.
+/// Reads back the tallies that [`add_tallies`] has stored.
 pub(in crate::simulate) fn judged_seeds(counts: &Counts, seeds: u64) -> Vec<JudgedSeeds> {
     let mut all = Vec::new();
     for tally in &TALLIES {

@@ -1,7 +1,7 @@
-//! A healthy leader stays in office.
+//! The liveness stage that checks that a healthy leader stays in office.
 //!
-//! Just after the faults, a leader may still lose to a later term, or hand over to a preferred node.
-//! So the cluster has several rounds, and one without a deposed leader is enough.
+//! Just after the faults, a leader may still lose to a later term, or hand over to a preferred
+//! node. So the cluster gets several rounds, and one round without a deposed leader is enough.
 
 use std::time::Duration;
 
@@ -15,14 +15,15 @@ pub(super) const WATCHED: (&str, &str) = (
     "after the faults, a leader stays for ten election timeouts",
 );
 
-/// Together, the rounds take as long as a cluster has for its recovery.
+/// The number of rounds. Together, they take as long as a cluster has for its recovery.
 const ROUNDS: u64 = 10;
 
-/// A round has this many election timeouts with load, and as many without. A timer takes up to two,
-/// and a leader that checks its quorum may need two timers to give up.
+/// The number of election timeouts with load in a round, which has as many without load. A timer
+/// takes up to two, and a leader that checks its quorum may need two timers to give up.
 const HALF_ROUND: u64 = 5;
 
-/// Requests follow each other faster than heartbeats, so they can starve a timer that they reset.
+/// The rate of requests. They come faster than heartbeats, so they can starve a timer that they
+/// reset.
 const REQUESTS_PER_TIMEOUT: u64 = 5;
 
 pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
@@ -41,6 +42,7 @@ pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
 
         let seen = calm.phase.repeats();
         if seen.deposed.len() == deposed_before {
+            // Without any leader, the property was not tested.
             if !seen.leaders.is_empty() {
                 calm.phase.counts.reach(WATCHED);
             }
@@ -60,6 +62,7 @@ pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
     Err(calm.stalled(Violation::new(LEADER_STAYS, why), Some(last)))
 }
 
+/// Sends requests to the leader for half a round, and leaves it idle for the other half.
 fn run_round(calm: &mut CalmCluster<'_>) -> StageResult {
     for _ in 0..HALF_ROUND * REQUESTS_PER_TIMEOUT {
         let leader = calm.phase.repeats().leaders.last().copied();

@@ -1,11 +1,12 @@
-//! The state of a node does not grow with finished operations.
+//! The liveness stage that checks that a node's state does not grow with finished operations.
 //!
 //! Clients repeat a few operations, twice as often in each round, and one node is measured at rest
-//! after each. The stage ends with the first round in which the node has not grown. So a correct
-//! system costs a few dozen operations, and only a leak runs to the end.
+//! after each round. The stage ends with the first round in which the node has not grown. So a
+//! correct system costs a few dozen operations, and only a leak runs to the end.
 //!
-//! A log or an object may grow. It is told from a leak by a restart, on a copy of the cluster: the
-//! node then gets back all that it needs, and whatever it had beyond that was garbage.
+//! A log or an object may grow. A restart, on a copy of the cluster, distinguishes that from a
+//! leak: the node then gets back all that it needs, and anything that it had beyond that was
+//! garbage.
 //!
 //! Growth must stop before 2,048 operations have finished. If a system compacts often and its data does
 //! not grow, all memory and the disk must stop growing within 1,024. Growth that is gone again within
@@ -27,7 +28,8 @@ pub(super) const MEASURED: (&str, &str) = (
     "after the faults, clients repeat operations until a node's state stops growing",
 );
 
-/// Few different operations, so that some seeds have none that make the object grow.
+/// The maximum number of different operations. It is small, so that some seeds have none that make
+/// the object grow.
 const DIFFERENT_MAX: u64 = 3;
 
 /// The number of requests that are open together.
@@ -36,23 +38,28 @@ const BATCH: usize = 4;
 /// The number of operations before the first measurement. Every key has a value by then.
 const FIRST_OPERATIONS: usize = 16;
 
-/// The number of operations before the last one. A cache of 1,024 entries is full after half.
+/// The number of operations before the last measurement. A cache of 1,024 entries is full after
+/// half of them.
 const LAST_OPERATIONS: usize = 2_048;
 
-/// The same if nothing at all may grow, so that the system has no such cache. If most operations are
-/// reads or refused, a log takes some hundred of them to reach the length that it keeps.
+/// The number of operations before the last measurement if nothing at all may grow, so that the
+/// system has no such cache. If most operations are reads or refused, a log takes some hundred of
+/// them to reach the length that it keeps.
 const LAST_OPERATIONS_IF_BOUNDED: usize = 1_024;
 
-/// The same while a path is shortened: the leak is known then, and the stage runs many times.
+/// The number of operations before the last measurement while a path is shortened. The leak is
+/// known then, and the stage runs many times.
 const LAST_OPERATIONS_AGAIN: usize = 64;
 
 /// The number of further batches within which a log that is compacted often gets short again.
 const BATCHES_TO_COMPACT: usize = 16;
 
-/// Election timeouts for acknowledgements and clean-ups to finish, or for a node to rejoin.
+/// The number of election timeouts for acknowledgements and clean-ups to finish, or for a node to
+/// rejoin.
 const REST: u64 = 3;
 
-/// The same before a leak is reported, since some systems clean up seldom.
+/// The number of election timeouts to wait before a leak is reported, since some systems seldom
+/// clean up.
 const LONG_REST: u64 = 100;
 
 pub(super) fn measure_a_node(calm: &mut CalmCluster<'_>) -> StageResult {
@@ -66,20 +73,22 @@ pub(super) fn measure_a_node(calm: &mut CalmCluster<'_>) -> StageResult {
         return Ok(());
     };
 
-    // Its last messages say nothing about a leak.
+    // The node's last messages say nothing about a leak.
     calm.phase.record.messages = None;
     let why = trial.describe(&earlier, &later);
     Err(calm.stalled(Violation::new(STATE_IS_BOUNDED, why), None))
 }
 
+/// The node to measure, the operations to repeat, and the growth that the system allows.
 struct LeakTrial {
     node: NodeId,
     operations: Vec<usize>,
     growth: Growth,
 }
 
-/// The node at rest.
+/// A measurement of the node at rest.
 struct Measurement {
+    /// The number of operations that have finished.
     finished: usize,
     /// The bytes that must not grow, apart from a constant.
     excess: i64,
@@ -89,7 +98,8 @@ struct Measurement {
 }
 
 impl Measurement {
-    /// A leak keeps at least a byte for each operation.
+    /// Returns whether the node has grown like a leak, which keeps at least a byte for each
+    /// operation.
     fn has_grown_since(&self, earlier: &Measurement) -> bool {
         self.excess - earlier.excess >= (self.finished - earlier.finished) as i64
     }
@@ -115,7 +125,7 @@ impl LeakTrial {
         })
     }
 
-    /// The last two measurements, if the node has grown in every round.
+    /// Returns the last two measurements, if the node has grown in every round.
     fn find_leak(&self, calm: &mut CalmCluster<'_>) -> StageResult<Option<[Measurement; 2]>> {
         let is_known = calm.liveness.only == Some(STATE_IS_BOUNDED);
         let last = match self.growth {
@@ -136,6 +146,7 @@ impl LeakTrial {
                 return Ok(Some([earlier, later]));
             }
             if later.finished >= last {
+                // Give the node a last chance to clean up or compact.
                 let rested = self.measure(calm, later.finished, LONG_REST)?;
                 let is_leak = rested.has_grown_since(&earlier)
                     && !self.shrinks_again(calm, &earlier, rested.finished)?;
@@ -145,8 +156,9 @@ impl LeakTrial {
         }
     }
 
-    /// Whether the growth since `earlier` is gone after a few more operations. A compacted log
-    /// grows and shrinks in turn, and each round may have ended later in that cycle than the last.
+    /// Returns whether the growth since `earlier` is gone after a few more operations. A compacted
+    /// log grows and shrinks in turn, and each round may have ended later in that cycle than the
+    /// last.
     fn shrinks_again(
         &self,
         calm: &mut CalmCluster<'_>,
@@ -168,7 +180,8 @@ impl LeakTrial {
         Ok(false)
     }
 
-    /// Lets so many operations finish. What the node refuses is sent to all others.
+    /// Lets `count` operations finish. Operations that the node refuses are sent to all other
+    /// nodes.
     fn serve(&self, calm: &mut CalmCluster<'_>, count: usize) -> StageResult {
         let mut others = calm.live_nodes();
         others.retain(|node| *node != self.node);
@@ -206,6 +219,7 @@ impl LeakTrial {
 
         let system = &calm.phase.world.model.system;
         let size = system.size(&node);
+        // The excess is the memory that a restart frees or, if nothing may grow, the whole size.
         let excess = match &restarted {
             Some(restarted) => size.memory as i64 - system.size(restarted).memory as i64,
             None => (size.memory + size.disk) as i64,
@@ -218,7 +232,8 @@ impl LeakTrial {
         })
     }
 
-    /// The node in a copy of the cluster, in which it has restarted and served clients again.
+    /// Returns the node from a copy of the cluster in which it has restarted and served clients
+    /// again.
     fn restarted_node(
         &self,
         calm: &mut CalmCluster<'_>,
@@ -254,7 +269,7 @@ impl LeakTrial {
         let smaller = later.restarted.as_ref().unwrap_or(&earlier.node);
         let [smaller, larger] = [smaller, &later.node].map(|it| try_format(|| format!("{it:?}")));
         let path = growing_path(&smaller, &larger);
-        // The first field only says whether it is in memory or on disk.
+        // The first field only says whether the growth is in memory or on disk.
         if path.len() > 1 {
             why += &format!(", mostly in `{}`", path[1..].join("."));
         }
@@ -265,7 +280,7 @@ impl LeakTrial {
     }
 }
 
-/// The nested fields in which one `Debug` text exceeds another the most.
+/// Returns the path of nested fields in which one `Debug` text exceeds another the most.
 fn growing_path<'a>(smaller: &str, larger: &'a str) -> Vec<&'a str> {
     let before = debug_fields(smaller).unwrap_or_default();
     let fields = debug_fields(larger).unwrap_or_default().into_iter();

@@ -1,6 +1,8 @@
-//! A node that has lost its folder serves no client before a peer has had the chance to refuse it.
+//! The liveness stage that checks that a node which has lost its folder serves no client before a
+//! peer has had the chance to refuse the node.
 //!
-//! Only a system whose [`FolderGuard`] promises this is judged. Its disks are not: the node's is empty.
+//! Only a system whose [`FolderGuard`] promises this is checked. Its disks are not checked, because
+//! the node's disk is empty.
 
 use tribunal_machine::folders::FolderGuard;
 
@@ -19,8 +21,8 @@ pub(in crate::simulate) const LEFT_ALONE: (&str, &str) = (
     "a node with an empty folder reaches no peer, and clients ask it in vain",
 );
 
-/// Clients ask once in each of so many election timeouts. A node may need two to elect itself, and one more to
-/// take requests.
+/// The number of election timeouts in which clients ask, once in each. A node may need two to elect
+/// itself, and one more to take requests.
 const TIMEOUTS: u64 = 8;
 
 pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult {
@@ -41,6 +43,7 @@ pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult
         return Ok(());
     }
 
+    // A guard that holds clients back passes without a run.
     if !empty_folder().holds_clients(guard) {
         // The other nodes play no part, and their steps would only take time.
         for peer in calm.phase.world.state.nodes().filter(|peer| *peer != node) {

@@ -1,7 +1,8 @@
-//! The liveness phase: what must happen once all faults have ended.
+//! The liveness phase of a simulation: checks what must happen once all faults have ended. The
+//! *core* is the set of nodes that are healed, and a *stall* is a failure to make progress.
 //!
-//! It has stages, each with its own bound of virtual time. All but the first two run on a copy of
-//! the cluster, so they do not disturb each other. Only a thorough phase has the last four.
+//! The phase has stages, each with its own bound of virtual time. All but the first two run on a
+//! copy of the cluster, so they do not disturb each other. Only a thorough phase has the last four.
 //!
 //! | stage | begins | file |
 //! |---|---|---|
@@ -52,24 +53,26 @@ pub(super) struct LivenessPhase<'a> {
     /// The nodes that must make progress; empty if even all nodes need not.
     pub(super) core: &'a [NodeId],
     pub(super) keeping: Keeping,
-    /// Whether it includes the stages whose clients repeat operations.
+    /// True if the phase includes the stages whose clients repeat operations.
     pub(super) is_thorough: bool,
-    /// Whether it follows the whole safety phase.
+    /// True if the phase follows the whole safety phase.
     pub(super) is_last: bool,
-    /// The property whose path is being shortened. The stages of others are left out.
+    /// The property whose path is being shortened. The stages of other properties are left out.
     pub(super) only: Option<&'static str>,
     pub(super) stopped: &'a dyn Fn() -> bool,
 }
 
-/// The phase at its end, whose cluster may have broken an invariant, and otherwise its stall.
+/// The phase at its end, and its stall, if any. A violated invariant is in the phase's cluster
+/// instead.
 pub(super) type LivenessResult = (SimPhase, Option<Stall>);
 
 /// A stage whose clients repeat operations.
 type CalmStage = fn(&mut CalmCluster<'_>) -> StageResult;
 
 impl LivenessPhase<'_> {
-    /// `None` if it was stopped.
+    /// Runs the stages until one fails. Returns `None` if the simulation was stopped.
     pub(super) fn run(&self, world: SimCluster) -> Option<LivenessResult> {
+        // Later stages start again from the state at the heal.
         let at_heal = world.fork();
         let (mut phase, stall) = self.serve_and_settle(world)?;
         if phase.world.broken.is_some() || stall.is_some() {
@@ -109,6 +112,7 @@ impl LivenessPhase<'_> {
         self.run_partial_partition(&at_heal, phase)
     }
 
+    /// Runs the stages whose clients repeat operations, each on its own copy of the cluster.
     fn run_calm_stages(
         &self,
         at_heal: &SimCluster,
@@ -125,7 +129,8 @@ impl LivenessPhase<'_> {
                 lone_node::ask_node_without_folder,
             ),
         ];
-        // Any of them can find a missing answer or a panic.
+        // Any stage can find a missing response or a panic, so only other properties can skip
+        // stages.
         if let Some(
             only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED | TAKES_WRITES
             | SERVES_NOBODY),
@@ -146,7 +151,7 @@ impl LivenessPhase<'_> {
         Some((settled, None))
     }
 
-    /// A phase without faults, in which the nodes that were not healed are gone.
+    /// Starts a phase without faults, in which the nodes that were not healed are gone.
     fn begin(&self, world: SimCluster, stream: RngStream, load: ClientLoad) -> SimPhase {
         let others = self.others(&world);
         let rng = SimRng::new(self.seed, stream);
@@ -161,6 +166,7 @@ impl LivenessPhase<'_> {
         phase
     }
 
+    /// Returns the nodes that are not healed.
     fn others(&self, world: &SimCluster) -> Vec<NodeId> {
         let healed = core_or_all(world, self.core);
         let all = world.state.nodes();

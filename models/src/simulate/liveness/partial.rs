@@ -1,11 +1,12 @@
-//! A connected majority takes writes, also while the other nodes run and keep some of their links.
+//! The liveness stage that checks that a connected majority takes writes while the other nodes run
+//! and keep some of their links.
 //!
 //! Such a node can do more harm than one that is down: it may keep a follower from voting, or win
 //! votes that it cannot use. Links are cut in both directions.
 //!
-//! Mostly, the leader is outside the majority. A write must succeed within ten times the usual limit,
-//! and another one a few timeouts later. So the stage finds a cluster that is blocked, and not one
-//! that is only slow. Its writes are outside the history, so it judges no property of safety.
+//! Mostly, the leader is outside the majority. A write must succeed within ten times the usual
+//! limit, and another write a few timeouts later. So the stage finds a cluster that is blocked, and
+//! not one that is only slow. Its writes are outside the history, so it checks no safety property.
 //!
 //! All seeds with an even number of nodes have this stage, and a quarter of the others, if the system
 //! promises it.
@@ -31,31 +32,35 @@ pub(super) const PARTITIONED: (&str, &str) = (
     "after the faults, two writes complete while a minority keeps only some of its links",
 );
 
-/// Thousandths of the seeds with an odd size that have this stage. All with an even size have it:
-/// they are rare, and only there can half of the nodes block the others.
+/// The share of the seeds with an odd size that have this stage, in thousandths. All seeds with an
+/// even size have it: they are rare, and only there can half of the nodes block the others.
 const ODD_SIZES: u64 = 250;
 
-/// Thousandths of the stages that begin at the heal, where logs differ and nodes still compete.
+/// The share of the stages that begin at the heal, where logs differ and nodes still compete, in
+/// thousandths.
 const FROM_HEAL: u64 = 250;
 
-/// Thousandths of the stages whose majority lacks the leader, which has the most to disturb.
+/// The share of the stages whose majority lacks the leader, which can disturb the most, in
+/// thousandths.
 const WITHOUT_LEADER: u64 = 750;
 
-/// Election timeouts before the first write. By then, every node that misses its leader has acted.
+/// The number of election timeouts before the first write. By then, every node that misses its
+/// leader has acted.
 const UNNOTICED: u64 = 2;
 
-/// Election timeouts before the second write. A cluster may take one, and block only when the other
-/// nodes have timed out again.
+/// The number of election timeouts before the second write. A cluster may take one write, and block
+/// only when the other nodes have timed out again.
 const LASTING: u64 = 4;
 
-/// A leader may be in office only between two attempts of a rival, so clients must be quicker.
+/// The rate of requests. A leader may be in office only between two attempts of a rival, so clients
+/// must be quicker.
 const REQUESTS_PER_TIMEOUT: u64 = 4;
 
-/// Election timeouts after which clients give up their open requests.
+/// The number of election timeouts after which clients give up their open requests.
 const CLIENT_TIMEOUT: u64 = 8;
 
-/// The stage has this many times the usual limit, since a protocol may need luck with its timers to
-/// get past a rival. While a path is shortened, the stall is known, and the usual limit will do.
+/// The factor on the usual time limit, since a protocol may need luck with its timers to get past a
+/// rival. While a path is shortened, the stall is known, and the usual limit will do.
 const PATIENCE: u64 = 10;
 
 impl LivenessPhase<'_> {
@@ -101,6 +106,7 @@ impl LivenessPhase<'_> {
     }
 }
 
+/// A connected majority, and the links that the other nodes have lost.
 struct PartialPartition {
     /// The majority whose nodes all reach each other.
     core: Vec<NodeId>,
@@ -119,11 +125,11 @@ impl PartialPartition {
 
         let mut cut = Vec::new();
         for &outsider in all.iter().filter(|node| !core.contains(node)) {
-            // Each link is drawn once, also between two outsiders.
+            // Consider each link once, including the links between two outsiders.
             let mut peers = all.clone();
             peers.retain(|peer| core.contains(peer) || *peer > outsider);
 
-            // A single link is the hardest case, so at least half of the outsiders have that.
+            // Keeping a single link is the hardest case, so at least half of the outsiders do.
             let most = peers.len().saturating_sub(1);
             let some = rng.between(1, most as u64) as usize;
             let count = rng.one_of(&[most, some]);
@@ -171,7 +177,7 @@ impl PartialPartition {
             }
         }
 
-        // The other nodes may have completed a change of the members meanwhile.
+        // The other nodes may have completed a membership change meanwhile.
         self.require_promise(calm)?;
         let why = format!(
             "{}, but no write succeeds within {:?} of virtual time",
@@ -181,6 +187,7 @@ impl PartialPartition {
         Err(calm.stalled(Violation::new(TAKES_WRITES, why), None))
     }
 
+    /// Ends the stage as excused unless the system promises progress for this majority.
     fn require_promise(&self, calm: &CalmCluster<'_>) -> StageResult {
         let world = &calm.phase.world;
         if !world.model.system.must_progress(&world.state, &self.core) {
@@ -189,8 +196,8 @@ impl PartialPartition {
         Ok(())
     }
 
-    /// Asks each leader, also one outside the core, which may still reach a quorum. Without
-    /// leaders, it asks any node of the core.
+    /// Sends the write to each leader, even one outside the core, which may still reach a quorum.
+    /// Without leaders, asks a random node of the core.
     fn request(&self, calm: &mut CalmCluster<'_>, write: usize) {
         let live = calm.live_nodes();
         let mut nodes = calm.phase.repeats().leaders.clone();
@@ -200,6 +207,7 @@ impl PartialPartition {
         }
 
         for node in nodes {
+            // Keep at most one request open at each node.
             let mut open = calm.phase.repeats().open.values();
             if open.all(|(_, asked)| *asked != node) {
                 calm.phase.repeat(write, node);

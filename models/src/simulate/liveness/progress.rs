@@ -1,4 +1,5 @@
-//! The core completes an operation. Then clients stop, and nothing may be left behind.
+//! The first two liveness stages. The core (the healed nodes) must complete an operation. Then
+//! clients stop, and no work may be left unfinished.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use crate::simulate::world::SimCluster;
 use super::stall::{Stall, names_of, silence_hint, time_limit};
 use super::{LivenessPhase, LivenessResult, core_or_all};
 
-/// A healed core of the nodes completes an operation.
+/// The property that a healed core of the nodes completes an operation.
 pub const PROGRESS: &str = "A Healed Core Makes Progress";
 
 /// The goal that counts the seeds in which [`LEFT_BEHIND`] did not hold at once.
@@ -32,7 +33,7 @@ impl LivenessPhase<'_> {
     pub(super) fn serve_and_settle(&self, world: SimCluster) -> Option<LivenessResult> {
         let asked = BTreeSet::new();
         let mut phase = self.begin(world, RngStream::Liveness, ClientLoad::One { asked, at: 0 });
-        // Nobody can be answered who does not ask.
+        // Progress cannot be required without a core, or without an operation to request.
         if self.core.is_empty() || !phase.has_operation_left() {
             return self.settle(phase);
         }
@@ -53,6 +54,7 @@ impl LivenessPhase<'_> {
         self.settle(phase)
     }
 
+    /// Stops the clients, and waits until the healed nodes have left nothing behind.
     fn settle(&self, mut phase: SimPhase) -> Option<LivenessResult> {
         let healed = core_or_all(&phase.world, self.core);
         phase.begin_settling(SettlingAim::NothingLeft(healed.clone()));
@@ -62,6 +64,7 @@ impl LivenessPhase<'_> {
 
         phase.restart_clock();
         phase.record.messages = self.keeping.empty_record().messages;
+        // The other nodes run, but cannot reach anyone.
         for node in self.others(&phase.world) {
             phase.faults.isolate(node);
         }
@@ -76,7 +79,8 @@ impl LivenessPhase<'_> {
     }
 }
 
-/// Nothing has completed. The counts are a hint: did nodes try in vain, or not try at all?
+/// Describes the stall when no operation has completed. The counts show whether nodes tried in
+/// vain, or did not try at all.
 fn no_progress(phase: &SimPhase, core: &[NodeId]) -> Stall {
     let count = |kind: ActionKind| phase.counts.actions[kind as usize];
     let why = format!(

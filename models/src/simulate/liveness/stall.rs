@@ -1,4 +1,5 @@
-//! A violation that no single step shows, and its description.
+//! A stall: a violation of the liveness phase that no single step shows. Also helpers for
+//! describing one.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use crate::simulate::phase::SimPhase;
 use crate::state::cluster::AnyCluster;
 use crate::steps::model::AnyModel;
 
-/// A node's description can contain thousands of operations at the end of a stage.
+/// The number of characters of a node's description that a report shows. At the end of a stage, a
+/// description can contain thousands of operations.
 const CHARACTERS_MAX: usize = 2_000;
 
 /// A stage of the liveness phase that has failed.
@@ -38,8 +40,8 @@ impl Stall {
         }
     }
 
-    /// The whole liveness phase as the step after `walk`: the final state of each node, and the
-    /// last messages.
+    /// Describes the whole liveness phase as the step after `walk`: the final state of each node,
+    /// and the last messages.
     pub(in crate::simulate) fn as_step(&self, walk: &StatePath) -> PathStep {
         let mut changes = Vec::new();
         for node in self.end.nodes() {
@@ -69,7 +71,8 @@ pub(super) fn names_of(nodes: &[NodeId]) -> String {
     Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ")
 }
 
-/// The end of a sentence, if the core has stopped trying, or tries too much.
+/// Returns a clause for the end of a report's sentence, if the core has stopped trying or floods
+/// the network.
 pub(super) fn silence_hint(phase: &SimPhase, core: &[NodeId]) -> &'static str {
     if phase.is_flooded() {
         return "; the messages multiply without end, so the wait was ended early";
