@@ -688,7 +688,7 @@ pub enum NodeEvent<'a, M: Machine> {
     Persisted {
         /// The node.
         node: NodeId,
-        /// Its durable state.
+        /// The node's durable state.
         durable: &'a M::Durable,
     },
     /// A node acted, and all its outputs have left. Comes before the messages and answers of that
