@@ -1,4 +1,4 @@
-//! Client operations and their results.
+//! The clients' history in a model: their operations and results.
 //!
 //! The history is part of the state and must be canonical. Of the order of events, it only keeps
 //! which operations completed before which others were invoked. Linearizability needs no more, and
@@ -19,9 +19,9 @@
 //! A failed operation can be retried while the budget allows it. For its client, it then never
 //! failed.
 //!
-//! The history is judged incrementally, and failed operations are left out. That takes a bit for
-//! each operation. So a longer history, as some simulations have, keeps the order of its events
-//! instead, and is judged as a whole.
+//! The history is checked incrementally, and failed operations are left out. That takes one bit of
+//! a 32-bit set for each operation. So a longer history, as some simulations have, keeps the order
+//! of its events instead, and is checked as a whole.
 
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
@@ -33,14 +33,16 @@ use tribunal_machine::{NodeId, Outcome};
 #[derive(Clone)]
 pub struct History<R, O: Specification> {
     operations: Vec<OpProgress<R>>,
-    /// Not part of the state: in a search, its verdicts follow from the operations.
+    /// The checker of the history. It is not part of the state: in a search, its verdicts follow
+    /// from the operations.
     judge: HistoryJudge<O>,
 }
 
-/// The most operations of a history that is judged incrementally.
+/// The maximum number of operations in a history that is checked incrementally.
 pub(crate) const SHORT_HISTORY_MAX: usize = u32::BITS as usize;
 
-/// About a second. A limit on time would not give the same verdict everywhere.
+/// The number of dead ends after which the search for an order gives up, which takes about a
+/// second. A time limit would not give the same verdict on every host.
 const DEAD_ENDS_MAX: u32 = 200_000;
 
 #[derive(Clone)]
@@ -49,7 +51,7 @@ enum HistoryJudge<O: Specification> {
     Long(EventOrder),
 }
 
-/// The first request and the result of each operation, by the number of the event.
+/// The sequence numbers of each operation's first request and of its result.
 #[derive(Clone)]
 struct EventOrder {
     invoked: Vec<u32>,
@@ -92,9 +94,9 @@ pub struct OpProgress<R> {
     /// A bit set of the operations that completed before this one was invoked. Empty in a history
     /// of more than 32 operations.
     pub before: u32,
-    /// The number of requests sent for it.
+    /// The number of requests sent for the operation.
     pub attempts: u8,
-    /// A bit set of the nodes that still owe an answer. A node that crashes forgets the request,
+    /// A bit set of the nodes that still owe a response. A node that crashes forgets the request,
     /// and the client notices.
     pub(crate) owing: u32,
     answered_by: Option<NodeId>,
@@ -105,26 +107,26 @@ pub struct OpProgress<R> {
 pub enum Stage<R> {
     /// Not invoked yet.
     Planned,
-    /// It may have taken effect, or may still.
+    /// The operation may have taken effect, or may still.
     Open {
-        /// The number of requests without an answer.
+        /// The number of requests without a response.
         pending: u8,
-        /// Whether any answer was `Unknown`.
+        /// True if any response was `Unknown`.
         doubtful: bool,
     },
-    /// It took effect, with this result.
+    /// The operation took effect, with this result.
     Ok(R),
-    /// No request of it was accepted.
+    /// No request for the operation was accepted.
     Failed,
 }
 
 impl<R> OpProgress<R> {
-    /// Whether no request was accepted, so that the operation never takes effect.
+    /// Returns whether no request was accepted, so that the operation never takes effect.
     pub fn has_failed(&self) -> bool {
         matches!(self.stage, Stage::Failed)
     }
 
-    /// The node whose answer gave the result. Only known with
+    /// The node whose response gave the result. Only known with
     /// [`ModelSystem::NOTES_WHO_ANSWERS`](crate::ModelSystem::NOTES_WHO_ANSWERS).
     pub fn answered_by(&self) -> Option<NodeId> {
         self.answered_by
@@ -154,9 +156,9 @@ impl<R> OpProgress<R> {
         self.owing & node_bit(node) != 0
     }
 
-    /// Whether an answer of this node reaches the client. As on a server, the node must have
-    /// received the request since its start, and not answered it yet. One bit cannot tell that of
-    /// several requests at once, so the answers to retries all count.
+    /// Returns whether a response from this node reaches the client. As on a server, the node must
+    /// have received the request since its start, and not answered it yet. One bit cannot track
+    /// that for several requests at once, so all responses to retries count.
     pub(crate) fn is_heard_from(&self, node: NodeId, may_retry: bool) -> bool {
         self.is_owed_by(node) || may_retry
     }
@@ -188,12 +190,12 @@ impl<R: Clone, O: Specification> History<R, O> {
         History { operations, judge }
     }
 
-    /// Whether the history is too long to be judged incrementally.
+    /// Returns whether the history is too long to be checked incrementally.
     pub(crate) fn is_long(&self) -> bool {
         matches!(self.judge, HistoryJudge::Long(_))
     }
 
-    /// Lets the judge of a short history give up. A seed can have twenty open operations, and the
+    /// Lets the checker of a short history give up. A seed can have twenty open operations, and the
     /// search for their order would then fill the memory.
     pub(crate) fn limit_effort(&mut self) {
         if let Some(judge) = self.incremental() {
@@ -205,15 +207,16 @@ impl<R: Clone, O: Specification> History<R, O> {
         matches!(&self.judge, HistoryJudge::Short(judge) if judge.has_given_up())
     }
 
-    /// When an operation was invoked and, if it has a result, when it completed.
+    /// Returns the logical times at which an operation was invoked and, if it has a result,
+    /// completed.
     pub(crate) fn times_of(&self, index: usize) -> (u32, u32) {
         if let HistoryJudge::Long(order) = &self.judge {
             return (order.invoked[index], order.completed[index]);
         }
 
-        // Completions have an order, so the operations completed before one invocation are a
-        // subset of those before a later one. This operation completed just before the first
-        // invocation that knows of it.
+        // Completions have an order, so the operations completed before one invocation are a subset
+        // of those before a later one. This operation completed just before the first invocation
+        // that knows of it. Invocations get even times, so that completions fit between them.
         let invoked = |progress: &OpProgress<R>| 2 * progress.before.count_ones();
         let knows = |other: &&OpProgress<R>| other.before & (1 << index) != 0;
         let first = self.operations.iter().filter(knows).map(invoked).min();
@@ -233,7 +236,7 @@ impl<R: Clone, O: Specification> History<R, O> {
         &self.operations
     }
 
-    /// Whether the judged operations, without failed ones, are linearizable.
+    /// Returns whether the checked operations, without failed ones, are linearizable.
     ///
     /// # Panics
     ///
@@ -245,8 +248,9 @@ impl<R: Clone, O: Specification> History<R, O> {
         }
     }
 
-    /// Records a request, which may be a retry. `call` is its meaning to the judged object.
+    /// Records a request, which may be a retry. `call` is its meaning to the checked object.
     pub(crate) fn request(&mut self, index: usize, node: NodeId, call: Option<O::Call>) {
+        // The first request fixes the operation's place in real time.
         if self.operations[index].attempts == 0 {
             match &mut self.judge {
                 HistoryJudge::Short(_) => self.operations[index].before = self.completed(),
@@ -275,7 +279,7 @@ impl<R: Clone, O: Specification> History<R, O> {
         }
     }
 
-    /// Records an answer, whose meaning to the judged object is `returned`. Returns whether the
+    /// Records a response, whose meaning to the checked object is `returned`. Returns whether the
     /// history's meaning changed.
     pub(crate) fn answer(
         &mut self,
@@ -307,6 +311,7 @@ impl<R: Clone, O: Specification> History<R, O> {
             }
             Outcome::Never(_) | Outcome::Redirect(_) => {
                 *pending = pending.saturating_sub(1);
+                // The operation has only failed if every request was refused.
                 if *pending > 0 || *doubtful {
                     return false;
                 }
@@ -319,7 +324,7 @@ impl<R: Clone, O: Specification> History<R, O> {
         true
     }
 
-    /// Notes the node that has just answered, if that gave the operation its result.
+    /// Records the node that has just answered, if that gave the operation its result.
     pub(crate) fn note_answerer(&mut self, index: usize, node: NodeId) {
         let operation = &mut self.operations[index];
         if matches!(operation.stage, Stage::Ok(_)) {
@@ -327,6 +332,7 @@ impl<R: Clone, O: Specification> History<R, O> {
         }
     }
 
+    /// Records that a response was lost or unknown, so that the operation may have taken effect.
     pub(crate) fn lose_answer(&mut self, index: usize, node: NodeId) {
         let operation = &mut self.operations[index];
         operation.owing &= !node_bit(node);
@@ -336,12 +342,14 @@ impl<R: Clone, O: Specification> History<R, O> {
         }
     }
 
+    /// Records that a node has crashed, and no longer owes any response.
     pub(crate) fn forget_requests(&mut self, node: NodeId) {
         for operation in &mut self.operations {
             operation.owing &= !node_bit(node);
         }
     }
 
+    /// Returns a bit set of the operations that have a result.
     fn completed(&self) -> u32 {
         let ok = |(_, operation): &(usize, &OpProgress<R>)| matches!(operation.stage, Stage::Ok(_));
         let bits = self.operations.iter().enumerate().filter(ok);

@@ -31,20 +31,23 @@ pub struct AnyCluster {
     pub(crate) history: Shared<AnyHistory>,
     pub(crate) ghost: Shared<AnyValue>,
     pub(crate) budget: Budget,
-    /// Prefixes aside, this follows from the budgets.
+    /// True if a node crashed or stopped, or a session broke. Prefixes aside, this follows from the
+    /// budgets.
     pub(crate) had_faults: bool,
     /// A bit set of the nodes that stopped for good.
     pub(crate) halted: u32,
     pub(crate) broken: Option<Shared<Violation>>,
     pub(crate) salt: u64,
-    /// A bit set of the nodes that the last action touched, with [`GHOST`], or [`ALL_TOUCHED`] if
-    /// everything must be judged. Not part of the state: it only says what was judged before.
+    /// A bit set of the nodes that the last action touched, with [`GHOST`] if the ghost changed, or
+    /// [`ALL_TOUCHED`] if everything must be judged. Not part of the state: it only saves repeating
+    /// earlier judgements.
     pub(crate) touched: u32,
     /// Keeps the interned components alive, in a search with one thread. Not part of the state.
     pub(crate) tables: Option<Arc<dyn Send + Sync>>,
 }
 
 pub(crate) const ALL_TOUCHED: u32 = u32::MAX;
+/// The bit in `touched` for a changed ghost.
 pub(crate) const GHOST: u32 = 1 << 31;
 
 impl AnyCluster {
@@ -70,13 +73,14 @@ impl AnyCluster {
         self.budget.left(limit)
     }
 
-    /// Whether a node crashed or stopped, or a session broke.
+    /// Returns whether a node crashed or stopped, or a session broke.
     pub fn had_faults(&self) -> bool {
         record_read(Parts::HAD_FAULTS);
         self.had_faults
     }
 
-    /// Whether every operation was invoked and every request answered, even if with `Unknown`.
+    /// Returns whether every operation was invoked and every request answered, even if with
+    /// `Unknown`.
     pub fn is_everything_answered(&self) -> bool {
         record_read(Parts::CLIENTS);
         let waits = |each: &OpProgress<()>| {
@@ -88,30 +92,31 @@ impl AnyCluster {
         !self.ops().iter().any(waits)
     }
 
-    /// Whether a client waits for an answer that a node still owes it. A crashed node owes none,
-    /// and `Unknown` counts as an answer.
+    /// Returns whether a client waits for a response that a node still owes it. A crashed node owes
+    /// none, and `Unknown` counts as a response.
     pub fn is_awaited(&self) -> bool {
         record_read(Parts::CLIENTS);
         self.ops().iter().any(|each| each.owing != 0)
     }
 
-    /// Whether no client waits, and either all have been answered or there was a fault.
+    /// Returns whether no client waits, and either all have been answered or there was a fault.
     ///
-    /// A search knows how its shortcuts bear on this, so it does not count as a read.
+    /// A search knows how its shortcuts affect this result, so calling it does not count as a read.
     #[doc(hidden)] // for `Protocol`
     pub fn has_served_clients(&self) -> bool {
         let judge = || !self.is_awaited() && (self.had_faults || self.is_everything_answered());
+        // Discard the reads that these calls record.
         track_reads(judge).0
     }
 
-    /// Whether any operation has a result.
+    /// Returns whether any operation has a result.
     #[doc(hidden)] // for `Protocol`
     pub fn has_any_result(&self) -> bool {
         record_read(Parts::ANY_RESULT);
         self.ops().iter().any(|each| each.stage.result().is_some())
     }
 
-    /// Whether the node stopped for good. Its clock has stopped too.
+    /// Returns whether the node stopped for good. Its clock has stopped too.
     pub fn is_halted(&self, node: NodeId) -> bool {
         self.halted & (1 << node.0) != 0
     }
@@ -144,13 +149,15 @@ impl AnyCluster {
         self.nodes().find(|id| self.node(*id).choice.cases > 0)
     }
 
-    /// Whether reliable links may lose this message: its sender or its receiver has ever crashed.
+    /// Returns whether reliable links may lose this message, because its sender or its receiver has
+    /// ever crashed.
     pub(crate) fn has_faulty_end(&self, envelope: &AnyEnvelope) -> bool {
         let is_faulty = |node: &NodeId| self.node(*node).has_crashed || self.is_halted(*node);
         [envelope.from, envelope.to].iter().any(is_faulty)
     }
 
-    /// Whether a node may learn the state of a session. Sessions with a stopped peer never come up.
+    /// Returns whether a node may learn the state of a session. Sessions with a stopped peer never
+    /// come up.
     pub(crate) fn may_notify(&self, node: NodeId, peer: NodeId, up: bool) -> bool {
         let is_peer_gone = up && self.is_halted(peer);
         !self.is_halted(node) && !is_peer_gone
@@ -160,6 +167,7 @@ impl AnyCluster {
         self.touched & (1 << node.0) != 0
     }
 
+    /// Returns whether the last action changed this node or the ghost.
     pub(crate) fn needs_check(&self, node: NodeId) -> bool {
         self.touched & GHOST != 0 || self.is_touched(node)
     }
@@ -241,14 +249,14 @@ impl<S: ModelSystem> Cluster<S> {
         Cluster { state, system }
     }
 
-    /// A node's machine, unless some of its outputs are still waiting.
+    /// A node's state machine, unless some of its outputs are still waiting for its disk.
     pub fn shown(&self, node: NodeId) -> Option<&S::Machine> {
         record_read(Parts::MACHINES);
         self.node(node).typed().shown()
     }
 
-    /// A node's machine, even if its conclusions have not left it. Use it to ask what may still
-    /// happen, never to judge.
+    /// A node's state machine, even if its outputs are still waiting for its disk. Use it to ask
+    /// what may still happen, never to judge.
     pub fn believed(&self, node: NodeId) -> &S::Machine {
         record_read(Parts::MACHINES);
         self.node(node).typed().machine()
@@ -277,7 +285,7 @@ impl<S: ModelSystem> Cluster<S> {
         self.operations()[operation].stage.result()
     }
 
-    /// Every message in flight. Where links may duplicate messages, equal ones come once.
+    /// Every message in flight. Where links may duplicate messages, equal messages are listed once.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
         record_read(Parts::MESSAGES | Parts::COUNTS);
         let counts_copies = Assumptions::of::<S::Machine>().links.are_reliable();

@@ -21,21 +21,23 @@ use crate::state::network::Network;
 use crate::state::shared::Shared;
 use crate::steps::action::{Action, NodeOutcome};
 
-/// The effect on the core, except for the reacting node.
+/// The effect on the core, except for the reacting node. A history or ghost of `None` is unchanged.
 pub(crate) struct CoreDelta {
     pub(crate) history: Option<Shared<AnyHistory>>,
     pub(crate) ghost: Option<Shared<AnyValue>>,
     pub(crate) had_faults: bool,
     pub(crate) halted: u32,
     pub(crate) broken: Option<Shared<Violation>>,
-    /// The messages that enter the network, if not everything that the node sent.
+    /// The messages that enter the network, or `None` for everything that the node sent.
     pub(crate) sent: Option<SentMessages>,
 }
 
-/// Two messages, a broadcast among three nodes, need no allocation. Thousands of cached ones
-/// would leave holes between the interned values, which slow down the allocator.
+/// A list of sent messages. Two messages, a broadcast among three nodes, need no allocation.
+/// Thousands of cached allocations would leave holes between the interned values, which slow down
+/// the allocator.
 pub(crate) type SentMessages = SmallVec<[Shared<AnyEnvelope>; 2]>;
 
+/// The effect on the network.
 #[derive(Clone)]
 pub(crate) enum NetworkDelta {
     /// A bit set of slots in a bag whose messages are gone. Sent messages are added afterwards.
@@ -57,6 +59,7 @@ impl CoreDelta {
         }
     }
 
+    /// Returns the messages that enter the network.
     pub(crate) fn sent<'a>(
         &'a self,
         action: &'a Action,
@@ -98,6 +101,7 @@ impl NetworkDelta {
 }
 
 impl AnyCluster {
+    /// Builds the successor from an action and its effects.
     pub(crate) fn apply(&self, action: &Action, effect: &CoreDelta, traffic: NetworkDelta) -> Self {
         let mut nodes = self.nodes.clone();
         let mut touched = 0;

@@ -1,6 +1,6 @@
-//! Messages, records and disks as a server has them: after they were bytes.
+//! Encodes and decodes messages, records and disks, so that the model sees them as a server would.
 //!
-//! A value can change on that way, as a field with `#[serde(skip)]` does. That is no mistake in
+//! A value can change on the way, as a field with `#[serde(skip)]` does. That is not a bug in
 //! itself, so the model goes on with the changed value, and leaves the verdict to the properties.
 
 use std::cell::Cell;
@@ -14,10 +14,10 @@ use tribunal_machine::machine::MESSAGE_BYTES_MAX;
 
 use crate::results::growth::truncate;
 
-/// About two lines for each of the two values in a note.
+/// The number of characters of a value that a note shows, about two lines.
 const CHARS_MAX: usize = 160;
 
-/// The first change that was seen, by the name of the machine.
+/// The first change that was seen, by the name of the state machine.
 static CHANGES: Mutex<BTreeMap<&'static str, String>> = Mutex::new(BTreeMap::new());
 
 thread_local!(static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });
@@ -30,11 +30,13 @@ pub(crate) enum Encoded {
     Disk,
 }
 
-/// The value that `machine` reads back, if it differs from the one that it wrote.
+/// Encodes and decodes a value of `machine`. Returns the decoded value if it differs from the
+/// original.
 ///
 /// # Panics
 ///
-/// If a server could not write or read it. That is reported like a panic of the machine.
+/// If a server could not write or read the value. That is reported like a panic of the state
+/// machine.
 pub(crate) fn read_back<T>(machine: &'static str, kind: Encoded, value: &T) -> Option<T>
 where
     T: Serialize + DeserializeOwned + Debug + Eq,
@@ -55,7 +57,7 @@ where
     Some(read)
 }
 
-/// Describes a value of this machine that was read back differently, if there was one.
+/// Describes a value of this state machine that was read back differently, if there was one.
 pub(crate) fn first_change(machine: &str) -> Option<String> {
     CHANGES.lock().get(machine).cloned()
 }

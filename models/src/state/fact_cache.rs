@@ -11,7 +11,8 @@ use thread_local::ThreadLocal;
 use crate::engine::DirectCache;
 use crate::state::shared::content_hash;
 
-/// About 128 KiB for each thread. Larger tables made Raft's largest search no faster.
+/// The maximum number of slots, which take about 128 KiB for each thread. Larger tables made Raft's
+/// largest search no faster.
 const SLOTS_MAX: usize = 1 << 12;
 
 /// Numbered facts about subjects, assuming that hashes do not collide.
@@ -43,6 +44,7 @@ impl FactCache {
         fact: u32,
         compute: impl FnOnce() -> bool,
     ) -> bool {
+        // Each group of 64 consecutive facts about a subject shares a slot.
         let key = content_hash(u64::from(fact / u64::BITS), &subject);
         let bit = 1 << (fact % u64::BITS);
 

@@ -1,7 +1,7 @@
 //! Interned values, and caches of computed results.
 //!
 //! Tables and caches are read millions of times a second but written only thousands of times in
-//! total. So each thread has its own front cache, backed by shared shards with a lock each.
+//! total. So each thread has its own *front* cache, backed by shared shards with a lock each.
 
 use std::cell::RefCell;
 use std::fmt::Debug;
@@ -17,15 +17,16 @@ use crate::checking::panics::try_format;
 use crate::state::shared::{Shared, SharedEntry, content_hash};
 use crate::state::size::content_size;
 
-/// What even an empty value counts as.
+/// The number of bytes that even an empty value counts as.
 const ENTRY_BYTES: u64 = 64;
 
-/// Enough that two threads rarely need the same one.
+/// The number of shards: enough that two threads rarely need the same one.
 const SHARDS: usize = 64;
 
-/// A larger front is emptied: its entries are in the shards.
+/// The size at which a front cache is emptied. Its entries remain in the shards.
 const FRONT_MAX: usize = 1 << 20;
 
+/// Stores each distinct value once, with a unique hash and number.
 pub(crate) struct InternTable<T: 'static> {
     salt: u64,
     shards: Vec<Mutex<InternShard<T>>>,
@@ -54,10 +55,12 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
             Err(value) => value,
         };
 
-        // `Hash` may leave out a field that `Eq` compares. States are told apart by the hashes of
-        // their parts alone, so the value gets another one. Its `Debug` text mostly has that field.
+        // Another value has this hash: `Hash` may leave out a field that `Eq` compares. States are
+        // distinguished only by the hashes of their parts, so this value needs another hash. Its
+        // `Debug` text usually has the missing field.
         self.has_partial_hash.store(true, Ordering::Relaxed);
         let mut hash = content_hash(hash, &try_format(|| format!("{value:?}")));
+        // Rehash until the hash is free or belongs to an equal value.
         loop {
             match self.intern_at(hash, value) {
                 Ok(shared) => return shared,
@@ -66,7 +69,7 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
         }
     }
 
-    /// Gives the value back if another one has this hash.
+    /// Interns a value under this hash. Gives the value back if another value has the hash.
     fn intern_at(&self, hash: u64, value: T) -> Result<Shared<T>, T> {
         let mut shard = self.shards[shard_of(hash)].lock();
         match shard.find(hash, |entry| entry.hash == hash) {
@@ -84,7 +87,8 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
         Ok(Shared::interned(entry))
     }
 
-    /// Whether two values had the same hash. Their hashes then depend on which came first.
+    /// Returns whether two different values had the same hash. Their final hashes then depend on
+    /// which came first.
     pub(crate) fn has_partial_hash(&self) -> bool {
         self.has_partial_hash.load(Ordering::Relaxed)
     }
@@ -115,6 +119,7 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
     }
 }
 
+/// Caches computed results by key, with a front cache for each thread.
 pub(crate) struct MemoTable<K: Send, V: Send> {
     fronts: ThreadLocal<FrontCache<K, V>>,
     front_max: usize,
@@ -127,7 +132,7 @@ pub(crate) struct MemoTable<K: Send, V: Send> {
 struct FrontCache<K, V>(RefCell<FxHashMap<K, V>>);
 
 impl<K: Hash + Eq + Clone + Send, V: Clone + Send> MemoTable<K, V> {
-    /// A single thread needs no shards and keeps everything in its front.
+    /// Creates an empty table. A single thread needs no shards and keeps everything in its front.
     pub(crate) fn new(threads: usize) -> Self {
         let alone = threads == 1;
         MemoTable {
@@ -137,7 +142,8 @@ impl<K: Hash + Eq + Clone + Send, V: Clone + Send> MemoTable<K, V> {
         }
     }
 
-    /// Computes a missing result. If two threads do so at once, both get the first one's.
+    /// Returns the result for a key, and computes it if it is missing. If two threads compute it at
+    /// once, both get the first result.
     pub(crate) fn get(&self, key: K, compute: impl FnOnce() -> V) -> V {
         let FrontCache(front) = self.fronts.get_or(|| FrontCache(RefCell::default()));
         if let Some(known) = front.borrow().get(&key) {
@@ -160,6 +166,7 @@ impl<K: Hash + Eq + Clone + Send, V: Clone + Send> MemoTable<K, V> {
         if let Some(known) = shard.lock().get(key) {
             return known.clone();
         }
+        // Compute without holding the lock.
         let value = compute();
         shard.lock().entry(key.clone()).or_insert(value).clone()
     }
@@ -199,7 +206,8 @@ fn new_shards<T: Default>() -> Vec<Mutex<T>> {
     (0..SHARDS).map(|_| Mutex::default()).collect()
 }
 
-/// Uses bits that a table needs neither for the place nor for the tag of an entry.
+/// Selects a shard by bits that a hash table uses neither for the position nor for the tag of an
+/// entry.
 fn shard_of(hash: u64) -> usize {
     (hash >> 20) as usize % SHARDS
 }
@@ -237,8 +245,8 @@ mod tests {
         assert_eq!(computed_by_two_threads(&MemoTable::new(1)), 3);
     }
 
-    /// How often squares are computed, of which one thread asks for two and
-    /// another for one of them.
+    /// Counts how often squares are computed when one thread asks for two, and another thread for
+    /// one of them.
     fn computed_by_two_threads(memo: &MemoTable<u64, u64>) -> usize {
         let computed = AtomicUsize::new(0);
         let square = |n: u64| {

@@ -1,4 +1,5 @@
-//! Untyped facts about the parts of a cluster.
+//! Labels: the facts about nodes, messages, histories and responses that the model can read without
+//! knowing their types.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -15,16 +16,19 @@ use crate::state::network::Envelope;
 use crate::state::node::Node;
 use crate::state::shared::content_hash;
 
+/// A type-erased node with its label.
 pub type AnyNode = Labelled<NodeLabel>;
 
 #[derive(Clone, Debug)]
 pub struct NodeLabel {
     pub(crate) timers: Box<[SetTimer]>,
     pub(crate) clock: Clock,
+    /// The number of pending persists.
     pub(crate) outstanding: u8,
+    /// The number of outputs that wait for those persists.
     pub(crate) held: usize,
     pub(crate) choice: ChoiceLabel,
-    /// Whether it has ever crashed. Only noted with reliable links.
+    /// True if the node has ever crashed. Only recorded with reliable links.
     pub(crate) has_crashed: bool,
 }
 
@@ -47,13 +51,14 @@ impl ChoiceLabel {
     }
 }
 
+/// A running timer, with the budget that its expiry spends.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SetTimer {
     pub(crate) name: TimerName,
     pub(crate) limit: Limit,
 }
 
-/// A hash of the machine's own name for a timer.
+/// A hash of the state machine's own name for a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerName(u64);
 
@@ -64,7 +69,7 @@ impl TimerName {
 }
 
 impl NodeLabel {
-    /// Describes the node again after a step. Returns whether anything is different.
+    /// Updates the label after a step. Returns whether anything changed.
     pub(crate) fn update<S: ModelSystem>(&mut self, system: &S, node: &Node<S::Machine>) -> bool {
         let names = node.timers().iter().map(TimerName::of);
         let has_other_timers = !names.eq(self.timers.iter().map(|timer| timer.name));
@@ -89,7 +94,8 @@ fn set_timers<S: ModelSystem>(system: &S, node: &Node<S::Machine>) -> Box<[SetTi
     });
     let timers: Box<[SetTimer]> = timers.collect();
 
-    // This is the machine's mistake, so it is reported like one of its own panics.
+    // Timers are identified by their hashes. A collision is the state machine's mistake, so it is
+    // reported like one of its own panics.
     for (place, timer) in timers.iter().enumerate() {
         assert!(
             timers[..place].iter().all(|other| other.name != timer.name),
@@ -100,7 +106,8 @@ fn set_timers<S: ModelSystem>(system: &S, node: &Node<S::Machine>) -> Box<[SetTi
     timers
 }
 
-/// One step completes at most 255 persists. A long seed can have more, which then wait for their turn.
+/// Caps the pending persists at 255, the most that one step completes. A long seed can have more,
+/// which then wait for their turn.
 fn steppable(outstanding: usize) -> u8 {
     u8::try_from(outstanding).unwrap_or(u8::MAX)
 }
@@ -127,6 +134,7 @@ impl AnyNode {
     }
 }
 
+/// A type-erased message with its label.
 pub type AnyEnvelope = Labelled<EnvelopeLabel>;
 
 #[derive(Clone, Debug)]
@@ -135,8 +143,9 @@ pub struct EnvelopeLabel {
     pub(crate) to: NodeId,
     /// The sender's clock, or zero if no timing assumption needs it.
     pub(crate) sent: Clock,
+    /// The kind of the message: a hash of its kind's name, or else its variant's number.
     pub(crate) kind: u64,
-    /// [`Machine::is_repeated_request`].
+    /// The result of [`Machine::is_repeated_request`].
     pub(crate) is_repeated_request: bool,
     compare: fn(&AnyValue, &AnyValue) -> Ordering,
 }
@@ -164,6 +173,7 @@ impl AnyEnvelope {
         self.value().get()
     }
 
+    /// Orders messages by receiver, sender, time of sending, and content.
     pub(crate) fn order(&self, other: &Self) -> Ordering {
         let way = |envelope: &Self| (envelope.to, envelope.from, envelope.sent);
         let by_way = way(self).cmp(&way(other));
@@ -176,7 +186,7 @@ fn compare_messages<M: Machine>(one: &AnyValue, other: &AnyValue) -> Ordering {
     one.cmp(other)
 }
 
-/// Extracts a variant's number: it is all that a discriminant hashes.
+/// Extracts a variant's number, which is all that a discriminant hashes.
 struct VariantHasher(u64);
 
 impl Hasher for VariantHasher {
@@ -199,6 +209,7 @@ impl Hasher for VariantHasher {
     }
 }
 
+/// A type-erased history with its label.
 pub type AnyHistory = Labelled<HistoryLabel>;
 
 #[derive(Clone, Debug)]
@@ -217,6 +228,7 @@ impl AnyHistory {
         self.value().get()
     }
 
+    /// Changes the history, and updates its label to match.
     pub(crate) fn change<S: ModelSystem, T>(
         &mut self,
         change: impl FnOnce(&mut HistoryOf<S>) -> T,

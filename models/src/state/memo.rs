@@ -1,4 +1,4 @@
-//! Remembers the components of states and the results of steps.
+//! The cache of a search: interns the components of states and remembers the results of steps.
 //!
 //! Millions of steps consist of a few thousand different ones: the same node receives the same
 //! message in many clusters. A reaction depends only on the node, its effect on the ghost only on
@@ -27,19 +27,20 @@ use crate::state::intern_table::{InternTable, MemoTable};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
 use crate::state::shared::{Shared, SharedEntry};
 
+/// A node's reaction to one input.
 #[derive(Debug)]
 pub(crate) enum AnyReaction {
     NoOp,
     Effect {
         node: Shared<AnyNode>,
         changed: bool,
-        /// Whether durable state changed, even temporarily.
+        /// True if durable state changed, even temporarily.
         wrote: bool,
         /// Intermediate durable states, then the outputs, in order.
         left: Box<[AnyOutput]>,
-        /// Whether the outputs include an answer to a client.
+        /// True if the outputs include a response to a client.
         answers: bool,
-        /// Whether they include a broken rule.
+        /// True if the outputs include a violated rule.
         breaks_rule: bool,
     },
     Panic(String),
@@ -50,8 +51,10 @@ pub(crate) enum AnyReaction {
 pub(crate) struct ReactionKey(u64);
 
 impl ReactionKey {
-    /// The parts must be interned.
+    /// Packs a node and its input. The node, and a message if any, must be interned.
     pub(crate) fn of(id: NodeId, node: &Shared<AnyNode>, input: AnyInput<'_>) -> Self {
+        // A message is its number with the top bit set. Any other input is a kind, the node and two
+        // bytes.
         const MESSAGE: u32 = 1 << 31;
         let pack = |kind: u32, one: u8, other: u8| {
             kind << 24 | u32::from(id.0) << 16 | u32::from(one) << 8 | u32::from(other)
@@ -77,45 +80,52 @@ impl ReactionKey {
         ReactionKey(u64::from(node.number()) << 32 | u64::from(event))
     }
 
-    /// The same key with its bits in another order. In [`DirectCache`], it places the reactions of
-    /// a node next to each other, because a state needs several of them.
+    /// Returns the key with its bits in another order. In [`DirectCache`], that places the
+    /// reactions of a node next to each other, because a state needs several of them.
     fn by_node(self) -> u64 {
         let (node, event) = (self.0 >> 32, self.0 & u64::from(u32::MAX));
         event >> 6 << 38 | node << 6 | event & 0x3f
     }
 }
 
+/// A ghost or a history after a step, with any violation that the step caused.
 #[derive(Clone)]
 pub(crate) struct NextValue<T: 'static> {
     pub(crate) now: Shared<T>,
     pub(crate) broken: BoxedViolation,
 }
 
-/// The index of the first event that broke a property. Boxed, because it is rare.
+/// The index of the first event that violated a property, with the violation. Boxed, because it is
+/// rare.
 pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
 
-/// So many bytes of interned values count as one state. With its allocations and remembered steps, a
-/// value takes about six times its content, so a million such states take about 200 MB.
+/// The number of bytes of interned values that count as one state. With its allocations and
+/// remembered steps, a value takes about six times its content, so a million such states take about
+/// 200 MB.
 const BYTES_PER_STATE: u64 = 32;
 
-/// The interned values of most searches count as fewer states than this, and cost them nothing.
+/// The number of states' worth of interned values that a search gets for free. Most searches stay
+/// below it.
 const FREE_STATES: u64 = 150_000;
 
+/// The interned values and cached steps that all threads of a search share.
 pub(crate) struct StepCache {
     pub(crate) nodes: InternTable<AnyNode>,
     pub(crate) envelopes: InternTable<AnyEnvelope>,
     pub(crate) histories: InternTable<AnyHistory>,
     pub(crate) ghosts: InternTable<AnyValue>,
-    /// The states for interned values that cost a search nothing, or that it has paid.
+    /// The states' worth of interned values that are free, or that the search has been charged for.
     states_paid: AtomicU64,
     no_op: &'static SharedEntry<AnyReaction>,
     /// All reactions, by their numbers.
     numbered: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
-    /// Whether the interned values end with this cache.
+    /// True if the interned values are freed with this cache.
     frees_values: AtomicBool,
-    /// Whether each state holds a reference to this cache. Several threads would wait for its counter.
+    /// True if each state holds a reference to this cache. With several threads it is false,
+    /// because they would contend for the reference count.
     pub(crate) is_kept_by_states: bool,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
+    /// Each thread's most recent reactions, in front of `reactions`.
     recent: ThreadLocal<RefCell<DirectCache<&'static SharedEntry<AnyReaction>>>>,
     /// For a node, the messages that are dead.
     pub(crate) dead_messages: FactCache,
@@ -125,11 +135,12 @@ pub(crate) struct StepCache {
     pub(crate) history_steps: MemoTable<HistoryKey, NextValue<AnyHistory>>,
     /// For two nodes, the properties that hold.
     pub(crate) pairs: FactCache,
+    /// For each kind of message, its name and whether any node ever reacted to it.
     handled: Mutex<BTreeMap<u64, (String, bool)>>,
 }
 
 /// A ghost, a reaction, and whether only one property is judged. Recovery searches share this cache
-/// and ignore what is observed.
+/// and ignore what is observed, so they need separate entries.
 type GhostKey = (u32, u32, bool);
 /// A history, the requested operation, a reaction, whether its answers are lost, and whether only
 /// one property is judged.
@@ -163,7 +174,8 @@ impl StepCache {
         self.nodes.bytes() + self.envelopes.bytes() + self.histories.bytes() + self.ghosts.bytes()
     }
 
-    /// The states that the values interned since the last call count as, beyond the free ones.
+    /// Returns the number of states that the values interned since the last call count as, beyond
+    /// the free ones.
     pub(crate) fn take_unpaid_states(&self) -> u64 {
         let count = self.interned_bytes() / BYTES_PER_STATE;
         // Threads share the counter, so the usual case only reads it.
@@ -197,12 +209,14 @@ impl StepCache {
         self.handled.lock().clone()
     }
 
+    /// Returns the cached reaction for a key, or computes and numbers it.
     pub(crate) fn reaction(
         &self,
         key: ReactionKey,
         compute: impl FnOnce() -> AnyReaction,
     ) -> Shared<AnyReaction> {
         let compute = || match compute() {
+            // All reactions without an effect share one entry.
             AnyReaction::NoOp => self.no_op,
             reaction => {
                 let mut numbered = self.numbered.lock();
@@ -224,7 +238,7 @@ impl Drop for StepCache {
             return;
         }
 
-        // SAFETY: see `free_values_on_drop`. To drop a handle does not read an interned value.
+        // SAFETY: see `free_values_on_drop`. Dropping a handle does not read an interned value.
         unsafe {
             for reaction in self.numbered.get_mut().drain(..) {
                 SharedEntry::free(reaction);
