@@ -89,7 +89,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         let _ = (timer, host);
     }
 
-    /// Called when the oldest `count` pending records are saved. Messages and answers wait anyway.
+    /// Called when the oldest `count` pending records are saved. Messages and responses wait for
+    /// the disk even without this handler.
     fn on_saved(&mut self, count: usize, host: &mut Host<'_, Self>) {
         let _ = count;
         host.has_ignored_save = true;
@@ -100,8 +101,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         let _ = (peer, up, host);
     }
 
-    /// What the protocol takes for granted, such as reliable links. `check`, `simulate` and `run` keep
-    /// to it, and their verdicts name it.
+    /// Returns the protocol's assumptions, such as reliable links. `check`, `simulate` and `run`
+    /// respect them, and their verdicts name them.
     ///
     /// ```ignore
     /// fn assumptions() -> Vec<Assumption> {
@@ -129,8 +130,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
 
     /// Settings for the command line. [`Host::setting`] returns their values.
     ///
-    /// The default check tries each setting at its least value, and at one above its default. So do
-    /// simulations.
+    /// The default check and simulations try each setting at its least value, and at one above its
+    /// default.
     const SETTINGS: &'static [Setting] = &[];
 
     /// Predefined searches, smallest first. `tribunal list profiles` shows them.
@@ -173,6 +174,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
                 .finds("the second of two reads returns older data, or the reply to the first"),
             Profile::new("copies", narrow(2).with(repeat, 1))
                 .finds("a late duplicate undoes a newer write"),
+            // Unlike a crash, a halt is never followed by a restart.
             Profile::new("halts", bounds(1, 1).with(Limit::Halts, 1))
                 .finds("nodes wait for a node that has stopped for good"),
             Profile::new("writes", bounds(2, 0).with(Limit::Crashes, 1))
@@ -196,13 +198,14 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         within_assumptions::<Self>(all.map(Profile::on_request))
     }
 
-    /// The states after which a check stops widening. `None` means about a minute's worth; choose
-    /// fewer if your handlers are slow.
+    /// The number of states after which a check stops widening. `None` means about a minute's
+    /// worth; choose fewer if your handlers are slow.
     const GENERATED_STATES: Option<u64> = None;
 
-    /// Whether the nodes in `core` must complete requests when all faults are healed and all other
-    /// nodes have stopped forever. `simulate` checks this ("A Healed Core Makes Progress"). It also
-    /// decides whether `run` expects the cluster to serve while a minority is down.
+    /// Returns whether the nodes in `core` must complete requests when all faults are healed and
+    /// all other nodes have stopped forever. `simulate` checks this ("A Healed Core Makes
+    /// Progress"). The result also decides whether `run` expects the cluster to serve while a
+    /// minority is down.
     ///
     /// By default, only the whole cluster must make progress. For a protocol with majorities,
     /// return `core.len() > cluster.size() / 2`.
@@ -210,16 +213,17 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         core.len() == cluster.size()
     }
 
-    /// Whether the settings let the cluster work with only the nodes in `core`, for a protocol whose
-    /// quorums depend on them. If not, [`Self::must_progress`] and its like do not apply.
+    /// Returns whether the settings let the cluster work with only the nodes in `core`, for a
+    /// protocol whose quorums depend on settings. If not, [`Self::must_progress`] and the related
+    /// promises do not apply.
     fn is_enough(setup: &Setup, core: &[NodeId]) -> bool {
         let _ = (setup, core);
         true
     }
 
-    /// Whether a majority that [must progress](Self::must_progress) also does so while the other
-    /// nodes run and keep some of their links. `simulate` checks this ("A Connected Majority Takes
-    /// Writes").
+    /// Returns whether a majority that [must progress](Self::must_progress) also does so while the
+    /// other nodes run and keep some of their links. `simulate` checks this ("A Connected Majority
+    /// Takes Writes").
     fn survives_partial_partitions(setup: &Setup) -> bool {
         let _ = setup;
         false
@@ -232,10 +236,11 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         0
     }
 
-    /// What must become true once all faults have ended and clients send nothing new, for example
-    /// that every node has a copy. The nodes in `core` are up and connected, and all others are cut
-    /// off. An error says what is missing. `simulate` checks this ("Nothing Is Left Behind"), and
-    /// so does a profile with `.judging(LEFT_BEHIND)`, within [`Self::ANSWERS_AFTER`] timeouts or 2.
+    /// Checks a condition that must become true once all faults have ended and clients send nothing
+    /// new, for example that every node has a copy. The nodes in `core` are up and connected, and
+    /// all others are cut off. An error says what is missing. `simulate` checks this ("Nothing Is
+    /// Left Behind"), and so does a profile with `.judging(LEFT_BEHIND)`, within
+    /// [`Self::ANSWERS_AFTER`] timeouts (2 if that is `None`).
     ///
     /// ```ignore
     /// fn left_behind(_: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
@@ -250,21 +255,22 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         Ok(())
     }
 
-    /// Whether each node in `core` must answer all its requests once the faults have ended.
-    /// `simulate` checks this ("Whoever Asks Is Answered"). A refusal or a doubt is an answer.
-    /// Return false if nodes may drop requests, and leave it to clients to time out.
+    /// Returns whether each node in `core` must answer all its requests once the faults have ended.
+    /// `simulate` checks this ("Whoever Asks Is Answered"). A refusal or an unknown outcome counts
+    /// as a response. Return false if nodes may drop requests, and leave it to clients to time out.
     fn must_answer(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         Self::must_progress(cluster, core)
     }
 
-    /// Whether a node in `core` that [leads](Self::leads) must go on leading once the faults have
-    /// ended. `simulate` checks this ("A Healthy Leader Stays"). Return false if leaders take turns.
+    /// Returns whether a node in `core` that [leads](Self::leads) must go on leading once the
+    /// faults have ended. `simulate` checks this ("A Healthy Leader Stays"). Return false if
+    /// leaders take turns.
     fn must_keep_leader(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         Self::must_progress(cluster, core)
     }
 
-    /// What may grow in a node with the number of finished operations. `simulate` checks this
-    /// ("Finished Work Is Forgotten"). The object may always grow.
+    /// Returns the kind of data that may grow in a node with the number of finished operations.
+    /// `simulate` checks this ("Finished Work Is Forgotten"). The object may always grow.
     ///
     /// Return [`Growth::Anything`] if a node keeps more than 1,024 finished operations in memory on
     /// purpose, as a large cache does.
@@ -273,8 +279,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         Growth::Recoverable
     }
 
-    /// Whether the clients that wait in this state may do so forever: for example, for a lock that
-    /// is never released. The deadlock check, "No Stuck State", then accepts the state.
+    /// Returns whether the clients that wait in this state may do so forever: for example, for a
+    /// lock that is never released. The deadlock check, "No Stuck State", then accepts the state.
     ///
     /// `simulate` also lets clients wait if [`Object::is_possible`] can be false.
     fn may_wait(cluster: &Cluster<Self>) -> bool {
@@ -292,42 +298,44 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Whether every hundredth seed has about 200 operations. If the state of the object is large,
-    /// judging such a history can take seconds.
+    /// True if every hundredth seed has about 200 operations. If the state of the object is large,
+    /// checking such a history can take seconds.
     const HAS_LONG_SEEDS: bool = false;
 
-    /// Values that seeds draw for up to four settings, by name. Progress is expected with each.
-    /// Other settings vary too, but then only the whole cluster must make progress.
+    /// The values that seeds choose from for up to four settings, by name. Progress is expected
+    /// with each value. Other settings vary too, but then only the whole cluster must make
+    /// progress.
     const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] = &[];
 
-    /// Whether properties can ask which node answered an operation, with `answered_by()` of its
-    /// progress. That multiplies the states.
+    /// True if properties can ask which node answered an operation, with `answered_by()` of its
+    /// progress. Tracking this multiplies the states.
     ///
     /// `cluster.operations()[i]` is the progress of an operation, and `model.call(i)` its call.
     const NOTES_WHO_ANSWERS: bool = false;
 
-    /// Whether there are leaders, which faults can target.
+    /// True if the protocol has leaders, which faults can target.
     const HAS_LEADERS: bool = false;
 
-    /// Whether the node leads.
+    /// Returns whether this node is a leader.
     fn leads(&self) -> bool {
         false
     }
 
-    /// If all nodes go through the same states: the node's position, and a digest of its state.
-    /// Runs compare the digests of nodes at the same position.
+    /// Returns the node's position and a digest of its state, if all nodes go through the same
+    /// states. Runs compare the digests of nodes at the same position.
     fn copy(&self) -> Option<(u64, u64)> {
         None
     }
 
-    /// If the nodes share the work: the number of requests that this one has executed since its
-    /// start. A run shows each node's share.
+    /// Returns the number of requests that this node has executed since its start, if the nodes
+    /// share the work. A run shows each node's share.
     fn served(&self) -> Option<u64> {
         None
     }
 
-    /// Whether further damage could lose data: the node knows of damage that is not repaired yet, or
-    /// no other node has what it has. Disks are damaged only while no node returns true.
+    /// Returns whether further damage could lose data: the node knows of damage that is not
+    /// repaired yet, or holds the only copy of some data. Disks are damaged only while no node
+    /// returns true.
     fn repairs(&self, setup: &Setup) -> bool {
         let _ = setup;
         false
@@ -335,8 +343,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
 
     /// The guarantees of the links between nodes.
     const CHANNEL: Channel = Channel::Unordered;
-    /// Whether safety depends on clocks. A node reads its own with [`Host::clock`]; a tick takes a
-    /// millisecond in a run.
+    /// The protocol's reliance on clocks for safety. A node reads its own clock with
+    /// [`Host::clock`]; a tick takes a millisecond in a run.
     ///
     /// For leases or time limits, declare how far one clock may get ahead of another:
     ///
@@ -363,7 +371,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     #[doc(hidden)] // for the built-in systems
     const STORED_SETTINGS: &'static [Setting] = &[];
 
-    /// How a host must treat a node if its folder may replace a lost one.
+    /// Returns the precautions that a host must take if the node's folder may replace a lost
+    /// folder.
     #[doc(hidden)] // for the built-in systems
     fn folder_guard(setup: &Setup) -> FolderGuard {
         let _ = setup;
@@ -374,17 +383,17 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     #[doc(hidden)] // for the built-in systems
     const UNSEARCHED: Option<&'static str> = None;
 
-    /// Whether a transaction can span requests: see [`crate::objects::spanning`].
+    /// True if a transaction can span requests: see [`crate::objects::spanning`].
     #[doc(hidden)] // for the built-in systems
     const SPANS_REQUESTS: bool = false;
 
-    /// The way to rule out a fault that is on the path to a violation.
+    /// Returns advice on how to rule out a fault that occurs in a counterexample.
     #[doc(hidden)] // for stateright's actors
     fn fault_remedy(fault: PathFault) -> Option<&'static str> {
         Some(remedies::for_fault(fault))
     }
 
-    /// Whether a message of a node to itself stands for a client's copy of a request.
+    /// Returns whether a node's message to itself represents a client's duplicate of a request.
     #[doc(hidden)] // for stateright's actors
     fn is_repeated_request(message: &Self::Message) -> bool {
         let _ = message;
@@ -398,17 +407,17 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Whether a run may need fresh instances. If not, the compiler is spared their code.
+    /// True if a run may need fresh instances. If false, their code is not compiled.
     #[doc(hidden)] // for stateright's actors
     const MAY_HAVE_INSTANCES: bool = !Self::Object::IS_LASTING;
 
-    /// Whether a run needs fresh instances, whatever the object is.
+    /// Returns whether a run needs fresh instances, whatever the object is.
     #[doc(hidden)] // for stateright's actors
     fn is_short_lived() -> bool {
         false
     }
 
-    /// Whether a search stops at this state, as at stateright's boundary.
+    /// Returns whether a search stops at this state, as at stateright's boundary.
     #[doc(hidden)] // for stateright's actors
     fn is_beyond(cluster: &Cluster<Self>) -> bool {
         let _ = cluster;
@@ -416,10 +425,11 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     }
 }
 
-/// The timeouts of a default search without clients. Nothing else could start any work.
+/// The number of timeouts in a default search without clients. Nothing else could start any work.
 const TIMEOUTS_WITHOUT_CLIENTS: u8 = 2;
 
-/// The default searches without the events that a protocol rules out, each only once.
+/// Removes the events that a protocol's assumptions rule out from the default searches, and drops
+/// duplicate searches.
 fn within_assumptions<P: Protocol>(profiles: impl Iterator<Item = Profile>) -> Vec<Profile> {
     let assumed = Assumptions::new(P::CHANNEL, &P::assumptions());
     let has_clients = P::Object::CLIENTS != Clients::None;
@@ -441,6 +451,7 @@ fn within_assumptions<P: Protocol>(profiles: impl Iterator<Item = Profile>) -> V
             *bounds = bounds.with(Limit::Timers, TIMEOUTS_WITHOUT_CLIENTS);
         }
 
+        // Setting limits to 0 may have made two searches equal.
         let is_same = |it: &Profile| (it.bounds, it.property) == (profile.bounds, profile.property);
         if !kept.iter().any(is_same) {
             kept.push(profile);
@@ -474,7 +485,8 @@ pub trait Disk:
     /// Adds a saved record.
     fn save(&mut self, saved: &Self::Saved);
 
-    /// Whether it contains [`Bulk`](crate::Bulk) data, which can be damaged while the node is down.
+    /// True if the disk contains [`Bulk`](crate::Bulk) data, which can be damaged while the node is
+    /// down.
     const HAS_BULK: bool = false;
 
     /// Damages all [`Bulk`](crate::Bulk) data, and returns whether there was any.
@@ -487,15 +499,15 @@ pub trait Disk:
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Setup {
-    /// Its id.
+    /// The node's id.
     pub id: NodeId,
     /// All nodes, including this one.
     pub nodes: BTreeSet<NodeId>,
-    /// The seeded bug that it runs, if any.
+    /// The seeded bug that the node runs, if any.
     pub bug: Option<&'static str>,
     /// The values of the settings, by name.
     pub settings: Vec<(&'static str, u8)>,
-    /// Whether the node is a process, not part of a model.
+    /// True if the node is a process, not part of a model.
     pub is_process: bool,
     /// The name of the protocol that clients talk to. Its subprotocols have the same setup.
     pub(crate) outermost: &'static str,
@@ -504,7 +516,8 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Whether the node runs a bug of an earlier release: for its trace, or as a wrong version.
+    /// Returns whether the node runs a bug of an earlier release, either to replay that release's
+    /// trace or as a seeded bug.
     #[doc(hidden)] // for the built-in systems
     pub fn has_bug(&self, bug: LaterBug) -> bool {
         self.earlier_bugs.contains(&bug) || self.bug == Some(bug.name())

@@ -15,11 +15,11 @@ use crate::on_runs::{RunCheck, RunFindings, check_run, own_properties};
 use crate::protocol::Protocol;
 use crate::server::{leak_instance_server, leak_server};
 
-/// A protocol for the command line.
+/// A protocol's entry in the list of systems that the command line offers.
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub struct Registration {
-    /// Its name.
+    /// The protocol's name.
     pub name: &'static str,
     /// Creates the model for `check` and `simulate`.
     pub model: fn() -> Box<dyn System>,
@@ -27,16 +27,16 @@ pub struct Registration {
     pub server: &'static BuiltIn,
     /// The operations of clients.
     pub asks: ClientCalls,
-    /// The server for `run`, if that needs one fresh instance of the protocol after the other.
+    /// The server for `run`, if a run needs a series of fresh instances of the protocol.
     #[doc(hidden)] // for the program
     pub instance_server: Option<&'static BuiltIn>,
     /// Lists the protocol's own properties.
     #[doc(hidden)] // for the program
     pub own_properties: fn() -> Vec<ObservedProperty>,
-    /// Checks them on a run.
+    /// Checks the protocol's own properties on a run.
     #[doc(hidden)] // for the program
     pub check_run: RunCheck,
-    /// Whether it is only a model, so that `server` and `asks` stand for nothing.
+    /// True if the system is only a model. `server` and `asks` are then placeholders.
     #[doc(hidden)] // for the program
     pub is_only_model: bool,
     protocol: TypeId,
@@ -48,20 +48,22 @@ pub struct Registration {
 pub struct ClientCalls {
     /// Returns the call with this number, which changes something.
     pub change: fn(u64) -> EncodedCall,
-    /// Returns the first change with this text in place of each of its own, if it has any.
+    /// Returns the first change with every string in it replaced by this text; `None` if it has no
+    /// strings to replace.
     pub change_with: fn(&str) -> Option<EncodedCall>,
     /// Returns the call that only reads, if there is one.
     pub read: fn() -> Option<EncodedCall>,
-    /// Whether there are keys, each with a separate object.
+    /// True if there are keys, each with a separate object.
     pub has_keys: bool,
-    /// Whether clients use transactions.
+    /// True if clients use transactions.
     pub has_transactions: bool,
     /// The specification that checks the answers.
     pub specification: Spec,
-    /// What clients are promised.
+    /// The guarantee that clients get.
     #[doc(hidden)] // for the program
     pub clients: Clients,
-    /// If each key of a run is an instance of the protocol: returns the call that only starts one.
+    /// Returns the call that only starts an instance. Present if each key of a run is an instance
+    /// of the protocol.
     #[doc(hidden)] // for the program
     pub start_instance: Option<fn() -> EncodedCall>,
 }
@@ -92,7 +94,8 @@ impl Registration {
         }
     }
 
-    /// Adds a system that has only a model. `T` is a type of its own, which tells it from namesakes.
+    /// Adds a system that has only a model. `T` is a type unique to the system, which distinguishes
+    /// it from others with the same name.
     #[doc(hidden)] // for the macro `model!`
     pub fn of_model<T: 'static>(
         name: &'static str,
@@ -120,7 +123,7 @@ impl Registration {
         }
     }
 
-    /// Whether the other one is a different protocol with the same name.
+    /// Returns whether `other` is a different protocol with the same name.
     pub fn is_namesake_of(&self, other: &Registration) -> bool {
         self.name == other.name && self.protocol != other.protocol
     }
@@ -129,11 +132,11 @@ impl Registration {
 fn change_with<O: Object>(text: &str) -> Option<EncodedCall> {
     let mut call = O::say(&O::change(0));
     let has_text = replace_texts(&mut call.value, text);
-    // A text may be the name of a variant.
+    // A replaced string may have been the name of a variant, so check that the call still parses.
     (has_text && O::said(&call).is_ok()).then_some(call)
 }
 
-/// Returns whether the value has any text.
+/// Replaces every string in `value` with `text`. Returns whether there was any.
 fn replace_texts(value: &mut Value, text: &str) -> bool {
     let parts: Vec<&mut Value> = match value {
         Value::Text(own) => {

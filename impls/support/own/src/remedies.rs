@@ -1,4 +1,5 @@
-//! What the author of a protocol can do about a violated property of progress, or about a fault.
+//! Advice for the author of a protocol on a violated progress property, or on a fault in a
+//! counterexample.
 
 use tribunal_machine::assumptions::Links;
 use tribunal_search::judge::NO_STUCK_STATE;
@@ -7,7 +8,8 @@ use tribunal_search::system::{
     IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, PathFault, STATE_IS_BOUNDED, TAKES_WRITES,
 };
 
-/// The usual fix, and the method of [`Protocol`](crate::Protocol) that withdraws the promise.
+/// Returns the usual fix for a violated property, with the method of [`Protocol`](crate::Protocol)
+/// that withdraws the promise.
 pub(crate) fn for_property(property: &str, links: Links) -> Option<&'static str> {
     Some(match property {
         NO_STUCK_STATE | IS_ANSWERED if links.are_reliable() => {
@@ -45,7 +47,7 @@ pub(crate) fn for_property(property: &str, links: Links) -> Option<&'static str>
     })
 }
 
-/// The assumption that rules out a fault.
+/// Returns advice that names the assumption that rules out a fault.
 pub(crate) fn for_fault(fault: PathFault) -> &'static str {
     match fault {
         PathFault::Crash => "if the protocol need not survive that, state `Assumption::NoCrashes`",

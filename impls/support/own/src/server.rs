@@ -25,7 +25,7 @@ use crate::objects::spanning;
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
 use crate::replicated;
 
-/// The server of a protocol, which is leaked because it must be static.
+/// Builds the server of a protocol. The result is leaked because it must be static.
 pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
     let mut system = describe_server::<P>(BuiltIn::new::<Node<P>>(P::NAME, P::ABOUT, P::BUGS));
     if P::HAS_LEADERS {
@@ -34,7 +34,8 @@ pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
     Box::leak(Box::new(system))
 }
 
-/// The server that runs fresh instances of a protocol, if a run needs those. No node leads all of them.
+/// Builds the server that runs fresh instances of a protocol, if a run needs them. This server
+/// declares no leaders, because no node leads all instances.
 pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
     if const { !P::MAY_HAVE_INSTANCES } {
         return None;
@@ -47,6 +48,7 @@ pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
     })
 }
 
+/// Adds the protocol's fixes, settings and workload to the description of a server.
 fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
     let mut system = system.with_fixes(replicated::FIXES).with_fixes(P::FIXES);
     let settings = P::SETTINGS.iter().map(|setting| Setting {
@@ -66,6 +68,8 @@ impl<P: Protocol> Service for Node<P> {
         if P::SPANS_REQUESTS
             && let Some(step) = spanning::parse_request(kind, body)?
         {
+            // Convert through `Any`: the compiler cannot know that the protocol's calls are
+            // transactions.
             let call: Box<dyn Any> = Box::new(step.into_call());
             return Ok(*call.downcast().expect("its object is `Transactions`"));
         }
@@ -78,7 +82,7 @@ impl<P: Protocol> Service for Node<P> {
         let encoded = EncodedCall {
             f: kind.to_owned(),
             key: field("key")?,
-            // The value of a transaction has the name of the operation.
+            // A transaction's value is in a field named after the operation, such as `txn`.
             value: field(if body.contains_key(kind) {
                 kind
             } else {

@@ -18,13 +18,13 @@ pub fn write(folder: &Path, name: &str, library: &Path) -> io::Result<Vec<String
     write_with(folder, name, &[("path", &library)])
 }
 
-/// Like [`write`], with the fields that say where cargo finds the crate `tribunal`, such as `git`
-/// and `rev`.
+/// Writes a new crate like [`write`]. `library` holds the fields that tell cargo where to find the
+/// crate `tribunal`, such as `git` and `rev`.
 pub fn write_with(folder: &Path, name: &str, library: &[(&str, &str)]) -> io::Result<Vec<String>> {
     write_crate(folder, name, library, PROTOCOL)
 }
 
-/// Like [`write_with`], with a consensus library instead of a protocol.
+/// Writes a new crate like [`write_with`], with a consensus library instead of a protocol.
 pub fn write_library(
     folder: &Path,
     name: &str,
@@ -53,6 +53,7 @@ fn write_crate(
     ];
     fs::create_dir(folder)?;
     let module = name.replace('-', "_");
+    // Format a field of the dependency as TOML, with its value escaped.
     let field = |(name, value): &(&str, &str)| {
         let value = value.replace('\\', "\\\\").replace('"', "\\\"");
         format!("{name} = \"{value}\"")
@@ -64,6 +65,8 @@ fn write_crate(
         let file = file.replace("mine", &module);
         let path = folder.join(&file);
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        // The templates use `mine` as a placeholder. Replace its uses as a module first, because
+        // module names have underscores instead of hyphens.
         let text = text
             .replace("mod mine;", &format!("mod {module};"))
             .replace("mine::", &format!("{module}::"))
@@ -77,7 +80,7 @@ fn write_crate(
     Ok(written)
 }
 
-/// `token-ring` as a type: `TokenRing`.
+/// Converts a name to a type name: `token-ring` becomes `TokenRing`.
 fn type_name(name: &str) -> String {
     let words = name.split(['-', '_']);
     let capital = |word: &str| {

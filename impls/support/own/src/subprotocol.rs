@@ -1,4 +1,4 @@
-//! A protocol inside another one.
+//! Embeds one protocol in another.
 
 use std::fmt;
 use std::ops::Deref;
@@ -24,11 +24,11 @@ pub trait Embeds<M: Machine>: Protocol {
     fn saved(saved: M::Record) -> <Self::Disk as crate::protocol::Disk>::Saved;
 }
 
-/// The answers of a subprotocol to the protocol around it.
+/// The responses of a subprotocol to the outer protocol.
 pub type Outcomes<R> = Vec<(RequestId, Outcome<R>)>;
 
-/// A protocol inside another one. The outer protocol passes messages and timers to it, and sends it
-/// requests like a client. It dereferences to the inner protocol.
+/// A protocol inside another protocol. The outer protocol passes messages and timers to the inner
+/// one, and sends it requests like a client. This type dereferences to the inner protocol.
 ///
 /// Keep it in a field, and implement [`Embeds`] to wrap its messages, timers and saved data in yours:
 ///
@@ -70,7 +70,8 @@ impl<Q: Protocol> Subprotocol<Q> {
         Subprotocol(start_machine(host.setup, disk, host))
     }
 
-    /// Sends a request. This function or a later one returns the answer, with the same number.
+    /// Sends a request to the subprotocol. The response, with the same `id`, is returned by this
+    /// call or by a later one.
     pub fn on_request<P: Embeds<Node<Q>>>(
         &mut self,
         id: RequestId,
@@ -102,6 +103,7 @@ impl<Q: Protocol> Subprotocol<Q> {
     }
 }
 
+/// Starts an inner state machine from its saved data, and passes its outputs to the outer host.
 pub(crate) fn start_machine<P: Embeds<M>, M: Machine>(
     config: &M::Config,
     durable: &M::Durable,
@@ -127,8 +129,10 @@ pub(crate) fn step_machine<P: Embeds<M>, M: Machine>(
     forward_outputs(machine, config, outputs, host)
 }
 
-/// All inner outputs wait for the disk, whatever their gates. So the inner records count as saved
-/// at once: nothing can leave before they really are.
+/// Passes an inner state machine's outputs to the outer host, and returns its responses.
+///
+/// All inner outputs wait for the disk, whatever their gates. The inner records can therefore count
+/// as saved at once: nothing leaves the node before they really are.
 fn forward_outputs<P: Embeds<M>, M: Machine>(
     machine: &mut M,
     config: &M::Config,
@@ -155,6 +159,7 @@ fn forward_outputs<P: Embeds<M>, M: Machine>(
         if persists == 0 {
             return outcomes;
         }
+        // Reporting the records as saved may cause more outputs, which the next pass forwards.
         let saved = Input::Persisted(persists);
         machine.step(Context { config, clock }, saved, &mut outputs);
     }

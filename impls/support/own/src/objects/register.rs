@@ -46,6 +46,7 @@ impl Object for Register {
         match (call, returned) {
             (RegisterCall::Read, current) => Effect::Observe(current.copied()),
             (RegisterCall::Write(value), None | Some(None)) => Effect::Replace(Some(*value)),
+            // A correct write never returns a value.
             (RegisterCall::Write(_), Some(Some(_))) => Effect::Other,
         }
     }

@@ -8,8 +8,9 @@
 //! | `txn` with `txn`, a list of operations | `seen` |
 //! | `commit`, `rollback` | |
 //!
-//! The released types of calls and answers are exhaustive, and traces contain them. So a step
-//! travels as a [`Transaction`] with a header: an addition that no number can satisfy.
+//! The released types of calls and responses are exhaustive, and traces contain them, so they
+//! cannot gain variants. A step therefore travels as a [`Transaction`] whose first operation is a
+//! header: an addition whose lower limit no number can reach.
 
 use serde_json::{Value as Json, json};
 use tribunal_runtime::client::{BEGIN, COMMIT, TRANSACTION, TXN};
@@ -18,7 +19,7 @@ use tribunal_two_phase::TwoPhase;
 
 use super::transactions::{Committed, OpResult, Operation, Transaction, Value};
 
-/// A request of a transaction that spans requests. The number names the transaction.
+/// One request within a transaction that spans requests. The number identifies the transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Take a snapshot. The answer is [`Step::begun`].
@@ -32,13 +33,13 @@ pub enum Step {
 }
 
 impl Step {
-    /// The answer to [`Step::Begin`].
+    /// Builds the response to [`Step::Begin`], which carries the number of the new transaction.
     pub fn begun(transaction: u64) -> Committed {
         let number = Value::Number(transaction.cast_signed());
         Committed(vec![OpResult::Value(Some(number))])
     }
 
-    /// The name of the transaction in an answer to [`Step::Begin`].
+    /// Returns the number of the transaction in a response to [`Step::Begin`].
     pub fn name_in(Committed(begun): &Committed) -> Option<u64> {
         match begun[..] {
             [OpResult::Value(Some(Value::Number(name)))] => Some(name.cast_unsigned()),
@@ -46,7 +47,7 @@ impl Step {
         }
     }
 
-    /// The call that carries the step.
+    /// Encodes the step as a call.
     pub fn into_call(self) -> Transaction {
         let (kind, key, operations) = match self {
             Step::Begin => (0, 0, Vec::new()),
@@ -54,6 +55,7 @@ impl Step {
             Step::Commit(transaction) => (2, transaction, Vec::new()),
             Step::Rollback(transaction) => (3, transaction, Vec::new()),
         };
+        // The header's key holds the transaction's number, and its amount holds the kind of step.
         let header = Operation::Add {
             key,
             amount: i64::MIN + kind,
@@ -62,7 +64,7 @@ impl Step {
         Transaction([header].into_iter().chain(operations).collect())
     }
 
-    /// The step that a call carries; `None` for a whole transaction.
+    /// Decodes the step that a call carries. Returns `None` for a whole transaction.
     pub fn of_call(operations: &[Operation]) -> Option<Step> {
         let (header, rest) = operations.split_first()?;
         let Operation::Add {
@@ -83,7 +85,7 @@ impl Step {
     }
 }
 
-/// The step in a client's body; `None` for a whole transaction.
+/// Parses the step in a client's request. Returns `None` for a whole transaction.
 pub(crate) fn parse_request(kind: &str, body: &Body) -> Result<Option<Step>, Refusal> {
     let transaction = || {
         let name = body.get(TRANSACTION).and_then(Json::as_str);
@@ -95,6 +97,7 @@ pub(crate) fn parse_request(kind: &str, body: &Body) -> Result<Option<Step>, Ref
         let number = body.get(field).filter(|it| it.is_i64() || it.is_u64());
         number.ok_or_else(|| Refusal::malformed("a whole number", field))
     };
+    // A `read` or `write` is rewritten as a `txn` with one operation, and parsed as such.
     let run = |body: &Body| Ok(Step::Run(transaction()?, TwoPhase::request(TXN, body)?.0));
 
     let step = match kind {
@@ -117,7 +120,7 @@ pub(crate) fn parse_request(kind: &str, body: &Body) -> Result<Option<Step>, Ref
     step.map(Some)
 }
 
-/// The reply to a body of this type, from that of a whole transaction.
+/// Converts `whole`, the reply to a whole transaction, into the reply to a request of type `kind`.
 pub(crate) fn reply(kind: &str, whole: Body) -> Body {
     let first = || whole.get("seen")?.get(0);
     match kind {

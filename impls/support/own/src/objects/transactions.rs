@@ -22,7 +22,10 @@ pub enum Transactions {}
 /// All committed versions of each key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Versions {
+    /// The number of committed transactions that wrote something. A moment is a value of this
+    /// count.
     commits: usize,
+    /// Each key's values, oldest first, with the number of the commit that wrote them.
     keys: BTreeMap<Key, Vec<(usize, Value)>>,
 }
 
@@ -33,13 +36,15 @@ impl Versions {
         before.map(|(_, value)| value)
     }
 
-    /// The reads and writes of a transaction that began at this moment; `None` if an operation does
-    /// not fit the type of its key's value.
+    /// Returns the results and writes of a transaction that began at `moment`. Returns `None` if an
+    /// operation does not fit the type of its key's value, or an addition overflows or ends below
+    /// its limit.
     fn run(&self, operations: &[Operation], moment: usize) -> Option<(Vec<OpResult>, Writes)> {
         let mut writes = Writes::new();
         let mut seen = Vec::new();
         for operation in operations {
             let key = operation.key();
+            // A transaction sees its own writes first, and otherwise its snapshot.
             let current = writes.get(&key).or_else(|| self.value_at(key, moment));
             let now = match (operation, current) {
                 (Operation::Read { .. }, current) => {
@@ -83,10 +88,10 @@ impl Versions {
     }
 }
 
-/// From this change on ([`Object::change`]), transactions use a number instead of lists.
+/// The number of the first change ([`Object::change`]) that works on a number instead of lists.
 pub const NUMBERS: u8 = 3;
 
-/// The key of that number.
+/// The key that holds the number for those changes.
 const NUMBER_KEY: Key = 4;
 
 fn read(key: Key) -> Operation {
@@ -98,7 +103,7 @@ impl Object for Transactions {
     type Call = Transaction;
     type Return = Committed;
 
-    /// The transaction begins now.
+    /// Executes the transaction on the latest snapshot.
     fn perform(state: &mut Versions, Transaction(operations): &Transaction) -> Committed {
         let (seen, writes) = state.run(operations, state.commits).unwrap_or_default();
         state.commit(writes);
@@ -113,6 +118,8 @@ impl Object for Transactions {
     ) -> bool {
         let fits = |moment| {
             let (seen, writes) = state.run(operations, moment)?;
+            // The first committer wins: none of the written keys may have changed since the
+            // snapshot.
             let is_first = writes.keys().all(|key| {
                 let last = state.keys.get(key).and_then(|versions| versions.last());
                 last.is_none_or(|(commit, _)| *commit <= moment)
@@ -120,11 +127,12 @@ impl Object for Transactions {
             let is_same = returned.is_none_or(|Committed(told)| *told == seen);
             (is_first && is_same).then_some(writes)
         };
+        // Try the latest snapshot first.
         let found = (0..=state.commits).rev().find_map(fits);
         found.map(|writes| state.commit(writes)).is_some()
     }
 
-    /// Three transactions on lists, then three on a number, in turn.
+    /// Returns three transactions on lists, then three on a number, in turn.
     ///
     /// The first writes two keys, and the third reads both: it may see all of the first or nothing.
     /// The first two write the same key, so one of them is aborted if they overlap. The second and
@@ -179,7 +187,7 @@ impl Object for Transactions {
         }
     }
 
-    /// The format is that of two-phase commit.
+    /// Parses a call in the format of two-phase commit.
     fn said(said: &EncodedCall) -> Result<Transaction, String> {
         let body = Body::from_iter([(TXN.to_owned(), codec::to_json(&said.value))]);
         TwoPhase::request(&said.f, &body).map_err(|refusal| refusal.text)

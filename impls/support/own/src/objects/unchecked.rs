@@ -1,4 +1,5 @@
-//! Objects that promise nothing. The protocol's own properties then say what is right.
+//! Objects that make no promise about their responses. Only the protocol's own properties define
+//! what is correct.
 
 use std::marker::PhantomData;
 
@@ -34,7 +35,7 @@ use crate::Object;
 /// }
 /// ```
 pub trait Calls: Wire {
-    /// The responses.
+    /// The type of the responses.
     type Return: Wire + Default;
 
     /// Returns a call that changes something: the first for 0, the second for 1, and so on. A check
@@ -47,7 +48,8 @@ pub trait Calls: Wire {
     }
 }
 
-/// Clients make the calls `C`, and any response is right. They must still get one.
+/// An object whose clients make the calls `C`. Any response is correct, but each call must get a
+/// response.
 #[derive(Clone, Copy, Debug)]
 pub struct Unchecked<C>(PhantomData<fn() -> C>);
 
@@ -79,7 +81,7 @@ impl<C: Calls> Object for Unchecked<C> {
     }
 }
 
-/// All that the harness of a run asks of a protocol without clients.
+/// The only call that the harness of a run makes to a protocol without clients.
 #[doc(hidden)] // no protocol ever gets it
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum HarnessCall {

@@ -1,7 +1,10 @@
-//! The state that the model would have after each step of a run, and its judgement.
+//! Tracks the state that the model would have after each step of a run, and checks the protocol's
+//! properties on that state. `mod.rs` replays the nodes' traces and reports each step here.
 //!
-//! As in the model, an output leaves as soon as the disk allows, and a persist is durable when its node is
-//! told. A node that has not started an instance yet counts as one that has just started it.
+//! As in the model, an output is released as soon as the disk allows, and a persist is durable once
+//! its node is notified. An *instance* is one fresh execution of the protocol within the run. A
+//! node that has not started an instance yet is treated as if it had just started it. The
+//! *properties of the end* must come to hold by the end of an instance.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -20,13 +23,15 @@ use crate::machine::Node;
 use crate::model::Model;
 use crate::protocol::{Disk, Protocol, Setup};
 
+/// Mirrors each live instance of a run as a cluster of the model, and collects the findings.
 pub(super) struct Follower<P: Protocol> {
     model: Model<P>,
     setup: Setup,
     judge: ObservedJudge,
     which: RunProperties,
     instances: BTreeMap<Instance, FollowedInstance<P>>,
-    /// All earlier instances are over. A node that crashes may start them again, but has no peers there.
+    /// The oldest live instance. A node that crashes may restart earlier instances, but has no
+    /// peers in them.
     oldest: Instance,
     /// The nodes whose state is newer than the one that properties see.
     stale: BTreeSet<(Instance, NodeId)>,
@@ -34,33 +39,36 @@ pub(super) struct Follower<P: Protocol> {
     findings: RunFindings,
 }
 
-/// The call of a trace that is being repeated.
+/// The traced call that is being replayed.
 struct CurrentCall<P> {
     node: NodeId,
     line: usize,
     clock: Clock,
     is_at_end: bool,
-    /// Whether its states are judged. There may be no time for that.
+    /// True if the states in this call are checked. There may be no time left for that.
     is_judged: bool,
-    /// The rules about steps that apply to the handler that runs, and its node before it, unless it starts.
+    /// The names of the rules about steps that apply to the running handler.
     rules: Vec<&'static str>,
+    /// The node's state before the handler, for those rules. `None` if the node is starting.
     before: Option<Node<P>>,
 }
 
+/// The model's view of one instance.
 struct FollowedInstance<P: Protocol> {
     cluster: ObservedCluster,
     hosts: BTreeMap<NodeId, FollowedHost<P>>,
-    /// Whether some node takes no further step, so that the instance has no proper end.
+    /// True if some node takes no further step, so that the instance has no proper end.
     is_cut_short: bool,
-    /// The places of the properties of the end that have held there.
+    /// The indices of the properties of the end that have held at the end of this instance.
     ends_met: BTreeSet<usize>,
 }
 
-/// What the host of a model keeps for a node.
+/// The state that the model's host keeps for a node.
 struct FollowedHost<P: Protocol> {
     has_started: bool,
     disk: P::Disk,
     timers: BTreeSet<P::Timer>,
+    /// The records of each persist that is not yet durable, oldest first.
     outstanding: VecDeque<Vec<<P::Disk as Disk>::Saved>>,
     /// Each waiting output with the number of persists that it waits for; `None` for a response.
     held: VecDeque<(usize, Option<ObservedMessage>)>,
@@ -83,12 +91,14 @@ impl<P: Protocol> FollowedInstance<P> {
         self.hosts.get_mut(&id).expect("a node of the cluster")
     }
 
+    /// Updates the network and the node's host for an input that the node is about to handle.
     fn take_input(&mut self, id: NodeId, input: &Input<Node<P>>) {
         match input {
             Input::Message { from, message } => {
                 (self.cluster).deliver(&ObservedMessage::new::<Node<P>>(*from, id, message));
             }
             Input::Link { peer, .. } => {
+                // A change of the link discards the messages that are still held for that peer.
                 let is_to_peer = |message: &ObservedMessage| message.to() == *peer;
                 (self.host(id).held).retain(|(_, it)| !it.as_ref().is_some_and(is_to_peer));
             }
@@ -106,6 +116,7 @@ impl<P: Protocol> FollowedInstance<P> {
         }
     }
 
+    /// Applies a handler's outputs to the node's host, and sends the messages that the disk allows.
     fn take_outputs(&mut self, id: NodeId, outputs: &[Output<Node<P>>]) {
         let host = self.hosts.get_mut(&id).expect("a node of the cluster");
         for output in outputs {
@@ -136,23 +147,24 @@ impl<P: Protocol> FollowedInstance<P> {
             host.held.push_back((behind, message));
         }
 
+        // Outputs leave in order, so an output that waits for the disk holds up all later ones.
         while let Some((_, left)) = host.held.pop_front_if(|(behind, _)| *behind == 0) {
             left.into_iter().for_each(|it| self.cluster.send(it));
         }
     }
 
-    /// Whether all nodes have started it, and none has ended it.
+    /// Returns whether all nodes have started the instance, and none has ended it.
     fn is_whole(&self) -> bool {
         !self.is_cut_short && self.hosts.values().all(|it| it.has_started)
     }
 
-    /// Whether no node would take another step, unless it gets a message or a request.
+    /// Returns whether no node would take another step without a message or a request.
     fn is_idle(&self) -> bool {
         let mut hosts = self.hosts.values();
         hosts.all(|it| it.timers.is_empty() && it.outstanding.is_empty())
     }
 
-    /// Lets properties see the present state of a node.
+    /// Makes the current state of a node visible to the properties.
     fn show(&mut self, model: &Model<P>, id: NodeId, node: &Node<P>) {
         let host = self.host(id);
         let shown = ObservedNode::new(model, node.clone(), host.disk.clone(), host.held.is_empty());
@@ -188,7 +200,8 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
-    /// Returns whether the call is judged, so that [`Follower::refresh`] must come first.
+    /// Starts to follow a traced call. Returns whether the call is checked, in which case the
+    /// caller must run [`Follower::refresh`] first.
     pub(super) fn begin_call(&mut self, traced: &TracedCall<'_>) -> bool {
         let call = &mut self.call;
         (call.node, call.line, call.clock) = (traced.node, traced.line, traced.clock);
@@ -198,7 +211,8 @@ impl<P: Protocol> Follower<P> {
         call.is_judged
     }
 
-    /// `oldest` is the oldest instance that some node has not ended.
+    /// Drops the instances before `oldest`, the oldest that some node has not ended. Breaks if a
+    /// violation has been found.
     pub(super) fn end_call(&mut self, oldest: Instance) -> ControlFlow<()> {
         self.oldest = self.oldest.max(oldest);
         while let Some(first) = self.instances.first_entry().filter(|it| *it.key() < oldest) {
@@ -211,7 +225,7 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
-    /// Lets properties see the steps that were not judged.
+    /// Updates the states that the properties see, for nodes whose steps were not checked.
     pub(super) fn refresh<'a>(
         &mut self,
         node_of: impl Fn(NodeId, Instance) -> Option<&'a Node<P>>,
@@ -230,7 +244,7 @@ impl<P: Protocol> Follower<P> {
         self.judge.count_time(since);
     }
 
-    /// Judges the state in which each instance is left, and then demands the properties of the end.
+    /// Checks the final state of each instance, and then requires the properties of the end.
     pub(super) fn judge_last_states(&mut self) {
         let has_end = self.which != RunProperties::OfSteps;
         for instance in Vec::from_iter(self.instances.keys().copied()) {
@@ -250,12 +264,14 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
-    /// An instance that has come to rest before its nodes end it has had its end, whatever faults go on.
+    /// Checks the properties of the end if the instance has gone quiet before its nodes end it.
+    /// Such an instance has reached its end, even if faults continue.
     fn judge_end_if_at_rest(&mut self, instance: Instance) {
         let followed = &self.instances[&instance];
         let is_at_rest = followed.is_idle() && self.judge.may_stay_silent(&followed.cluster);
         if is_at_rest && followed.is_whole() && self.is_up_to_date(instance) {
             self.findings.checked_ends += 1;
+            // The properties must hold in this state, even if they held in an earlier one.
             self.followed(instance).ends_met.clear();
             if let Some(unmet) = self.judge_end(instance) {
                 self.report(instance, unmet, Some((self.call.node, self.call.line)));
@@ -271,6 +287,7 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
+    /// Returns whether the properties see the latest state of every node of the instance.
     fn is_up_to_date(&self, instance: Instance) -> bool {
         let nodes = (instance, NodeId(0))..=(instance, NodeId(u8::MAX));
         self.stale.range(nodes).next().is_none()
@@ -280,7 +297,8 @@ impl<P: Protocol> Follower<P> {
         self.call.is_judged && self.is_up_to_date(instance)
     }
 
-    /// An instance whose nodes have all just started, each with the first case of its choices.
+    /// Creates an instance whose nodes have all just started. Each node takes the first case of
+    /// every choice.
     fn new_instance(&self) -> FollowedInstance<P> {
         let mut followed = FollowedInstance {
             cluster: ObservedCluster::default(),
@@ -317,8 +335,10 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
+    /// Checks the handler that has just run against the rules from `prepare_rules`.
     fn judge_rules(&mut self, instance: Instance, after: &Node<P>) {
         let before = self.call.before.take();
+        // The rules apply only to steps that change the node.
         if self.call.rules.is_empty() || before.as_ref() == Some(after) {
             return;
         }
@@ -347,7 +367,8 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
-    /// Notes the properties of the end that hold now. Returns one that has not held yet.
+    /// Records the properties of the end that hold now. Returns the violation of the first that has
+    /// not held yet.
     fn judge_end(&mut self, instance: Instance) -> Option<Violation> {
         let is_up_to_date = self.is_up_to_date(instance);
         let followed = self.instances.get_mut(&instance)?;
@@ -371,7 +392,7 @@ impl<P: Protocol> Follower<P> {
         unmet
     }
 
-    /// Only the first violation is kept.
+    /// Records a violation, unless an earlier one is already recorded.
     fn report(&mut self, instance: Instance, violation: Violation, step: Option<(NodeId, usize)>) {
         self.findings.violation.get_or_insert_with(|| RunViolation {
             property: violation.property,
@@ -401,6 +422,7 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
         let id = self.call.node;
         let followed = self.followed(instance);
         let started = FollowedHost::new(disk.clone(), true);
+        // A second start of the same instance is a restart after a crash.
         if std::mem::replace(followed.host(id), started).has_started {
             followed.cluster.has_crashed = true;
         } else {
@@ -428,6 +450,7 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
 
         self.stale.remove(&(instance, id));
         if !self.is_judged(instance) {
+            // Defer the copy of the node's state until `refresh` needs it.
             self.stale.insert((instance, id));
             return;
         }

@@ -29,24 +29,26 @@ use crate::protocol::{Protocol, Setup};
 /// The number under which a protocol without instances is followed.
 const WHOLE_CLUSTER: Instance = 0;
 
-/// What the traces of a run say about a protocol's own properties.
+/// The result of checking a protocol's own properties on the traces of a run.
 #[derive(Clone, Debug, Default)]
 pub struct RunFindings {
     /// Each property, and whether it was checked.
     pub properties: Vec<ObservedProperty>,
     /// The first violation.
     pub violation: Option<RunViolation>,
-    /// Whether every trace was followed to its end, or up to a violation.
+    /// True if every trace was followed to its end, or up to a violation.
     pub is_complete: bool,
-    /// The starts and steps of the protocol's nodes.
+    /// The number of starts and steps of the protocol's nodes.
     pub steps: u64,
-    /// Those after which the properties were checked.
+    /// The number of steps after which the properties were checked.
     pub checked_steps: u64,
     /// The number of instances; 0 if the run had none.
     pub instances: u64,
-    /// Those whose end was checked. The others were ended while they still had something to do.
+    /// The number of instances whose end was checked. The others were ended while they still had
+    /// work to do.
     pub checked_ends: u64,
-    /// Whether the end of a live instance could not be checked, because some node has not started it.
+    /// True if the end of a live instance could not be checked, because some node has not started
+    /// it.
     pub has_unstarted_instance: bool,
 }
 
@@ -55,11 +57,11 @@ pub struct RunFindings {
 pub struct RunViolation {
     /// The name of the property.
     pub property: &'static str,
-    /// The contradiction.
+    /// The explanation of the violation.
     pub why: String,
     /// The instance, which is the key in the history.
     pub instance: Option<u64>,
-    /// The node and the line of the step that leads to it; `None` for a property of the end.
+    /// The node and the trace line of the violating step; `None` for a property of the end.
     pub step: Option<(NodeId, usize)>,
     /// The state of each node.
     pub nodes: Vec<String>,
@@ -68,11 +70,11 @@ pub struct RunViolation {
 /// The properties that a pass over the traces checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunProperties {
-    /// All of them.
+    /// All properties.
     All,
-    /// Only those of the end.
+    /// Only the properties of the end.
     OfEnd,
-    /// All others, for a run whose faults have not ended.
+    /// All but the properties of the end, for a run whose faults have not ended.
     OfSteps,
 }
 
@@ -80,13 +82,13 @@ pub enum RunProperties {
 pub type RunCheck =
     fn(&BuiltIn, &BTreeMap<NodeId, PathBuf>, RunProperties) -> Result<RunFindings, TraceError>;
 
-/// The protocol's own properties, before any run.
+/// Lists the protocol's own properties, without checking a run.
 pub(crate) fn own_properties<P: Protocol>() -> Vec<ObservedProperty> {
     let bounds = Bounds::of(Model::<P>::default_bounds().nodes);
     ObservedJudge::new::<Model<P>>(&bounds, None).properties
 }
 
-/// `server` has recorded the traces.
+/// Replays the traces that `server` recorded, and checks the protocol's own properties on them.
 pub(crate) fn check_run<P: Protocol>(
     server: &BuiltIn,
     traces: &BTreeMap<NodeId, PathBuf>,
@@ -103,6 +105,7 @@ pub(crate) fn check_run<P: Protocol>(
     let Some(mut follower) = replay.follower else {
         return Ok(RunFindings::default());
     };
+    // The last states are the end of the run only if every trace was replayed in full.
     if is_complete {
         follower.refresh(|node, instance| replay.nodes.get(&node)?.machine.node(instance));
         follower.judge_last_states();
@@ -110,6 +113,7 @@ pub(crate) fn check_run<P: Protocol>(
     Ok(follower.into_findings(is_complete))
 }
 
+/// Replays the traced calls of all nodes, and reports each step to the follower.
 struct RunReplay<P: Protocol> {
     has_instances: bool,
     which: RunProperties,
@@ -123,7 +127,7 @@ struct ReplayedNode<P> {
     machine: RunMachine<P>,
 }
 
-/// The machine of a process.
+/// The state machine of a process: a single node, or one node for each instance of the protocol.
 enum RunMachine<P> {
     Whole(Node<P>),
     Instances(Instances<P>),
@@ -146,6 +150,7 @@ impl<P: Protocol> RunMachine<P> {
 }
 
 impl<P: Protocol> RunReplay<P> {
+    /// Replays one traced call. Breaks if the replay should stop.
     fn take(&mut self, call: TracedCall<'_>) -> ControlFlow<()> {
         if let (None, TracedCause::Start { config, .. }) = (&self.follower, &call.cause) {
             let setup = config.downcast_ref().expect("a setup");
@@ -159,6 +164,7 @@ impl<P: Protocol> RunReplay<P> {
         }
 
         let (id, clock) = (call.node, call.clock);
+        // Replay the call with the choices that the real node made.
         Choices::given(call.chosen.to_vec()).during(|| match call.cause {
             TracedCause::Start { config, disk } => {
                 let setup: Setup = *config.downcast().expect("a setup");
@@ -176,12 +182,14 @@ impl<P: Protocol> RunReplay<P> {
     }
 }
 
+/// Replays the start of a process from its disk, and returns its state machine.
 fn start<P: Protocol>(
     has_instances: bool,
     (config, clock): (&Setup, Clock),
     disk: &dyn Any,
     follower: &mut Follower<P>,
 ) -> RunMachine<P> {
+    // The constant spares the compiler the code for instances where the protocol cannot have any.
     if const { P::MAY_HAVE_INSTANCES } && has_instances {
         let (context, disks) = (Context { config, clock }, disk.downcast_ref());
         let disks = disks.expect("the disk of its machine");

@@ -12,6 +12,7 @@ use super::COMPACT;
 use crate::limits::{batch_bytes, queue_bytes, queue_length, size_of_call};
 use crate::protocol::Setup;
 
+/// The bug of earlier releases that had no limits in bytes. Their traces are replayed with it.
 const UNBOUNDED: LaterBug = LaterBug::new(9, "replicated-without-byte-limits");
 
 pub(crate) const FIXES: &[Fix] = &[Fix {
@@ -20,27 +21,28 @@ pub(crate) const FIXES: &[Fix] = &[Fix {
     about: "a replicated object counted its calls and entries, but not their bytes",
 }];
 
-/// On average, so many bytes of calls are sent again for each expiry of the timer.
+/// The average number of bytes of calls that are resent each time the timer expires.
 const REPEATED_BYTES: u64 = 64 << 10;
 
-/// From so many bytes on, a log is compacted even if it has few entries.
+/// The size in bytes at which a log is compacted even if it has few entries.
 const LOG_BYTES_MAX: u64 = 64 << 20;
 
 /// A compacted log keeps one in this many entries or bytes, for nodes that lag slightly.
 const KEEP_ONE_IN: u64 = 8;
 
-/// The bytes that a node has to keep in bounds.
+/// The byte counts that a node must keep within limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Load {
-    /// Those of the node's own calls that are not yet in the log.
+    /// The bytes of the node's own calls that are not yet in the log.
     pub(super) pending: u64,
-    /// Those of the entries that were applied since the latest snapshot.
+    /// The bytes of the entries that were applied since the latest snapshot.
     pub(super) logged: u64,
-    /// Those of repeated calls, beyond what the timer has allowed so far.
+    /// The bytes of resent calls that exceed what the timer has allowed so far.
     overdrawn: u64,
 }
 
-/// The first two follow from the rest of the node, and traces of earlier releases lack all three.
+/// Hashes only a non-zero `overdrawn`. The other two fields follow from the rest of the node, and
+/// traces of earlier releases lack all three.
 impl Hash for Load {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if self.overdrawn > 0 {
@@ -49,7 +51,8 @@ impl Hash for Load {
     }
 }
 
-/// How many of the first values have at most `most` bytes, or else the very first.
+/// Returns the number of leading values that fit into `most` bytes. The first value always counts,
+/// even if it is larger.
 fn count_within(sizes: impl Iterator<Item = u64>, most: u64) -> usize {
     let mut bytes = 0;
     let begins_within = |size: &u64| {
@@ -60,7 +63,7 @@ fn count_within(sizes: impl Iterator<Item = u64>, most: u64) -> usize {
     sizes.take_while(begins_within).count()
 }
 
-/// The first of these entries that fit into one message.
+/// Returns the longest prefix of `entries` that fits into one message.
 pub(super) fn one_message<'a, T: Serialize>(entries: &'a [T], setup: &Setup) -> &'a [T] {
     if setup.has_bug(UNBOUNDED) {
         return entries;
@@ -70,14 +73,15 @@ pub(super) fn one_message<'a, T: Serialize>(entries: &'a [T], setup: &Setup) -> 
 }
 
 impl Load {
+    /// Returns whether the node's pending calls have reached the limit in bytes or in number.
     pub(super) fn is_full(&self, calls: usize, setup: &Setup) -> bool {
         let is_full =
             self.pending >= queue_bytes(setup) || calls >= queue_length(OPEN_REQUESTS_MAX, setup);
         is_full && !setup.has_bug(UNBOUNDED)
     }
 
-    /// How many of the oldest calls, which have these sizes, may be sent again now. Without a limit,
-    /// a slow link would fill with copies, and get slower still.
+    /// Returns how many of the oldest calls, which have these sizes, may be resent now. Without a
+    /// limit, a slow link would fill with copies, and get slower still.
     pub(super) fn repeatable(&mut self, sizes: impl Iterator<Item = u64>, setup: &Setup) -> usize {
         if setup.has_bug(UNBOUNDED) {
             return sizes.count();
@@ -92,11 +96,13 @@ impl Load {
             count += 1;
             spent += size;
         }
+        // The last call may overshoot the allowance. Charge the excess to later timeouts.
         self.overdrawn = spent.saturating_sub(allowed);
         count
     }
 
-    /// If the log is due for a snapshot at the index `applied`: the number of entries to keep.
+    /// Returns the number of entries to keep, if the log is due for a snapshot at the index
+    /// `applied`.
     pub(super) fn due_keeping(&self, raft: &Raft, applied: u64, setup: &Setup) -> Option<u64> {
         let most = 1 << setup.setting_or_default(&COMPACT);
         let is_long = applied - raft.log().base().index >= most;
@@ -116,6 +122,7 @@ impl Load {
             return None;
         }
 
+        // Keep the latest entries, within a limit on both their number and their bytes.
         let keep = most / KEEP_ONE_IN;
         let latest = raft
             .log()

@@ -1,9 +1,9 @@
 //! An object with a copy on every node. Each call takes effect once, in the same order on all
 //! nodes.
 //!
-//! The order is that of Raft's log. The node that receives a call repeats it to the leader until
-//! its own copy shows it. If a call is in the log twice, it counts once (Ongaro's dissertation,
-//! §6.3).
+//! The order is that of Raft's log. The node that receives a call resends it to the leader until
+//! its own copy has applied the call. A call that is in the log twice takes effect only once
+//! (Ongaro's dissertation, §6.3).
 //!
 //! To check a protocol that uses such an object, set [`LOG`] to 0: then only the first node keeps
 //! the log, which gives fewer states. `tribunal check raft` checks Raft itself.
@@ -64,8 +64,8 @@ pub fn log_growth(setup: &Setup) -> Growth {
     }
 }
 
-/// For [`Protocol::left_behind`]: nodes that have reached the same position have the same [`Protocol::copy`],
-/// which a run demands too.
+/// Checks that nodes at the same position have the same [`Protocol::copy`], as a run also requires.
+/// For use in [`Protocol::left_behind`].
 #[doc(hidden)] // for the built-in systems
 pub fn copies_agree<P: Protocol>(cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
     let copies = core.iter().filter_map(|node| cluster.shown(*node)?.copy());
@@ -84,9 +84,9 @@ pub fn copies_agree<P: Protocol>(cluster: &Cluster<P>, core: &[NodeId]) -> Judge
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogEntry<C> {
     from: NodeId,
-    /// The number of that node's start.
+    /// The number of the start (incarnation) of that node in which it made the call.
     start: u64,
-    /// The number of the call since then.
+    /// The number of the call within that start, from 1.
     number: u64,
     call: C,
 }
@@ -96,7 +96,7 @@ pub struct LogEntry<C> {
 pub enum Message<C> {
     /// A message of Raft.
     Raft(raft::Message),
-    /// Add this to the log, if it is not there.
+    /// A request to add this entry to the log, unless it is already there.
     Ask(LogEntry<C>),
     /// The entries of the log, from a position on.
     Agreed(u64, Vec<LogEntry<C>>),
@@ -109,7 +109,7 @@ pub enum Message<C> {
 pub enum Timer {
     /// A timer of Raft.
     Raft(raft::Timer),
-    /// The timer for sending calls again that are not in the log.
+    /// The timer for resending calls that are not yet in the log.
     Again,
 }
 
@@ -143,7 +143,7 @@ impl<C> Default for ReplicaDisk<C> {
 }
 
 impl<C> ReplicaDisk<C> {
-    /// With [`LOG`] at 0: the calls in the log, each with the node that made it.
+    /// Returns the calls in the log, each with the node that made it. Only for [`LOG`] at 0.
     pub fn calls_in_single_log(&self) -> impl Iterator<Item = (NodeId, &C)> {
         self.log.iter().map(|entry| (entry.from, &entry.call))
     }
@@ -163,7 +163,7 @@ impl<C: Wire> Disk for ReplicaDisk<C> {
 
 /// A node with a copy of an object.
 ///
-/// It is a whole protocol, which commands call `replicated`:
+/// This type is a complete protocol, which commands call `replicated`:
 ///
 /// ```ignore
 /// tribunal::main_with([tribunal::system::<Replicated<Tickets>>()])
@@ -181,10 +181,12 @@ struct ReplicaState<S, C> {
     copy: ObjectReplica<S, C>,
     /// The position in the log that the copy has reached.
     applied: u64,
-    /// `None` if only one node keeps the log.
+    /// The node's Raft instance; `None` if only one node keeps the log.
     raft: Option<Raft>,
     /// The log, if only this node keeps it.
     log: Vec<LogEntry<C>>,
+    /// The number of starts in which the node has made a call. With a call's number, it identifies
+    /// the call.
     starts: u64,
     /// The number of calls that the node has sent since its start.
     call_count: u64,
@@ -199,7 +201,7 @@ impl<O: Object> Replicated<O> {
         &self.0.copy.object
     }
 
-    /// Whether this node, with the given id, adds entries to the log.
+    /// Returns whether this node, with the given id, adds entries to the log.
     pub fn keeps_log(&self, id: NodeId) -> bool {
         let raft = self.0.raft.as_ref();
         raft.map_or(id == LOG_NODE, Raft::leads)
@@ -210,21 +212,25 @@ impl<O: Object> Replicated<O> {
         self.0.applied
     }
 
-    /// Whether the copy shows every call that this node, with the given id, made before its start
-    /// and that can take effect. After a restart, that is known only once a new call was applied.
+    /// Returns whether the copy reflects every call that this node, with the given id, made before
+    /// its latest start and that can still take effect. After a restart, that is known only once a
+    /// new call has been applied.
     pub fn shows_earlier_calls(&self, id: NodeId) -> bool {
         let has_called = self.0.call_count > 0;
+        // `starts` includes the current start only after its first call.
         let earlier_starts = self.0.starts - u64::from(has_called);
         earlier_starts == 0 || self.0.copy.latest_start(id) > earlier_starts
     }
 
-    /// Whether the node has saved [`Saved::Started`] for a call, in this start or an earlier one.
+    /// Returns whether the node has saved [`Saved::Started`] for a call, in this start or an
+    /// earlier one.
     #[doc(hidden)] // for the built-in systems
     pub fn has_ever_called(&self) -> bool {
         self.0.starts > 0
     }
 
-    /// Whether the node's log has calls that the copy does not show yet, as after a restart.
+    /// Returns whether the node's log has calls that the copy has not applied yet, as after a
+    /// restart.
     pub fn has_unapplied_calls(&self) -> bool {
         let Some(raft) = &self.0.raft else {
             return false;
@@ -247,7 +253,7 @@ where
         }
     }
 
-    /// Brings a call of this node into the log.
+    /// Submits a pending call of this node to the leader, which may be this node.
     fn submit(&mut self, number: u64, host: &mut Host<'_, Self>) {
         let Some((_, call)) = self.0.pending.get(&number) else {
             return;
@@ -261,14 +267,16 @@ where
         match self.leader(host) {
             Some(leader) if leader == host.id() => self.append_entry(entry, host),
             Some(leader) => host.send(leader, Message::Ask(entry)),
+            // The timer submits the call again later.
             None => {}
         }
     }
 
-    /// Submits the oldest calls again, and sets the timer while there are any.
+    /// Resubmits the oldest pending calls, and keeps the timer set while any are pending.
     fn repeat_calls(&mut self, host: &mut Host<'_, Self>) {
         let sizes = self.0.pending.values().map(|(_, call)| size_of_call(call));
         let count = self.0.load.repeatable(sizes, host.setup);
+        // Earlier resends used up the allowance, so try again at the next timeout.
         if count == 0 && !self.0.pending.is_empty() {
             host.set_timer(Timer::Again, Span::Retry);
         }
@@ -292,7 +300,9 @@ where
             }
             return;
         }
+        // Without Raft, this node keeps the only log. Its positions count from 1.
         let agreed = |index: usize| Message::Agreed(index as u64 + 1, vec![entry.clone()]);
+        // A repeated call means that its sender may have missed the entry, so resend the entry.
         if let Some(index) = self.0.log.iter().position(|known| *known == entry) {
             return host.send(entry.from, agreed(index));
         }
@@ -302,6 +312,7 @@ where
         self.apply(&entry, host);
     }
 
+    /// Applies the next log entry to the copy, and answers this node's requests that it completes.
     fn apply(&mut self, entry: &LogEntry<O::Call>, host: &mut Host<'_, Self>) {
         self.0.applied += 1;
         for (done, returned) in self.0.copy.apply::<O>(entry, host.setup) {
@@ -322,12 +333,15 @@ where
         step_machine(raft, &config, input, host);
         let snapshot = raft.snapshot();
         let snapshot_ends = snapshot.head.last.index;
+        // Raft has installed a snapshot that is ahead of the copy, so the snapshot replaces the
+        // copy.
         if self.0.applied < raft.log().base().index {
             self.0.copy = decode_snapshot(&snapshot.parts);
             self.0.applied = snapshot_ends;
             self.0.load.logged = 0;
             self.doubt_missed_calls(host);
         }
+        // Apply the committed entries, and note whether another node waits for any of them.
         let mut others_wait = false;
         while let Some(raft) = &self.0.raft
             && self.0.applied < raft.commit()
@@ -356,7 +370,8 @@ where
         self.compact_if_long(&config, host);
     }
 
-    /// These calls took effect while the node was down, so their results are lost.
+    /// Reports an unknown outcome for the pending calls that a snapshot already includes. They took
+    /// effect while the node was down, so their results are lost.
     fn doubt_missed_calls(&mut self, host: &mut Host<'_, Self>) {
         let (id, start, copy) = (host.id(), self.0.starts, &self.0.copy);
         let missed = |number: &u64, _: &mut _| copy.has_applied(id, start, *number);
@@ -366,6 +381,7 @@ where
         }
     }
 
+    /// Replaces old log entries with a snapshot of the copy, if a snapshot is due.
     fn compact_if_long(&mut self, config: &raft::Config, host: &mut Host<'_, Self>) {
         let Some(raft) = &mut self.0.raft else { return };
         let Some(keep) = self.0.load.due_keeping(raft, self.0.applied, host.setup) else {
@@ -383,7 +399,8 @@ where
     }
 }
 
-/// Raft does not know the object, so the copy is compacted here, not by Raft.
+/// Builds Raft's configuration. Raft does not know the object, so its own compaction is disabled,
+/// and this module takes the snapshots.
 fn raft_config(setup: &Setup) -> raft::Config {
     let mut config = raft::Config::new(setup.id, setup.nodes.iter().copied());
     config.compact_after = None;
@@ -396,7 +413,8 @@ fn raft_config(setup: &Setup) -> raft::Config {
     config
 }
 
-/// Raft's own answers are not needed: the log shows what was accepted.
+/// Wraps a request for Raft, with a dummy id. Raft's responses are not needed: the log shows what
+/// was accepted.
 fn raft_input(request: raft::Request) -> Input<Raft> {
     let id = RequestId(0);
     Input::Request { id, request }
@@ -408,6 +426,7 @@ fn decode_snapshot<T: DeserializeOwned + Default>(parts: &[Part]) -> T {
         _ => None,
     });
     let written = pieces.collect::<Vec<_>>().concat();
+    // A snapshot without bytes stands for the initial state.
     match written.is_empty() {
         true => T::default(),
         false => postcard::from_bytes(&written).expect("what was written can be read"),
@@ -462,6 +481,7 @@ where
             node.0.copy = decode_snapshot(&disk.raft.snapshot.parts);
             node.0.applied = disk.raft.snapshot.head.last.index;
         }
+        // This log has entries only on the node that keeps it without Raft.
         for entry in &disk.log {
             node.apply(entry, host);
         }
@@ -476,6 +496,8 @@ where
             return host.refuse(request, "too many calls are waiting for the log");
         }
 
+        // Call numbers begin at 1 again after a restart, so the first call saves a new start
+        // number. That keeps new calls distinct from those of earlier starts.
         if self.0.call_count == 0 {
             self.0.starts += 1;
             host.save(Saved::Started);
@@ -499,11 +521,13 @@ where
             // The sender will repeat the call, to another node.
             Message::Ask(_) => {}
             Message::Agreed(index, entries) if index <= self.0.applied + 1 => {
+                // Skip the entries that the copy has already applied.
                 let known = self.0.applied + 1 - index;
                 for entry in entries.iter().skip(known as usize) {
                     self.apply(entry, host);
                 }
             }
+            // The entries begin after a gap, so ask for the missing ones.
             Message::Agreed(..) => host.send(from, Message::Missing(self.0.applied + 1)),
             Message::Missing(index) => {
                 let entries = self.0.log.get(index as usize - 1..).unwrap_or_default();

@@ -14,6 +14,7 @@ pub(super) struct ObjectReplica<S, C> {
     pub(super) object: S,
     /// Calls that are not possible yet, oldest first.
     waiting: Vec<LogEntry<C>>,
+    /// The calls of each node that have appeared in the log, for detecting duplicates.
     done: BTreeMap<NodeId, AppliedCalls>,
 }
 
@@ -21,9 +22,9 @@ pub(super) struct ObjectReplica<S, C> {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct AppliedCalls {
     start: u64,
-    /// All calls up to this number.
+    /// The number up to which all calls have been applied.
     up_to: u64,
-    /// The calls after that.
+    /// The applied calls with higher numbers, which follow a gap.
     beyond: BTreeSet<u64>,
 }
 
@@ -38,8 +39,8 @@ impl<S: Default, C> Default for ObjectReplica<S, C> {
 }
 
 impl<S, C: Clone> ObjectReplica<S, C> {
-    /// Executes the next call of the log, and waiting calls that it makes possible. Returns the
-    /// callers with their results.
+    /// Executes the next call of the log, and any waiting calls that it makes possible. Returns
+    /// each executed entry with its result.
     pub(super) fn apply<O: Object<State = S, Call = C>>(
         &mut self,
         entry: &LogEntry<C>,
@@ -63,9 +64,11 @@ impl<S, C: Clone> ObjectReplica<S, C> {
         returned
     }
 
-    /// Whether this is the call's first time in the log.
+    /// Records a call as applied. Returns false for a duplicate, or for a call from an outdated
+    /// start.
     fn mark_applied(&mut self, entry: &LogEntry<C>) -> bool {
         let done = self.done.entry(entry.from).or_default();
+        // The node has restarted, and numbers its calls from 1 again.
         if entry.start > done.start {
             let start = entry.start;
             *done = AppliedCalls {
@@ -77,6 +80,7 @@ impl<S, C: Clone> ObjectReplica<S, C> {
         if is_late || !done.beyond.insert(entry.number) {
             return false;
         }
+        // Advance `up_to` over the calls that no longer follow a gap.
         while done.beyond.remove(&(done.up_to + 1)) {
             done.up_to += 1;
         }
