@@ -1,6 +1,8 @@
-//! The lines in which a node tells its harness what it has done in its protocol.
+//! The log lines in which a node reports its protocol's events, such as votes and decisions, to the
+//! harness.
 //!
-//! The harness compares them across nodes and restarts, as it does with `log-means` of a manifest.
+//! The harness compares these *claims* across nodes and restarts, as it does with `log-means` of a
+//! manifest.
 
 use std::fmt;
 
@@ -9,7 +11,7 @@ use tribunal_machine::NodeId;
 use crate::adapter::manifest_schema::{ClaimKind, LogMeanings};
 use crate::adapter::readiness::Pattern;
 
-/// A node logs claims only if this variable of its environment is set. Its elections are always logged.
+/// The environment variable that makes a node log claims. Elections are always logged.
 pub(crate) const VARIABLE: &str = "TRIBUNAL_CLAIMS";
 
 const PATTERNS: [(ClaimKind, &str); 4] = [
@@ -28,7 +30,7 @@ const PATTERNS: [(ClaimKind, &str); 4] = [
     ),
 ];
 
-/// Something that no node of a correct protocol ever contradicts.
+/// A statement that no node of a correct protocol ever contradicts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Claim {
@@ -53,13 +55,15 @@ impl fmt::Display for Claim {
     }
 }
 
-/// A line about the term of its own node, which must never fall below one that others rely on.
+/// A log line that states a node's term. The term must never fall below one that other nodes rely
+/// on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TermLine {
     /// The term, ballot or epoch.
     pub term: u64,
-    /// Whether a message has bound the node to it. Otherwise it is the node's current one.
+    /// True if a message has bound the node to this term. Otherwise this is the node's current
+    /// term.
     pub is_promise: bool,
 }
 
@@ -67,7 +71,7 @@ impl TermLine {
     const PROMISED: &str = "has promised term ";
     const CURRENT: &str = "is in term ";
 
-    /// Reads the end of a line of a log.
+    /// Parses the end of a log line.
     pub fn parse(line: &str) -> Option<TermLine> {
         let words = line.trim_end_matches(|it: char| it.is_ascii_digit());
         let is_promise = words.ends_with(TermLine::PROMISED);
@@ -90,7 +94,7 @@ impl fmt::Display for TermLine {
     }
 }
 
-/// The patterns for elections, and for the lines of a [`Claim`].
+/// Returns the patterns for elections, and for the lines of a [`Claim`].
 pub fn log_meanings() -> LogMeanings {
     let compile = |(kind, text)| (kind, Pattern::new(text).expect("a test compiles it"));
     LogMeanings(PATTERNS.map(compile).into())

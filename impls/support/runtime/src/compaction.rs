@@ -12,7 +12,7 @@ pub struct Compaction {
 }
 
 impl Compaction {
-    /// Whether both values are missing.
+    /// Returns whether both values are missing, so that the system's defaults apply.
     pub fn is_usual(&self) -> bool {
         *self == Compaction::default()
     }
@@ -23,7 +23,8 @@ impl Compaction {
         Some((after, self.keep.unwrap_or(after / 10)))
     }
 
-    /// Whether fewer entries remain than start a compaction.
+    /// Returns whether the values are consistent: `keep` needs `after`, and must be smaller than
+    /// it.
     pub fn is_sound(self) -> bool {
         let shrinks = self.lengths().is_none_or(|(after, keep)| keep < after);
         shrinks && (self.after.is_some() || self.keep.is_none())

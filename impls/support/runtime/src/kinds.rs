@@ -1,8 +1,8 @@
 //! The kinds of a machine's messages and records, by the names of their variants: `VoteReply` is a
 //! `vote-reply`.
 //!
-//! There is no separate list: a value's `Debug` output contains its name, and a type's
-//! `Deserialize` implementation all names.
+//! No separate list of kinds is needed: a value's `Debug` output contains its name, and a type's
+//! `Deserialize` implementation lists all names.
 
 use std::fmt::{self, Debug, Write};
 
@@ -18,7 +18,7 @@ pub fn kinds<T: DeserializeOwned>() -> Vec<String> {
 /// The serialized names of an enum's variants; none for other types.
 pub fn variants<T: DeserializeOwned>() -> &'static [&'static str] {
     let mut variants: &'static [&'static str] = &[];
-    // The listener always returns an error, but has noted the names.
+    // The collector always returns an error, but it records the names first.
     let _ = T::deserialize(VariantCollector(&mut variants));
     variants
 }
@@ -30,7 +30,7 @@ pub(super) fn kind_of(value: &dyn Debug) -> String {
     kebab(&name.0)
 }
 
-/// Accepts only the first identifier of a text.
+/// A writer that keeps only the first identifier of a text.
 struct FirstWord(String);
 
 impl Write for FirstWord {
@@ -53,6 +53,7 @@ pub fn kebab(name: &str) -> String {
     kind
 }
 
+/// A deserializer that reads nothing, and only records the variant names that an enum passes to it.
 struct VariantCollector<'a>(&'a mut &'static [&'static str]);
 
 impl<'de> Deserializer<'de> for VariantCollector<'_> {

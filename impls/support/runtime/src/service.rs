@@ -19,7 +19,7 @@ pub fn one_field(name: &str, value: impl Into<Json>) -> Body {
     body
 }
 
-/// A machine with requests from clients.
+/// A state machine that serves requests from clients.
 pub trait Service: Machine {
     /// The protocol's name for an epoch, such as `term 3`; `None` if no node leads.
     const EPOCH: Option<fn(u64) -> String> = None;
@@ -30,7 +30,8 @@ pub trait Service: Machine {
     /// The additional fields of the reply to a body of this type.
     fn reply(kind: &str, response: Self::Response) -> Result<Body, Refusal>;
 
-    /// The fields that the reply has even if [`Service::reply`] makes an error of the response.
+    /// Returns the fields that the reply has even if [`Service::reply`] turns the response into an
+    /// error.
     fn common_fields(response: &Self::Response) -> Body {
         let _ = response;
         Body::new()
@@ -42,7 +43,8 @@ pub trait Service: Machine {
         None
     }
 
-    /// The epoch below which the sender of this message must never be again, even after a crash.
+    /// Returns the epoch that this message promises: its sender must never be in a lower one again,
+    /// even after a crash.
     fn promised_epoch(message: &Self::Message) -> Option<u64> {
         let _ = message;
         None
@@ -88,13 +90,14 @@ impl Code {
     /// The session has executed a later command, so the answer to this one is lost.
     pub const SESSION_SUPERSEDED: Code = Code(1001);
 
-    /// Whether the request has not taken effect, and never will.
+    /// Returns whether the request has definitely not taken effect, and never will.
     pub fn is_definite(self) -> bool {
         matches!(self.0, 1 | 10 | 11 | 12 | 14) || self.is_about_the_object()
     }
 
-    /// Whether the reason is the data, and not the node's health.
+    /// Returns whether the error is caused by the data, and not by the node's health.
     pub fn is_about_the_object(self) -> bool {
+        // 21 is Maelstrom's code for a key that already exists.
         matches!(self.0, 20 | 21 | 22 | 30)
     }
 }

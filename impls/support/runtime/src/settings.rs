@@ -19,7 +19,7 @@ pub struct Setting {
 pub struct ChosenSettings(BTreeMap<String, String>);
 
 impl ChosenSettings {
-    /// Whether no setting was chosen.
+    /// Returns whether no setting was chosen.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -39,7 +39,7 @@ impl ChosenSettings {
     ///
     /// # Errors
     ///
-    /// If the value is another one.
+    /// If the value is not `0`, `1`, `false` or `true`.
     pub fn switch(&self, name: &str) -> Result<Option<bool>, String> {
         match self.get(name) {
             None => Ok(None),
@@ -53,7 +53,7 @@ impl ChosenSettings {
     ///
     /// # Errors
     ///
-    /// If the value is another one.
+    /// If the value is not a whole number of at least 1.
     pub fn count(&self, name: &str) -> Result<Option<u64>, String> {
         let Some(value) = self.get(name) else {
             return Ok(None);

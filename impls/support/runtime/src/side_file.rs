@@ -1,22 +1,23 @@
-//! Bytes in a file beside a node's journal, where they may be damaged.
+//! Bulk data: bytes in a file next to a node's journal, where they may be damaged.
 
 use std::cell::RefCell;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The name of the files beside journals, before their number.
+/// The prefix of the names of bulk files, before their number.
 pub const BULK: &str = "bulk";
 
-/// Bytes that a node keeps in a file beside its journal.
+/// Bytes that a node keeps in a file next to its journal.
 ///
 /// A journal with a damaged byte is refused completely, because the missing part is unknown. Use
-/// this for data that a node can lose for a while. After a restart, it contains whatever is on the
-/// disk: the same bytes, other ones, or fewer. So keep a checksum outside of it, and check it.
+/// this type for data that a node can lose for a while. After a restart, it contains whatever is on
+/// the disk: the same bytes, other bytes, or fewer. So keep a checksum outside of it, and verify
+/// that.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bulk(pub Vec<u8>);
 
 impl Bulk {
-    /// Damages the bytes like a disk. Returns whether there were any.
+    /// Changes every byte, as a failing disk might. Returns whether there were any bytes.
     pub fn damage(&mut self) -> bool {
         for byte in &mut self.0 {
             *byte = byte.wrapping_add(1);
@@ -25,27 +26,30 @@ impl Bulk {
     }
 }
 
+/// The place that holds the bytes of `Bulk` values while this thread serializes or deserializes.
+/// Without a target, the bytes are inline.
 enum BulkTarget {
-    /// In a file beside the journal, from `start` on when writing, or read up to `start`.
+    /// A file next to the journal. When writing, `bytes` belong at `start`. When reading, `start`
+    /// is the furthest position read.
     File { start: u64, bytes: Vec<u8> },
-    /// Without any bytes.
+    /// Nowhere: the bytes are left out.
     Discard,
 }
 
 thread_local!(static TARGET: RefCell<Option<BulkTarget>> = const { RefCell::new(None) });
 
-/// Serializes a value for a journal. Returns the bytes of all its [`Bulk`] data, which belong at
-/// `start` in the file beside the journal.
+/// Serializes a value for a journal. Also returns the bytes of all its [`Bulk`] data, which belong
+/// at `start` in the bulk file.
 pub(crate) fn write_bulk<T>(start: u64, write: impl FnOnce() -> T) -> (T, Vec<u8>) {
     with_side_file(start, Vec::new(), write)
 }
 
-/// Deserializes a value from a journal, with the content of the file beside it.
+/// Deserializes a value from a journal, given the content of its bulk file.
 pub(crate) fn read_bulk<T>(bytes: Vec<u8>, read: impl FnOnce() -> T) -> T {
     with_side_file(0, bytes, read).0
 }
 
-/// The current position in the file beside the journal.
+/// Returns the current position in the bulk file.
 pub(crate) fn bulk_position() -> u64 {
     TARGET.with_borrow(|target| match target {
         Some(BulkTarget::File { start, .. }) => *start,
@@ -71,6 +75,7 @@ fn with_side_file<T>(start: u64, bytes: Vec<u8>, act: impl FnOnce() -> T) -> (T,
 
 impl Serialize for Bulk {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // With a target, only the position and the length of the bytes are serialized.
         let place = TARGET.with_borrow_mut(|target| match target {
             None => None,
             Some(BulkTarget::Discard) => Some((0, 0)),
@@ -99,6 +104,7 @@ impl<'de> Deserialize<'de> for Bulk {
                 return Bulk::default();
             };
             *start = end.max(*start);
+            // A damaged file may be too short. Return the bytes that are there.
             let [from, until] = [place, end].map(|place| bytes.len().min(place as usize));
             Bulk(bytes[from..until].to_vec())
         }))

@@ -34,7 +34,8 @@ impl Connection {
         })
     }
 
-    /// A kept connection that still works, or a new one before `limit`; or why there is none.
+    /// Returns `kept` if it still works, or else opens a new connection before `limit`. An error
+    /// explains why there is no connection.
     pub async fn kept_or_new(
         kept: Option<Connection>,
         node: NodeNumber,
@@ -53,7 +54,8 @@ impl Connection {
         }
     }
 
-    /// Whether the other end has closed the connection, or it cannot be used for another reason.
+    /// Returns whether the other end has closed the connection, or it cannot be used for another
+    /// reason.
     pub fn is_closed(&mut self) -> bool {
         // Data counts too: a late reply to an abandoned request would be taken for the next one.
         let read = self.stream.get_ref().try_read(&mut [0]);
@@ -66,6 +68,7 @@ impl Connection {
         body.insert("msg_id".into(), self.msg_id.into());
         let line = json!({ "src": "c1", "dest": dest, "body": body }).to_string() + "\n";
         self.stream.get_mut().write_all(line.as_bytes()).await?;
+        // Skip replies to earlier requests.
         loop {
             let body = self.read_reply().await?;
             if body.get("in_reply_to").and_then(Json::as_u64) == Some(self.msg_id) {
@@ -95,6 +98,7 @@ impl Connection {
     async fn read_reply(&mut self) -> Result<Body, ClientError> {
         self.line.clear();
         self.stream.read_until(b'\n', &mut self.line).await?;
+        // Without a newline, the node closed the connection before its reply was complete.
         if self.line.last() != Some(&b'\n') {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }

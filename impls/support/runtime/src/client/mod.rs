@@ -2,6 +2,8 @@
 //!
 //! Every operation goes to the client's own node first, so a workload determines the nodes; the
 //! client then follows redirects. The rules in [`outcome`] determine the outcome.
+//!
+//! A *ticket* is a session with a serial number. It lets the servers recognise a repeated command.
 
 mod connection;
 mod object;
@@ -26,7 +28,7 @@ pub use self::transactions::{BEGIN, COMMIT, TRANSACTION, TXN, TransactionsClient
 use crate::adapter::{BoxFuture, Client, ClientOptions, Completion, Invocation, NodeNumber};
 use crate::service::{Body, Code, one_field};
 
-/// Reads the copy of a single node.
+/// The operation that reads the copy of a single node.
 const GET: &str = "get";
 
 /// A write whose completion contains its position.
@@ -36,13 +38,14 @@ const SET: &str = "set";
 #[derive(Debug)]
 pub struct StoreClient {
     requester: Requester,
+    /// The open session, and the serial number of its latest command.
     session: Option<(u64, u64)>,
     /// The latest position in a reply, if nodes report positions.
     seen: u64,
 }
 
 impl StoreClient {
-    /// A client that prefers `home`. `nodes` are the client addresses of all nodes.
+    /// Creates a client that prefers `home`. `nodes` are the client addresses of all nodes.
     pub fn new(
         home: NodeNumber,
         nodes: BTreeMap<NodeNumber, SocketAddr>,
@@ -65,6 +68,7 @@ impl StoreClient {
             // The node must refuse if it is behind this client.
             body.insert("seen".into(), self.seen.into());
         }
+        // A read changes nothing, so it can be retried without a ticket.
         if matches!(invocation.f.as_str(), "read" | GET) {
             let retries = self.requester.options.retry;
             let retry = self.requester.retry_state(true, retries);
@@ -99,7 +103,8 @@ impl StoreClient {
         verdict.completion(|_| invocation.value.clone())
     }
 
-    /// A completion that contains the value with its position.
+    /// Builds a completion that pairs the value with its position, and records that position as
+    /// seen.
     fn with_position(
         &mut self,
         verdict: OpOutcome<Body>,
@@ -118,7 +123,8 @@ impl StoreClient {
         }
     }
 
-    /// The ticket of the next command; `None` if commands are never repeated.
+    /// Returns the ticket of the next command, and opens a session if needed. Returns `None` if
+    /// commands are never repeated.
     async fn ticket(&mut self, deadline: Instant) -> Result<Option<(u64, u64)>, String> {
         if !self.requester.options.retry {
             return Ok(None);
@@ -131,9 +137,11 @@ impl StoreClient {
         Ok(self.session)
     }
 
-    /// Opens a session. If the answer is lost, the session is never used, and evicted in time.
+    /// Opens a session. If the response is lost, the session is never used, and is eventually
+    /// evicted.
     async fn register(&mut self, deadline: Instant) -> Result<u64, String> {
         let body = one_field("type", "register");
+        // An unused session is harmless, so this request is retried like a read.
         let retry = self.requester.retry_state(true, true);
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => {
@@ -155,6 +163,7 @@ impl Client for StoreClient {
     }
 }
 
+/// Translates an operation of the history into the body of a request.
 fn body_of(invocation: &Invocation) -> Result<Body, String> {
     let kind = match invocation.f.as_str() {
         GET => "local_read",
@@ -183,6 +192,7 @@ fn value_in(reply: &Body) -> Result<Value, String> {
     }
 }
 
+/// Classifies a node's reply as a success, a refusal or a lost attempt.
 fn parse_reply(request: &Body, reply: Body) -> Attempt<Body> {
     let text = |field: &str| reply.get(field).and_then(Json::as_str).unwrap_or_default();
     if text("type") != "error" {

@@ -1,14 +1,16 @@
-//! The rules for the outcome of an operation, without sockets or clocks, for simple tests.
+//! The rules for the outcome of an operation. They use no sockets or clocks, so that tests are
+//! simple.
 //!
 //! - `fail` means that the operation never takes effect. This requires that the attempt was
 //!   certainly not accepted, and that no earlier one may have been.
 //! - An operation that was lost after the first byte left, or refused because the session is gone,
 //!   may still take effect: `info`.
 //! - A read changes nothing, so a read without an answer is a `fail`.
-//! - After a loss, an operation is repeated only with the same ticket. If a repeated cas does not
-//!   match, the outcome is still `info`, because the first attempt may have taken effect in a
-//!   system that does not recognize tickets. One that has opened a session promises to repeat its
-//!   first response (Raft paper, §8), so there the mismatch is final.
+//! - After a loss, an operation is repeated only with the same *ticket*: its session and serial
+//!   number. If a repeated cas does not match, the outcome is still `info`, because the first
+//!   attempt may have taken effect in a system that does not recognise tickets. A system that has
+//!   opened a session promises to repeat its first response (Raft paper, §8), so there the mismatch
+//!   is final.
 //! - A redirect, or any other refusal before acceptance, has no effect: the operation may be sent
 //!   to another node, with or without a ticket.
 
@@ -17,7 +19,7 @@ use std::fmt::Debug;
 use crate::adapter::{Completion, NodeNumber};
 use crate::service::Code;
 
-/// The end of one attempt.
+/// The result of one attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Attempt<T> {
     /// There was no connection, so nothing was sent.
@@ -32,7 +34,7 @@ pub enum Attempt<T> {
         code: Code,
         /// The reason in words.
         text: String,
-        /// The node that may accept it.
+        /// The node that may accept the operation.
         leader: Option<NodeNumber>,
     },
 }
@@ -51,18 +53,18 @@ pub enum NextAttempt<T> {
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OpOutcome<T> {
-    /// It took effect, or was read.
+    /// The operation took effect, or the read returned.
     Ok(T),
-    /// It never takes effect.
+    /// The operation never takes effect.
     Fail(String),
-    /// It never takes effect, because of the system's data.
+    /// The operation never takes effect because of the system's data, as when a cas does not match.
     Refused(String),
     /// The outcome is unknown.
     Info(String),
 }
 
 impl<T> OpOutcome<T> {
-    /// The completion that a history records.
+    /// Converts the outcome into the completion that a history records.
     pub fn completion(self, value: impl FnOnce(T) -> tribunal_histories::Value) -> Completion {
         match self {
             OpOutcome::Ok(answer) => Completion::Ok(value(answer)),
@@ -73,25 +75,25 @@ impl<T> OpOutcome<T> {
     }
 }
 
-/// An operation, from its first attempt to its outcome.
+/// The state of an operation, from its first attempt to its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryState {
     read: bool,
-    /// Whether it may be repeated after a loss: it is a read, or has a ticket.
+    /// True if the operation may be repeated after a loss: it is a read, or has a ticket.
     retry: bool,
-    /// The number of redirects that it may follow without a pause.
+    /// The number of redirects that the client may still follow without a pause.
     redirects_left: u32,
     redirects_max: u32,
-    /// Whether an attempt may have been accepted.
+    /// True if some attempt may have been accepted.
     maybe_accepted: bool,
-    /// Whether every attempt gets the response of the first one that was executed.
+    /// True if every attempt gets the response of the first attempt that was executed.
     has_session: bool,
     /// The reason why the latest attempt failed.
     last_error: String,
 }
 
 impl RetryState {
-    /// An operation without an attempt.
+    /// Creates the state of an operation that has not been attempted yet.
     pub fn new(read: bool, retry: bool, redirects_max: u32) -> RetryState {
         RetryState {
             read,
@@ -104,7 +106,7 @@ impl RetryState {
         }
     }
 
-    /// The same for a command with a ticket of a session.
+    /// Marks the operation as a command with a ticket of a session.
     pub(super) fn in_session(self) -> RetryState {
         RetryState {
             has_session: true,
@@ -112,7 +114,7 @@ impl RetryState {
         }
     }
 
-    /// Decides after an attempt.
+    /// Decides what to do after an attempt.
     pub fn after<T>(&mut self, attempt: Attempt<T>) -> NextAttempt<T> {
         match attempt {
             Attempt::Done(answer) => NextAttempt::End(OpOutcome::Ok(answer)),
@@ -126,7 +128,7 @@ impl RetryState {
         }
     }
 
-    /// The outcome when the time is over.
+    /// Returns the outcome if no further attempt is made.
     pub fn give_up<T>(&self) -> OpOutcome<T> {
         if self.read || !self.maybe_accepted {
             OpOutcome::Fail(self.last_error.clone())
@@ -139,6 +141,8 @@ impl RetryState {
         let why = format!("{why} ({})", code.0);
         match code {
             Code::TEMPORARILY_UNAVAILABLE | Code::ABORT => self.not_accepted(why, leader),
+            // A session repeats its first response, so this refusal is final even after a lost
+            // attempt.
             code if code.is_about_the_object() && self.has_session => {
                 NextAttempt::End(OpOutcome::Refused(why))
             }
@@ -150,16 +154,18 @@ impl RetryState {
                     verdict => verdict,
                 })
             }
-            // The tickets of a lost session reveal nothing.
+            // Once its session is gone, a ticket cannot reveal whether the command was executed.
             Code::SESSION_UNKNOWN | Code::SESSION_SUPERSEDED => {
                 self.maybe_accepted = true;
                 self.last_error = why;
                 NextAttempt::End(self.give_up())
             }
+            // Any other code leaves the outcome open, like a lost response.
             _ => self.after(Attempt::Lost(why)),
         }
     }
 
+    /// Handles an attempt that certainly had no effect, and follows its redirect if there is one.
     fn not_accepted<T>(&mut self, why: String, leader: Option<NodeNumber>) -> NextAttempt<T> {
         self.last_error = why;
         if let Some(leader) = leader
@@ -173,6 +179,7 @@ impl RetryState {
 
     fn again_or_give_up<T>(&mut self) -> NextAttempt<T> {
         if self.retry {
+            // The client pauses before the next attempt, so it may follow redirects again.
             self.redirects_left = self.redirects_max;
             NextAttempt::AskAgain
         } else {
@@ -214,7 +221,7 @@ mod tests {
         }
     }
 
-    /// Each attempt in turn, then the deadline; what happened, in short.
+    /// Applies each attempt in turn and then the deadline, and returns a summary of what happened.
     fn course(read: bool, retry: bool, attempts: Vec<A>) -> String {
         let mut course = RetryState::new(read, retry, 2);
         let mut steps = Vec::new();

@@ -19,12 +19,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// The time after which another node is asked, unless retries are disabled.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1000);
 
+/// Holds a client's connections to the nodes, and sends its requests over them.
 #[derive(Debug)]
 pub(super) struct Requester {
     home: NodeNumber,
     pub(super) nodes: BTreeMap<NodeNumber, SocketAddr>,
     pub(super) options: ClientOptions,
     pub(super) connections: BTreeMap<NodeNumber, Connection>,
+    /// The node of the latest attempt.
     pub(super) last_node: NodeNumber,
 }
 
@@ -61,6 +63,7 @@ impl Requester {
                         return retry.give_up();
                     }
                     sleep(RETRY_PAUSE).await;
+                    // Try the next node in order, and wrap around after the last.
                     let next = self.nodes.keys().find(|other| **other > node);
                     node = *next.or(self.nodes.keys().next()).unwrap_or(&node);
                 }
@@ -87,7 +90,8 @@ impl Requester {
         };
         match timeout_at(limit, connection.ask(&format!("n{node}"), body.clone())).await {
             Ok(Ok(reply)) => {
-                // A connection with an open request is not reused.
+                // Keep the connection only after a reply: a connection with an open request is not
+                // reused.
                 self.connections.insert(node, connection);
                 parse_reply(body, reply)
             }
@@ -96,7 +100,8 @@ impl Requester {
         }
     }
 
-    /// A client follows one redirect for each node without a pause.
+    /// Creates the retry state of an operation, which may follow one redirect per node without a
+    /// pause.
     pub(super) fn retry_state(&self, read: bool, retry: bool) -> RetryState {
         RetryState::new(read, retry, self.nodes.len() as u32)
     }

@@ -1,4 +1,4 @@
-//! A client that asks nodes for the nodes that they suspect.
+//! A client that asks a node's failure detector which nodes it suspects.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,7 +25,8 @@ pub struct SuspectsClient {
 }
 
 impl SuspectsClient {
-    /// `nodes` are the client addresses. `home` counts as asked until the first request.
+    /// Creates a client. `nodes` are the client addresses. `home` is reported as the client's node
+    /// until the first request.
     pub fn new(
         home: NodeNumber,
         nodes: BTreeMap<NodeNumber, SocketAddr>,
@@ -36,6 +37,7 @@ impl SuspectsClient {
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
+        // The operation's key names the node to ask, such as `n2`.
         let found = self.requester.nodes.iter().find(|(node, _)| {
             invocation.f == SUSPECTS && invocation.key == Value::Text(format!("n{node}"))
         });
@@ -53,7 +55,8 @@ impl SuspectsClient {
         }
     }
 
-    /// A connection with an open request is not reused.
+    /// Asks one node for its suspects. The connection is kept only after a reply, so that one with
+    /// an open request is never reused.
     async fn ask(&mut self, node: NodeNumber, address: SocketAddr) -> Result<Value, ClientError> {
         let mut kept = self.requester.connections.remove(&node);
         let mut connection = match kept.take_if(|kept| !kept.is_closed()) {

@@ -34,13 +34,14 @@ pub const TRANSACTION: &str = "transaction";
 #[derive(Debug)]
 pub struct TransactionsClient {
     requester: Requester,
+    /// True if the store supports transactions that span requests.
     can_span: bool,
     /// The number of transactions so far.
     count: u64,
 }
 
 impl TransactionsClient {
-    /// A client of the node with this client address.
+    /// Creates a client of the node with this client address.
     pub fn new(node: NodeNumber, address: SocketAddr, mut options: ClientOptions) -> Self {
         // A transaction has no ticket, so it is never repeated.
         options.retry = false;
@@ -52,7 +53,8 @@ impl TransactionsClient {
         }
     }
 
-    /// If the store can do that, every second transaction has a request for each operation.
+    /// Sets whether the store supports transactions that span requests. If so, every second
+    /// transaction sends a separate request for each operation.
     pub fn spanning(self, can_span: bool) -> Self {
         TransactionsClient { can_span, ..self }
     }
@@ -83,7 +85,8 @@ impl TransactionsClient {
         }
     }
 
-    /// An error is the outcome of a transaction that has ended before its commit.
+    /// Sends a transaction as `begin`, one request for each operation, and `commit`. An error holds
+    /// the outcome of a transaction that ended before its commit.
     async fn send_in_steps(
         &mut self,
         txn: &TxnRequest,
@@ -110,7 +113,8 @@ impl TransactionsClient {
         })
     }
 
-    /// Like a read, a step before the commit fails for certain if its answer is lost.
+    /// Sends a step that precedes the commit. Like a read, such a step definitely fails if its
+    /// response is lost.
     async fn send_step(&mut self, body: Body, deadline: Instant) -> Result<Body, OpOutcome<Body>> {
         let retry = RetryState::new(true, false, 0);
         match self.requester.send(retry, &body, deadline).await {
@@ -136,6 +140,7 @@ impl Client for TransactionsClient {
     }
 }
 
+/// An operation of the history, translated into a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct TxnRequest {
     /// The micro-operations, in the format of the node.
@@ -143,6 +148,7 @@ struct TxnRequest {
     shape: ResultShape,
 }
 
+/// The form of the value that the history records for a successful transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ResultShape {
     /// The micro-operations, with the results of reads.
@@ -166,6 +172,7 @@ impl TxnRequest {
                     vec!["add".into(), account.clone(), Value::Int(amount)]
                 };
                 let mut take = add(from, amount.checked_neg()?);
+                // A lower limit of 0 prevents an overdraft.
                 take.push(Value::Int(0));
                 let micros = [take, add(to, *amount)].map(Value::List).to_vec();
                 (micros, ResultShape::Fixed(invocation.value.clone()))
@@ -187,7 +194,7 @@ impl TxnRequest {
         self.micros.iter().all(is_read)
     }
 
-    /// The completed value for a reply; `None` if the reply does not fit the operation.
+    /// Returns the value to record for a reply; `None` if the reply does not fit the operation.
     fn result(&self, reply: &Body) -> Option<Value> {
         let seen = reply.get("seen")?.as_array()?;
         if seen.len() != self.micros.len() {
@@ -203,6 +210,7 @@ impl TxnRequest {
                         return None;
                     };
                     let mut parts = parts.clone();
+                    // Fill in each read's result, after its function and key.
                     if is_read(micro) {
                         parts.truncate(2);
                         parts.push(value(json)?);
@@ -256,7 +264,7 @@ mod tests {
         assert_eq!(seen, r#"[["r",1,[5]],["append",1,2],["r",3,null]]"#);
         assert_eq!(saw(&txn, "[[5], null]"), None);
 
-        // A checker judges what no client wrote.
+        // A value that no client wrote is passed on, so that the checker can report it.
         let odd = saw(&txn, "[1.5, null, null]").unwrap();
         assert_eq!(odd, r#"[["r",1,1.5],["append",1,2],["r",3,null]]"#);
     }

@@ -32,35 +32,35 @@ pub struct Options {
     pub node: NodeId,
     /// The cluster's name.
     pub cluster: String,
-    /// The address on which it listens for peers.
+    /// The address on which the node listens for peers.
     pub peer_listen: SocketAddr,
-    /// The address on which it listens for clients.
+    /// The address on which the node listens for clients.
     pub client_listen: SocketAddr,
     /// The addresses of the other nodes.
     pub peers: BTreeMap<NodeId, SocketAddr>,
-    /// Its data folder.
+    /// The node's data folder.
     pub data: PathBuf,
-    /// The lengths of its timers.
+    /// The durations of the node's timers.
     pub spans: TimerConfig,
     /// The seed for the jitter of timers, combined with node and incarnation.
     pub seed: u64,
     /// The length of the journal after which a checkpoint replaces it.
     pub checkpoint_bytes: u64,
-    /// The artificial delay of its disk.
+    /// The artificial delay of the node's disk.
     pub disk: SlowDisk,
-    /// Whether a harness may make it crash at a chosen place.
+    /// True if a harness may make the node crash at a chosen place.
     pub crashable: bool,
     /// The node's clock, for machines that use one.
     pub clock: ClockOptions,
     /// The file for the trace, if any.
     pub trace: Option<PathBuf>,
-    /// The wrong version, if any.
+    /// The seeded bug of the protocol, if any.
     pub bug: Option<String>,
     /// The automatic compaction, for machines with a log.
     pub compaction: Compaction,
     /// The settings of the system.
     pub settings: ChosenSettings,
-    /// The rule of the runtime that is broken, if any.
+    /// The seeded bug of the runtime, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -80,14 +80,15 @@ impl Options {
 /// The default length of the journal after which a checkpoint replaces it.
 pub const CHECKPOINT_BYTES: u64 = 16 << 20;
 
-/// The length of each span.
+/// The duration of each kind of timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimerConfig {
-    /// [`Span::Heartbeat`](tribunal_machine::Span::Heartbeat), exactly.
+    /// The exact duration of [`Span::Heartbeat`](tribunal_machine::Span::Heartbeat).
     pub heartbeat: Duration,
-    /// [`Span::Election`](tribunal_machine::Span::Election) is random, from this to twice this.
+    /// The shortest duration of [`Span::Election`](tribunal_machine::Span::Election), which is
+    /// random up to twice this.
     pub election: Duration,
-    /// [`Span::Retry`](tribunal_machine::Span::Retry), exactly.
+    /// The exact duration of [`Span::Retry`](tribunal_machine::Span::Retry).
     pub retry: Duration,
 }
 
@@ -121,7 +122,8 @@ pub struct ClockOptions {
     pub unit: Duration,
     /// The offset of this node's clock to others, in milliseconds.
     pub offset_ms: i64,
-    /// Whether it shows the time of day, which can be set: only in wrong versions.
+    /// True if the clock shows the time of day, which can be set. Only seeded bugs use such a
+    /// clock.
     pub can_be_set: bool,
 }
 

@@ -1,11 +1,11 @@
-//! Wrong versions of the runtime, to test that runs notice them.
+//! Seeded bugs of the runtime, to test that runs detect them.
 //!
 //! Only tests and a hidden flag of `tribunal node` select them.
 
 use std::str::FromStr;
 
 tribunal_histories::named_enum! {
-    /// A rule of the runtime that a wrong version breaks.
+    /// A seeded bug that breaks one rule of the runtime.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Mutant {
         /// Outputs leave when their persist is passed to the disk, not when it is durable.

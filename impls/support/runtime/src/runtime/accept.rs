@@ -27,10 +27,12 @@ pub(super) async fn serve_all(
                     connections.spawn(serve(stream));
                 }
                 Err(error) => {
+                    // Pause, so that a lasting error does not make this loop spin.
                     tracing::warn!(%error, "failed to accept a {whom}");
                     sleep(RETRY_PAUSE).await;
                 }
             },
+            // Reap the tasks of closed connections.
             Some(_) = connections.join_next() => {}
         }
     }

@@ -1,4 +1,4 @@
-//! The client port: lines of JSON in both directions.
+//! Serves a node's client port, which carries lines of JSON in both directions.
 //!
 //! Requests of one connection may be answered in any order, with the request's number in
 //! `in_reply_to`. A client that closes only its own direction still gets every answer.
@@ -28,7 +28,7 @@ use crate::untyped::{BoxValue, MachineType, ServiceType};
 
 const LINE_MAX: u64 = 1 << 20;
 
-/// The connection and the request of an answer.
+/// The destination of a response: the connection, and the request that it answers.
 #[derive(Debug)]
 pub(super) struct ReplyTo {
     pub(super) outbox: Arc<Outbox>,
@@ -40,7 +40,7 @@ pub(super) struct ReplyTo {
     _unanswered: ReplyGuard,
 }
 
-/// Held by every request that waits for its answer.
+/// A token that each unanswered request holds. Its channel closes once all tokens are dropped.
 type ReplyGuard = mpsc::Sender<Infallible>;
 
 impl ReplyTo {
@@ -49,7 +49,7 @@ impl ReplyTo {
         self.reply_with(result, Body::new());
     }
 
-    /// The same, with further fields in either case.
+    /// Answers like `reply`, and adds `fields` to the body, whether it is a success or an error.
     pub(super) fn reply_with(self, result: Result<Body, Refusal>, fields: Body) {
         let mut body = match result {
             Ok(mut body) => {
@@ -98,7 +98,7 @@ pub(super) fn status_body(view: &View, repairs: bool, incarnation: u64) -> Body 
         body.insert("repairs".into(), true.into());
     }
     body.insert("incarnation".into(), incarnation.into());
-    // The clock that can be set. Only a harness that changes it needs this.
+    // The time of day, which can be set. Only a harness that changes the clock needs it.
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     body.insert("time_of_day_ms".into(), (now.as_millis() as u64).into());
     body
@@ -126,8 +126,11 @@ async fn serve_client(server: ClientServer, stream: TcpStream) {
     let (unanswered, mut all_answered) = mpsc::channel(1);
     let reading = async {
         read_requests(&server, reader, &outbox, unanswered).await?;
+        // The client has closed its direction. Nothing is ever sent on this channel, so this waits
+        // until every request has dropped its guard.
         all_answered.recv().await;
         outbox.finish();
+        // Leave it to the writer to end the connection, after it has sent the last response.
         pending::<io::Result<Infallible>>().await
     };
     let error = tokio::select! {
@@ -148,6 +151,7 @@ async fn read_requests(
         line.clear();
         let mut limited = (&mut reader).take(LINE_MAX);
         limited.read_until(b'\n', &mut line).await?;
+        // Without a newline, either the line has hit the limit, or the stream has ended.
         if line.last() != Some(&b'\n') {
             return match line.len() as u64 {
                 LINE_MAX => Err(io::Error::other("a line is longer than any request")),
@@ -218,7 +222,8 @@ fn parse_call(
     }))
 }
 
-/// The host must see a request that adds a node, because it knows the command line.
+/// Wraps a request for the state machine. A request that adds a node is kept apart, because the
+/// host must complete it from the command line.
 fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
     let text = |field| body.get(field).and_then(Json::as_str);
     let adds = kind == "reconfigure" && text("change") == Some("add-learner");
@@ -230,8 +235,8 @@ fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
     ClientCall::Add { node, body }
 }
 
-/// The place where the node should crash: `after` which output, `of` which kind if given, and its
-/// `ordinal` from now on. `None` without `after`.
+/// Parses the place where the node should crash: `after` which output, `of` which kind if given,
+/// and its `ordinal` counted from this request. Returns `None` without `after`.
 fn crash_point(machine: &MachineType, body: &Body) -> Result<Option<CrashPoint>, Refusal> {
     let Some(after) = body.get("after") else {
         return Ok(None);

@@ -27,11 +27,12 @@ pub(super) struct NodeClock {
 }
 
 impl NodeClock {
-    /// The time in the protocol's units since some moment; zero for untimed machines.
+    /// Returns the time in the protocol's units since an arbitrary origin; zero for untimed state
+    /// machines.
     ///
-    /// The time of day would be wrong: setting it back by an hour would make every lease an hour
-    /// longer. So would a clock that stops while the computer sleeps: a leader would wake up and
-    /// trust a lease that has ended for the others.
+    /// The time of day would be wrong here: setting it back by an hour would make every lease an
+    /// hour longer. A clock that stops while the computer sleeps would be wrong too: a leader would
+    /// wake up and trust a lease that has ended for the others.
     pub(super) fn read(&self) -> Clock {
         if let Some(set) = self.frozen {
             return set;

@@ -1,12 +1,12 @@
-//! Crashes on demand: a node that ends itself between two outputs.
+//! Crashes on demand: a node exits between two outputs, at a place that the harness chooses.
 //!
 //! A harness can kill a process at a certain time, but only the process itself can end at a certain
 //! place. The interesting places are between an output that has left and a persist that is not
 //! durable, and the reverse.
 //!
-//! While a node waits for its place, outputs leave one at a time, and a frame contains a single
-//! persist. So there is a place between any two of them. A correct protocol works at any pace of
-//! its host.
+//! While a node waits to reach that place, outputs leave one at a time, and a frame (one write to
+//! the journal) contains a single persist. So the node can crash between any two of them. A correct
+//! protocol works at any pace of its host.
 
 use std::fmt::{self, Debug};
 use std::str::FromStr;
@@ -49,11 +49,12 @@ pub(super) struct CrashPoint {
     after: CrashAfter,
     pub(super) kind: Option<String>,
     ordinal: u64,
+    /// The number of matching outputs that remain until the crash.
     left: u64,
 }
 
 impl CrashPoint {
-    /// The output with this number, from 1, counted from now.
+    /// Creates a crash point at the `ordinal`th matching output from now, counted from 1.
     pub(super) fn new(after: CrashAfter, ordinal: u64) -> Self {
         CrashPoint {
             after,
@@ -63,8 +64,8 @@ impl CrashPoint {
         }
     }
 
-    /// Counts only messages, or persists with a record, of this kind. Returns the machine's kinds
-    /// if this is not one of them.
+    /// Restricts the count to messages, or persists with a record, of this kind. If the kind is
+    /// unknown, the error lists the state machine's kinds.
     pub(super) fn with_kind(self, kind: &str, machine: &MachineType) -> Result<Self, Vec<String>> {
         let known = match self.after {
             CrashAfter::Send | CrashAfter::EarlySend => (machine.crash_kinds)().messages,
@@ -82,6 +83,7 @@ impl CrashPoint {
         matches!(self.after, CrashAfter::Persist | CrashAfter::PersistAsked)
     }
 
+    /// Returns whether a message or record has the requested kind, or no kind was requested.
     pub(super) fn matches(&self, value: &dyn Debug) -> bool {
         self.kind.as_ref().is_none_or(|of| *of == kind_of(value))
     }

@@ -1,9 +1,10 @@
-//! The peers of a running node, with their addresses and queues. Where the members can change, more
-//! peers may come.
+//! The peers of a running node, with their addresses and queues. If the members can change, peers
+//! may be added later.
 //!
-//! The log has the address of each added node. But a node whose log is behind must be able to answer a
-//! leader that was added meanwhile, or whose address it has from an entry that will be truncated. So a
-//! greeting also gives the address of its sender. That is not stored, and not passed on.
+//! The log holds the address of each added node; that list is the *roster*. But a node whose log is
+//! behind must be able to answer a leader that was added meanwhile, or whose address comes from an
+//! entry that will be truncated. So a *greeting*, which opens a connection, also gives its sender's
+//! address. That address is neither stored nor passed on.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,11 +24,11 @@ use crate::service::{Body, Code, Refusal};
 #[derive(Clone)]
 pub(super) struct PeerQueues {
     pub(super) outbox: Arc<Outbox>,
-    /// The queue for its incoming connections; `None` without sessions.
+    /// The queue for the peer's incoming connections; `None` without sessions.
     pub(super) offers: Option<mpsc::Sender<SessionOffer>>,
 }
 
-/// What a node knows of members that can change.
+/// A node's knowledge of the members, in a cluster whose members can change.
 pub(super) struct KnownMembers {
     stored: Members,
     roster: Option<Roster>,
@@ -49,9 +50,10 @@ impl KnownMembers {
     }
 }
 
+/// The address book of a node, with the queues for each peer.
 pub(super) struct Directory {
     own: NodeId,
-    /// The addresses of the command line. They outrank all others, so that a node can move.
+    /// The addresses from the command line. They override all others, so that a node can move.
     given: BTreeMap<NodeId, SocketAddr>,
     /// `None` if the members never change.
     known: Option<Mutex<KnownMembers>>,
@@ -87,6 +89,7 @@ impl Directory {
             }
         }
 
+        // An address from the command line replaces all others of that peer.
         addresses.extend(self.given.iter().map(|(peer, given)| (*peer, vec![*given])));
         addresses.remove(&self.own);
         addresses.values_mut().for_each(Vec::dedup);
@@ -97,12 +100,13 @@ impl Directory {
         !self.given.is_empty()
     }
 
-    /// Changes whenever the roster does, or a peer of a cluster that can change has greeted this node.
+    /// Returns a receiver that is notified whenever the roster changes, or a peer greets this node
+    /// in a cluster whose members can change.
     pub(super) fn news(&self) -> watch::Receiver<()> {
         self.news.subscribe()
     }
 
-    /// What a greeting says about the members.
+    /// Returns the members to announce in a greeting; `None` if they never change.
     pub(super) fn members(&self) -> Option<Members> {
         Some(self.known.as_ref()?.lock().members())
     }
@@ -119,7 +123,7 @@ impl Directory {
         self.queues.lock().insert(peer, queues);
     }
 
-    /// Takes the address in a peer's greeting, or returns the reason to refuse the peer.
+    /// Records the address in a peer's greeting, or returns the reason to refuse the peer.
     pub(super) fn note_greeting(&self, peer: NodeId, theirs: &Members) -> Result<(), String> {
         let Some(known) = &self.known else {
             return Ok(());
@@ -134,14 +138,15 @@ impl Directory {
         Ok(())
     }
 
-    /// A peer that greets this node would now also welcome it, so nobody need wait to dial again.
+    /// Wakes the tasks that wait to dial again. A peer that has greeted this node would also accept
+    /// its connection.
     pub(super) fn note_welcome(&self) {
         if self.known.is_some() {
             self.news.send_replace(());
         }
     }
 
-    /// Takes the machine's roster. Returns whether it is another one than before.
+    /// Records the state machine's roster. Returns whether it has changed.
     pub(super) fn follow(&self, roster: Option<&Roster>) -> bool {
         let Some(mut known) = self.known.as_ref().map(Mutex::lock) else {
             return false;
@@ -155,8 +160,9 @@ impl Directory {
         true
     }
 
-    /// Adds to a request for a new node what only the command line and the folder know: its address, if the
-    /// log needs one, and the founders, which a node that has joined under release 0.6.0 has in no log.
+    /// Completes a request to add a node with facts that only the command line and the data folder
+    /// have. These are the node's address, if the log needs one, and the founders, which are in no
+    /// log of a node that joined under release 0.6.0.
     pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
         let text = body.get("address").and_then(Json::as_str);
         let address = text.and_then(|text| text.parse().ok());
@@ -173,7 +179,7 @@ impl Directory {
         Ok(())
     }
 
-    /// Checks that this node would have an address for one that is to be added.
+    /// Checks that this node would have an address for the node that is to be added.
     fn check_address(&self, node: NodeId, address: Option<SocketAddr>) -> Result<(), Refusal> {
         let refused = |why: String| Refusal::new(Code::MALFORMED_REQUEST, why);
         let Some(address) = address else {

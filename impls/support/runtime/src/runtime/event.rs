@@ -5,6 +5,7 @@ use super::crash::CrashPoint;
 use crate::service::Body;
 use crate::untyped::BoxValue;
 
+/// An event that the network tasks send to the host, the task that runs the state machine.
 pub(super) enum HostEvent {
     /// A peer's message.
     Message { from: NodeId, message: BoxValue },

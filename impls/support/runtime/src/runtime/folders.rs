@@ -1,4 +1,4 @@
-//! Stores the ids by which a node that has lost its data folder is noticed ([`tribunal_machine::folders`]).
+//! Stores the ids that reveal when a node has lost its data folder ([`tribunal_machine::folders`]).
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::NodeError;
 use super::journal::{DataFolder, DynJournal, FOLDERS};
 use super::stored_settings::StoredSettings;
 
-/// What a greeting says about the data of its sender.
+/// The part of a peer's greeting that describes its data folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FolderCard {
     ids: FolderGreeting,
@@ -25,7 +25,7 @@ pub(super) struct FolderCard {
 pub(super) enum Mismatch {
     /// The peer had another folder before.
     PeerHasLostFolder,
-    /// This node had.
+    /// This node had another folder before.
     HasLostFolder,
     Other(String),
 }
@@ -41,7 +41,7 @@ impl From<ChangedFolder> for Mismatch {
         match changed {
             ChangedFolder::Peer => Mismatch::PeerHasLostFolder,
             ChangedFolder::Own => Mismatch::HasLostFolder,
-            // Nothing shows which of the two is the stray one, so neither ends.
+            // Nothing shows which of the two nodes is the stray, so neither exits.
             ChangedFolder::Both => Mismatch::Other(
                 "its data folder belongs to another cluster of the same name".to_owned(),
             ),
@@ -49,7 +49,7 @@ impl From<ChangedFolder> for Mismatch {
     }
 }
 
-/// The folder of a node, and those of the peers that it has heard from.
+/// The ids of a node's own folder, and of the folders of the peers that it has heard from.
 pub(super) struct KnownFolders {
     folder: Arc<DataFolder>,
     /// The content of the file [`FOLDERS`].
@@ -59,8 +59,8 @@ pub(super) struct KnownFolders {
 }
 
 impl KnownFolders {
-    /// Reads the ids, or gives the folder its own. A node without peers must take an empty folder for its
-    /// first, because it may be the only one.
+    /// Reads the stored ids, or gives a new folder a random id. A node without peers must treat an
+    /// empty folder as its first, because it may be the only node.
     pub(super) fn open(
         journal: &DynJournal,
         has_peers: bool,
@@ -85,6 +85,7 @@ impl KnownFolders {
         })
     }
 
+    /// Returns whether clients must be refused until a peer has confirmed this node's folder.
     pub(super) fn holds_clients(&self) -> bool {
         self.ids.holds_clients(self.guard)
     }
@@ -96,8 +97,10 @@ impl KnownFolders {
         }
     }
 
-    /// Compares a peer's card with what is known, and stores its id. Earlier releases send no card.
+    /// Compares a peer's card with the known ids and settings, and stores its id. Earlier releases
+    /// send no card.
     pub(super) fn meet(&mut self, peer: NodeId, card: Option<&FolderCard>) -> Result<(), Mismatch> {
+        // Work on a copy, so that the ids change only after they are stored.
         let mut ids = self.ids.clone();
         ids.meet(peer, card.map(|card| card.ids), self.guard)?;
         if let Some(card) = card {
@@ -113,7 +116,7 @@ impl KnownFolders {
     }
 }
 
-/// The error with which a node ends once `peer` has shown that its folder is lost.
+/// Builds the error with which a node exits once `peer` has shown that the node's folder is lost.
 pub(super) fn lost_folder_error(node: NodeId, peer: NodeId, can_be_replaced: bool) -> NodeError {
     let remedy = if can_be_replaced {
         format!(

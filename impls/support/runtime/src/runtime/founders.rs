@@ -1,7 +1,8 @@
-//! The first command line of a node, and the founders by which it tells its own cluster from others.
+//! Stores a cluster's founders, by which a node distinguishes its own cluster from others.
 //!
-//! The founders are the nodes of the first command line. They are stored, because they are the first
-//! quorum: two new nodes that a later command line adds would outvote the only one that has data.
+//! The founders are the nodes on the first command line. They are stored because they form the
+//! first quorum: two new nodes that a later command line adds would outvote the only node that has
+//! data.
 //!
 //! If the members can change, a new node starts without founders. The protocol decides who is added, at
 //! which address, and tells the new node its founders ([`Roster`]). The runtime stores none of that. Like
@@ -17,27 +18,27 @@ use tribunal_machine::roster::Roster;
 use super::NodeError;
 use super::journal::{DynJournal, MEMBERS};
 
-/// What a command line says about the members.
+/// The members according to the command line.
 #[derive(Clone, Debug)]
 pub(crate) struct Claimed {
     pub node: NodeId,
     /// The nodes that count in quorums at first; none for a node that joins.
     pub founders: BTreeSet<NodeId>,
-    /// Whether the members can change.
+    /// True if the members can change.
     pub can_change: bool,
 }
 
-/// The content of the file [`MEMBERS`]. A greeting has it too.
+/// The content of the file [`MEMBERS`]. A greeting between peers carries it too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Members {
-    /// None for a node that has joined.
+    /// The nodes on this node's first command line; empty if the node has joined.
     pub founders: BTreeSet<NodeId>,
-    /// The founders of the node's cluster, by which other clusters are told from it. A folder of release
-    /// 0.5.0 has none: it gets its founders from the next command line, which may differ from that of other
-    /// nodes.
+    /// The founders of the node's cluster, which distinguish it from other clusters. This is empty
+    /// in a folder of release 0.5.0, which takes its `founders` from the next command line. That
+    /// line may differ from those of other nodes.
     origin: BTreeSet<NodeId>,
-    /// The addresses of added nodes, each behind a rank that only release 0.6.0 reads. Only that release has
-    /// stored any in the file.
+    /// The addresses of added nodes, each with a rank that only release 0.6.0 reads. Only that
+    /// release has stored any in the file.
     added: BTreeMap<NodeId, (u64, SocketAddr)>,
 }
 
@@ -60,7 +61,7 @@ impl Members {
         Ok(members)
     }
 
-    /// The stored members, or the claimed ones for a node without any data.
+    /// Decides the members: the stored ones, or the claimed ones for a node without any data.
     fn settle(
         stored: Option<Members>,
         claimed: &Claimed,
@@ -81,10 +82,12 @@ impl Members {
             return Ok(first);
         };
 
-        // A node that has joined stays one, or it would found a cluster by a forgotten flag.
+        // A node that has joined remains a joined node. Otherwise, a forgotten `--join` would make
+        // it found a cluster.
         if stored.founders.is_empty() && claimed.can_change {
             return Ok(stored);
         }
+        // A mistyped first command line can be corrected as long as there is no data.
         if is_empty && stored.founders != claimed.founders {
             return Ok(first);
         }
@@ -92,6 +95,7 @@ impl Members {
         refusal.map_or(Ok(stored), Err)
     }
 
+    /// Returns the reason to refuse a command line that conflicts with these members.
     fn refusal(&self, claimed: &Claimed) -> Option<String> {
         let founders = names(&self.founders);
         if !claimed.can_change {
@@ -118,7 +122,7 @@ impl Members {
         ))
     }
 
-    /// Whether the node is a founder, or has been added.
+    /// Returns whether the node is a founder, or has been added.
     pub(super) fn has(&self, node: NodeId) -> bool {
         self.founders.contains(&node)
             || self.origin.contains(&node)
@@ -129,14 +133,16 @@ impl Members {
         &self.origin
     }
 
-    /// Whether the node has joined, and does not know its cluster yet.
+    /// Returns whether the node was started to join, and does not know its cluster yet.
     fn is_waiting(&self) -> bool {
         self.founders.is_empty() && self.origin.is_empty() && self.added.is_empty()
     }
 
-    /// The reason why the node `own` refuses one with these members, if it does.
+    /// Returns the reason for the node `own` to refuse a peer with the members `other`, if there is
+    /// one.
     pub(super) fn refusal_of_peer(&self, own: NodeId, other: &Members) -> Option<String> {
-        // Any other founders may be those of a new node whose --join was forgotten.
+        // A waiting node accepts only a cluster that has added it. Any other founders may be those
+        // of a new node whose `--join` was forgotten.
         if self.is_waiting() && !other.origin.is_empty() && !other.added.contains_key(&own) {
             return Some(format!(
                 "{own} waits to join, and this cluster has not added it"
@@ -145,7 +151,8 @@ impl Members {
         self.mismatch(other)
     }
 
-    /// The reason why a node with these members is of another cluster, if it is.
+    /// Returns the reason why a node with the members `other` belongs to another cluster, if it
+    /// does.
     fn mismatch(&self, other: &Members) -> Option<String> {
         let are_known = !self.origin.is_empty() && !other.origin.is_empty();
         (are_known && self.origin != other.origin).then(|| {
@@ -154,13 +161,14 @@ impl Members {
         })
     }
 
-    /// The same members, with what the protocol has decided.
+    /// Returns a copy of the members, extended by the roster that the protocol has decided.
     pub(super) fn with_roster(&self, roster: Option<&Roster>) -> Members {
         let mut members = self.clone();
         let Some(roster) = roster else {
             return members;
         };
 
+        // A node that has joined learns its cluster's founders from the log.
         if members.founders.is_empty() && members.origin.is_empty() {
             members.origin.clone_from(&roster.founders);
         }

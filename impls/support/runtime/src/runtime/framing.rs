@@ -1,4 +1,4 @@
-//! Messages on a stream: length, checksum, payload.
+//! Frames messages on a stream. Each frame has a length, a checksum and a payload.
 //!
 //! TCP's own checksum has only 16 bits, and a stream may pass through proxies. A damaged frame must
 //! end the connection, and not become a message.
@@ -31,7 +31,7 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, FrameError> {
     seal(postcard::to_extend(value, open())?)
 }
 
-/// The beginning of a frame, to which the caller appends the payload.
+/// Begins a frame with space for its header. The caller appends the payload.
 pub fn open() -> Vec<u8> {
     vec![0; HEADER_BYTES]
 }
@@ -49,7 +49,7 @@ pub fn seal(mut frame: Vec<u8>) -> Result<Vec<u8>, FrameError> {
     Ok(frame)
 }
 
-/// The next value; `None` if the stream ends between two frames.
+/// Reads the next value. Returns `None` if the stream ends between two frames.
 pub async fn read<T: DeserializeOwned>(
     reader: &mut (impl AsyncRead + Unpin),
 ) -> Result<Option<T>, FrameError> {
@@ -66,6 +66,7 @@ pub async fn read_payload(
     buffer: &mut Vec<u8>,
 ) -> Result<bool, FrameError> {
     let mut header = [0; HEADER_BYTES];
+    // Read the first byte separately: only before it may the stream end without an error.
     if reader.read(&mut header[..1]).await? == 0 {
         return Ok(false);
     }

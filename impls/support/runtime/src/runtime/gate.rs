@@ -1,7 +1,9 @@
-//! The gate: which outputs may leave, and when.
+//! The gate holds back a node's outputs until the persists (writes to disk) before them are
+//! durable.
 //!
-//! All protocol proofs depend on this one promise, so it is separate from messages, sockets and
-//! files, and can be tested alone.
+//! All protocol proofs depend on this one promise. The gate is therefore separate from messages,
+//! sockets and files, and can be tested on its own. A *frame* is a batch of persists that is
+//! written and synced together.
 //!
 //! ```text
 //!   push ──> [ held outputs, in order ] ──pop──> peers, clients
@@ -23,17 +25,17 @@ use super::Mutant;
 #[derive(Debug)]
 pub struct OutputGate<P, T> {
     held: VecDeque<HeldOutput<T>>,
-    /// The persists without a frame, oldest first.
+    /// The persists that are not yet in a frame, oldest first.
     pending: VecDeque<P>,
     /// The number of persists in the frame in flight; 0 without a frame.
     in_flight: usize,
-    /// The total number of requested persists, and that of durable ones.
+    /// The total number of requested persists; `durable` counts those that are durable.
     requested: u64,
     durable: u64,
-    /// The total number of outputs, and of those that have left.
+    /// The total number of outputs; `released` counts those that have left.
     pushed: u64,
     released: u64,
-    /// Whether persists in flight count as durable, as in a wrong version.
+    /// True if persists in flight count as durable, which is a seeded bug.
     trusts_in_flight: bool,
 }
 
@@ -47,7 +49,7 @@ pub struct GateMark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReleasedOutput<T> {
     pub output: T,
-    /// Whether an earlier persist is not durable yet.
+    /// True if the output left while an earlier persist was not yet durable.
     pub early: bool,
 }
 
@@ -55,7 +57,7 @@ pub struct ReleasedOutput<T> {
 struct HeldOutput<T> {
     /// The number of persists that must be durable before the output may leave.
     waits_for: u64,
-    /// The number of persists that were requested before it.
+    /// The number of persists that were requested before the output.
     after: u64,
     output: T,
 }
@@ -94,6 +96,7 @@ impl<P, T> OutputGate<P, T> {
         });
     }
 
+    /// Releases the oldest held output, if the persists that it waits for are durable.
     pub fn pop(&mut self) -> Option<ReleasedOutput<T>> {
         let next = self.held.front()?;
         let trusted = match self.trusts_in_flight {
@@ -118,12 +121,13 @@ impl<P, T> OutputGate<P, T> {
         }
     }
 
-    /// Whether all earlier persists are durable, and all earlier outputs have left.
+    /// Returns whether all persists before `mark` are durable, and all outputs before it have left.
     pub fn has_passed(&self, mark: GateMark) -> bool {
         self.durable >= mark.requested && self.released >= mark.pushed
     }
 
-    /// The persists of the next frame, oldest first; `None` while a frame is in flight.
+    /// Takes the persists of the next frame, oldest first. Returns `None` while a frame is in
+    /// flight, or if none is pending.
     pub fn take_frame(&mut self, count_max: usize) -> Option<Vec<P>> {
         if self.in_flight > 0 || self.pending.is_empty() {
             return None;
@@ -228,7 +232,7 @@ mod tests {
         assert!(!gate.has_passed(gate.mark()), "11 has not left");
     }
 
-    /// Against the promise, written down once more as plainly as possible.
+    /// Compares the gate with its promise, restated as plainly as possible.
     #[test]
     fn random_traffic_keeps_order_and_never_outruns_the_disk() {
         for seed in 0..200 {
@@ -240,9 +244,9 @@ mod tests {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut gate = Gate1::new(None);
         let (mut asked, mut durable) = (0_usize, 0_usize);
-        // For each output, in order: for how many persists it waits.
+        // For each output, in order: the number of persists that it waits for.
         let mut before: Vec<usize> = Vec::new();
-        // The same, whether it waits for them or not.
+        // For each output: the number of persists before it, whether it waits for them or not.
         let mut stood: Vec<usize> = Vec::new();
         let mut left = 0;
         for _ in 0..300 {

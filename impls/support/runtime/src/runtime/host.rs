@@ -1,4 +1,6 @@
-//! The task that owns the machine and steps it.
+//! The host: the task that owns a node's state machine and feeds it inputs. The *gate* holds
+//! outputs until earlier persists are durable, and a *frame* is a batch of persists that is synced
+//! together.
 //!
 //! ```text
 //!  wait for inputs, an expired timer, or the disk
@@ -52,8 +54,8 @@ use crate::untyped::{
 /// The maximum number of steps before their outputs leave.
 const INPUTS_MAX: usize = 256;
 
-/// The minimum interval between checks whether the machine leads. A check after every step would
-/// cost a busy node 5 % of its throughput.
+/// The minimum interval between checks of whether the state machine leads. A check after every step
+/// would cost a busy node 5 % of its throughput.
 const LEADER_POLL: Duration = Duration::from_millis(1);
 
 /// A request for the node's status, which is answered once all earlier outputs have left.
@@ -66,16 +68,17 @@ struct StatusRequest {
     served: Option<u64>,
 }
 
-/// What a machine starts from.
+/// The recovered data and the configuration from which a state machine starts.
 pub(super) struct Recovered {
     pub journal: DynJournal,
     pub memory: Box<dyn DynDurable>,
     pub role: NodeConfig,
     pub config: DynConfig,
-    /// The cases of the free choices at the start, if a harness leads the node.
+    /// The cases of the free choices at the start, if a harness scripts the node.
     pub chosen: Option<Vec<u8>>,
 }
 
+/// Runs a state machine, and connects it to its timers, journal, peers and clients.
 pub(super) struct MachineHost {
     node: NodeId,
     served: &'static ServiceType,
@@ -87,12 +90,14 @@ pub(super) struct MachineHost {
     clock: NodeClock,
     writer: JournalWriter,
     peers: PeerLinks,
-    /// Only for a machine that assumes reliable links.
+    /// The reliable links; `None` unless the state machine assumes them.
     reliable: Option<ReliableLinks>,
     choices: ChoiceSource,
     /// The sessions that the machine knows of.
     sessions: BTreeMap<NodeId, u64>,
+    /// The messages that the node has sent to itself. They bypass the network.
     to_self: VecDeque<BoxValue>,
+    /// The reply destinations of the requests that are not answered yet.
     waiting: HashMap<RequestId, ReplyTo>,
     request_next: u64,
     status_queue: VecDeque<StatusRequest>,
@@ -101,15 +106,16 @@ pub(super) struct MachineHost {
     mutant: Option<Mutant>,
     /// The epoch that the machine leads, and the time when it began.
     leads: Option<(u64, Instant)>,
-    /// The time of the last check.
+    /// The time of the last check of leadership.
     last_poll: Instant,
     /// The place where the node should crash.
     crash: Option<CrashPoint>,
-    /// Whether the frame in flight contains a record of the kind for that crash.
+    /// True if the frame in flight contains a record of the kind that the crash point counts.
     writes_kind: bool,
-    /// The node has reached that place, and waits until its last outputs reach the kernel.
+    /// Set once the node has reached its crash point, and waits for its last outputs to reach the
+    /// kernel.
     crashing: Option<PendingCrash>,
-    /// The outputs for the harness that leads this node, if one does.
+    /// The captured outputs, if a harness scripts this node.
     captured: Option<Vec<SentOutput>>,
 }
 
@@ -185,20 +191,24 @@ impl MachineHost {
             if let Some(crash) = self.crashing.take() {
                 self.crash_now(crash).await;
             }
+            // To crash at a certain persist, each persist needs a frame of its own.
             let is_single = self.crash.as_ref().is_some_and(CrashPoint::is_persist);
             let persists_max = if is_single { 1 } else { usize::MAX };
             if let Some(frame) = self.gate.take_frame(persists_max) {
                 self.writes_kind = self.is_of_kind(&frame);
+                // Crash before the write if asked to. The top of the loop performs the crash.
                 if self.writes_kind && self.count_output(CrashAfter::PersistAsked, false, None) {
                     continue;
                 }
                 self.claims.on_write(&frame);
                 self.writer.write(frame);
             }
+            // The backlog counts only the persists that no frame has taken.
             if self.gate.waiting() == 0 {
                 self.backlog.clear();
             }
 
+            // A stalled node takes no events and fires no timers. Reliable links still resend.
             let takes_inputs = !self.backlog.stalls_node();
             let resend = self.reliable.as_ref().and_then(ReliableLinks::deadline);
             let expiry = self.timers.next().filter(|_| takes_inputs);
@@ -215,6 +225,8 @@ impl MachineHost {
                     done?;
                     self.claims.on_durable();
                     let count = self.gate.frame_durable();
+                    // Crash, if asked to, before the state machine learns that the frame is
+                    // durable.
                     if self.writes_kind && self.count_output(CrashAfter::Persist, false, None) {
                         continue;
                     }
@@ -310,8 +322,8 @@ impl MachineHost {
         self.step(DynInput::Request { id, request });
     }
 
-    /// The request to add a node, unless its address is missing or contradicts the command line, which the
-    /// machine does not know.
+    /// Builds the request to add a node. Refuses it if the address is missing or contradicts the
+    /// command line, which the state machine does not know.
     fn addition(&self, node: NodeId, mut body: Body) -> Result<BoxValue, Refusal> {
         let View { leads, members, .. } = self.machine.view();
         let is_new = members.is_some_and(|members| {
@@ -319,7 +331,7 @@ impl MachineHost {
             !is_member && !members.is_changing
         });
 
-        // In any other case, the machine has the better reason to refuse.
+        // In any other case, the state machine refuses the request itself, with a better reason.
         if leads && is_new {
             self.peers.complete_addition(node, &mut body)?;
         }
@@ -331,6 +343,8 @@ impl MachineHost {
         let (clock, recorder) = (self.clock.read(), &self.recorder);
         (self.choices).answer(|choices| self.machine.step(clock, input, recorder, choices));
         self.take_outputs();
+        // After a timer or a link event, check at once, so that the log can name the cause of a
+        // step-down.
         if let Some(named) = self.served.epoch
             && (is_silence || self.last_poll.elapsed() >= LEADER_POLL)
         {
@@ -390,17 +404,17 @@ impl MachineHost {
     }
 }
 
-/// An id that no other request has, at any node or after any restart: protocols send ids to other
-/// nodes, and a late reply must not fit a new request.
+/// Returns an id that no other request has, at any node or after any restart. Protocols send ids to
+/// other nodes, and a late reply must not match a new request.
 ///
-/// The number has 36 bits. After days of full load, it runs into the ids of the next incarnation,
-/// whose twins are then days old.
+/// The number has 36 bits. After days of full load, it overflows into the ids of the next
+/// incarnation. By the time those are reused, their first uses are days old.
 fn request_id(node: NodeId, incarnation: u64, number: u64) -> RequestId {
     let of_node = (incarnation << 36) + number;
     RequestId(of_node << u8::BITS | u64::from(node.0))
 }
 
-/// Nodes and incarnations have different random numbers with the same seed.
+/// Derives a seed that differs for each node and incarnation.
 fn mix_seed(seed: u64, node: NodeId, incarnation: u64) -> u64 {
     let salt = u64::from(node.0) << 48 ^ incarnation;
     // SplitMix64's finalizer: similar seeds give unrelated numbers.

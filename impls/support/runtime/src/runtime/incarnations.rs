@@ -1,8 +1,8 @@
-//! The highest incarnation that each peer has shown.
+//! Tracks the highest incarnation (the number of its start) that each peer has shown.
 //!
-//! A peer with a lower one has lost its promises, because its data folder was restored to an
-//! earlier state, or is an old process whose successor already runs. None of its messages may reach
-//! the machine. The same incarnation may appear again after a broken link.
+//! A peer with a lower incarnation has either lost its promises, because its data folder was
+//! restored to an earlier state, or is an old process whose successor already runs. None of its
+//! messages may reach the state machine. The same incarnation may appear again after a broken link.
 //!
 //! Two processes with copies of a folder can have the same incarnation. This is not noticed.
 

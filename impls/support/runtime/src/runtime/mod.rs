@@ -66,9 +66,9 @@ use crate::untyped;
 /// A running node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadyNode {
-    /// Its address for peers.
+    /// The node's address for peers.
     pub peers: SocketAddr,
-    /// Its address for clients.
+    /// The node's address for clients.
     pub clients: SocketAddr,
     /// The findings of the recovery.
     pub recovery: Recovery,
@@ -86,7 +86,7 @@ pub enum NodeError {
         /// The reason.
         why: String,
     },
-    /// An address is in use, or not on this machine.
+    /// An address is in use, or not on this host.
     #[error("listen for {whom} on {address}")]
     Listen {
         /// `peers` or `clients`.

@@ -1,4 +1,5 @@
-//! A node from its start to its end.
+//! Starts a server node: opens its ports and its data folder, and connects the state machine to
+//! peers and clients.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -27,14 +28,14 @@ use super::{NodeError, Options, ReadyNode};
 use crate::trace::{NodeConfig, Recorder};
 use crate::untyped::{DynConfig, DynDurable, ServiceType};
 
-/// The maximum number of inputs that wait for the machine. Then, their senders wait.
+/// The maximum number of inputs that wait for the state machine. Beyond that, their senders wait.
 const EVENTS_MAX: usize = 1024;
 
-/// Where the configuration of a node's machine comes from.
+/// The source of the configuration of a node's state machine.
 pub(crate) enum Setup {
-    /// The caller has made it, and answers for the members in it.
+    /// The caller has built the configuration, and is responsible for the members in it.
     Fixed(DynConfig),
-    /// It depends on the founders, which the node stores.
+    /// The configuration depends on the cluster's founders, which the node stores.
     Founded(Founding),
 }
 
@@ -49,7 +50,8 @@ pub(crate) struct Founding {
 type Configure = dyn FnOnce(&BTreeSet<NodeId>) -> Result<(NodeConfig, DynConfig), String> + Send;
 
 impl Setup {
-    /// The role, the configuration, and what the links must know of the cluster.
+    /// Returns the node's role, its configuration, and the facts about the cluster that the links
+    /// need.
     fn resolve(
         self,
         options: &Options,
@@ -89,9 +91,9 @@ pub(super) struct ServerNode {
     host: MachineHost,
     inbox: mpsc::Receiver<HostEvent>,
     recorder: Recorder,
-    /// A copy of the data on its disk, if a harness leads it.
+    /// A copy of the data on the node's disk, if a harness scripts the node.
     disk: Option<Box<dyn DynDurable>>,
-    /// Its tasks end when the node is dropped.
+    /// The task that serves clients. It ends when the node is dropped.
     _clients: JoinSet<()>,
 }
 
@@ -130,6 +132,8 @@ impl ServerNode {
             options: options.clock,
             frozen: script.map(|script| Clock(script.input.turn.clock)),
         };
+        // A scripted node keeps its own copy of the durable state, made by encoding and decoding
+        // it.
         let mut disk = script.map(|_| (machine.new_memory)());
         if let Some(copy) = &mut disk {
             let bytes = memory.durable().write(Vec::new());
@@ -165,7 +169,7 @@ impl ServerNode {
         })
     }
 
-    /// Takes its inputs from a harness, with `first` as the first one.
+    /// Runs the node on inputs from a harness, beginning with `first`.
     pub(super) async fn follow(self, first: ScriptedInput) -> Result<(), NodeError> {
         match self.disk {
             Some(disk) => self.host.follow(first, disk).await,
@@ -187,7 +191,7 @@ impl ServerNode {
             ended = &mut running => ended,
         };
         ended.inspect_err(|error| {
-            // The trace itself may have failed, and stderr has the error.
+            // Ignore a failure here: the trace itself may be what failed, and stderr has the error.
             let _ = self.recorder.crash(&error.to_string());
         })
     }

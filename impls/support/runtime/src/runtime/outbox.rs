@@ -12,8 +12,10 @@ use tokio::sync::Notify;
 /// The maximum number of bytes that wait for a peer or client.
 const WAITING_MAX: usize = 16 << 20;
 
+/// The number of bytes at which a write takes no further messages.
 const WRITE_MAX: usize = 256 << 10;
 
+/// The action that an outbox takes when too many bytes wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WhenFull {
     /// Drops the oldest messages: the protocol tolerates this, and later ones are more useful.
@@ -22,7 +24,7 @@ pub(super) enum WhenFull {
     Breaks,
 }
 
-/// A queue of byte strings, each kept complete.
+/// A queue of byte strings. Each string is sent or dropped as a whole.
 #[derive(Debug)]
 pub(super) struct Outbox {
     full: WhenFull,
@@ -53,6 +55,7 @@ impl Outbox {
         }
     }
 
+    /// Begins a session, and discards everything from earlier sessions.
     pub(super) fn open(&self, session: u64) {
         *self.state() = OutboxState {
             session: Some(session),
@@ -72,6 +75,7 @@ impl Outbox {
         }
         state.bytes += bytes.len();
         state.queue.push_back(bytes);
+        // Always keep the newest message, however large it is.
         while state.bytes > WAITING_MAX && state.queue.len() > 1 {
             match self.full {
                 WhenFull::DropsOldest => {
@@ -96,6 +100,8 @@ impl Outbox {
         self.changed.notify_one();
     }
 
+    /// Writes queued bytes until a write fails, or the outbox breaks or is finished. Returns the
+    /// reason.
     pub(super) async fn write_to(&self, writer: &mut (impl AsyncWrite + Unpin)) -> io::Error {
         let mut chunk = Vec::new();
         loop {
@@ -111,9 +117,11 @@ impl Outbox {
         }
     }
 
+    /// Waits until the kernel has accepted all queued bytes.
     pub(super) async fn drained(&self) {
         let is_empty = |state: &OutboxState| state.bytes + state.writing == 0;
         loop {
+            // Register for the notification before the check, so that no wake-up is missed.
             let emptied = self.emptied.notified();
             if is_empty(&self.state()) {
                 return;

@@ -8,8 +8,8 @@
 //! [`Channel::Unordered`]: tribunal_machine::Channel::Unordered
 //! [`Channel::Fifo`]: tribunal_machine::Channel::Fifo
 //!
-//! A connection whose packets are not acknowledged is given up. TCP would keep it, and double the
-//! pause between its attempts: after a cut of 30 s, it can stay silent for as long again.
+//! A connection whose packets are not acknowledged is closed. TCP would keep it, and double the
+//! pause between its attempts: after a partition of 30 s, it can stay silent for as long again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -42,18 +42,19 @@ use super::wire::{Greeting, HelloReply, PeerIdentity, SessionName};
 use crate::service::{Body, Refusal};
 use crate::untyped::MachineType;
 
-/// The pause before connecting again. A healed link counts only from its first message.
+/// The pause before connecting again. It is short, because a healed link is useful only from its
+/// first message.
 pub(super) const REDIAL: Duration = Duration::from_millis(25);
 
 /// The pause after a refusal, whose reason does not disappear by itself.
 pub(super) const REDIAL_REFUSED: Duration = Duration::from_secs(2);
 
-/// The interval of keepalive probes, by which an idle connection is found to be silent.
+/// The interval of keepalive probes, which detect that an idle connection has gone silent.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A connection is given up after so many election timeouts of silence, but not before TCP has had
-/// time for a few attempts of its own.
+/// The number of election timeouts of silence after which a connection is closed.
 const SILENT_ELECTIONS: u32 = 4;
+/// The shortest such silence, which leaves TCP time for a few attempts of its own.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
 
 const LOST_FOLDER: &str = "it has lost its data folder";
@@ -81,6 +82,7 @@ impl LinkSettings {
     }
 }
 
+/// The state that all link tasks of a node share.
 pub(super) struct PeerHub {
     pub(super) identity: PeerIdentity,
     pub(super) events: mpsc::Sender<HostEvent>,
@@ -89,16 +91,17 @@ pub(super) struct PeerHub {
     directory: Directory,
     silence_max: Duration,
     incarnations: PeerIncarnations,
-    /// `None` if the caller of the library answers for the members.
+    /// The known data folders; `None` if the library's caller is responsible for the members.
     folders: Option<Mutex<KnownFolders>>,
-    /// The reason for which each peer was last refused. A peer tries again and again, and the log has it once.
+    /// The reason for which each peer was last refused. A peer keeps retrying, but each reason is
+    /// logged only once.
     refusals: Mutex<BTreeMap<NodeId, String>>,
     /// The queue for the tasks of links that have not been started yet.
     new_links: mpsc::UnboundedSender<BoxTask>,
 }
 
 impl PeerHub {
-    /// Gives each peer that has an address a link, unless it has one.
+    /// Starts a link to each peer that has an address but no link yet.
     fn link_new_peers(self: &Arc<Self>) {
         for (peer, addresses) in self.directory.addresses() {
             if self.directory.queues(peer).is_some() {
@@ -131,7 +134,7 @@ impl PeerHub {
         }
     }
 
-    /// Makes the node end, because `peer` knows it with another data folder.
+    /// Makes the node exit, because `peer` knows it with another data folder.
     async fn report_lost_folder(&self, peer: NodeId) {
         // An error means that the node is ending anyway.
         let _ = self.events.send(HostEvent::FolderLost { peer }).await;
@@ -141,7 +144,7 @@ impl PeerHub {
 /// The links of a node, which end when this is dropped.
 pub(super) struct PeerLinks {
     hub: Arc<PeerHub>,
-    /// The nodes without an address that were reported.
+    /// The unknown destinations that have already been logged.
     strangers: Mutex<BTreeSet<NodeId>>,
     _tasks: JoinSet<()>,
 }
@@ -194,7 +197,7 @@ impl PeerLinks {
         self.hub.directory.complete_addition(node, body)
     }
 
-    /// Links to the nodes that the machine has added.
+    /// Starts links to the nodes that the state machine has added.
     pub(super) fn follow(&self, roster: Option<&Roster>) {
         if self.hub.directory.follow(roster) {
             self.hub.link_new_peers();
@@ -205,8 +208,8 @@ impl PeerLinks {
         self.hub.directory.members().is_some()
     }
 
-    /// Whether the node must refuse clients, because it began with an empty folder, and none of its peers has
-    /// greeted it since.
+    /// Returns whether the node must refuse clients, because it began with an empty folder and none
+    /// of its peers has greeted it since.
     pub(super) fn holds_clients(&self) -> bool {
         let folders = self.hub.folders.as_ref();
         folders.is_some_and(|it| it.lock().holds_clients()) && self.hub.directory.has_given_peers()
@@ -232,6 +235,7 @@ impl PeerLinks {
     }
 }
 
+/// Keeps an outgoing connection to a peer, and reconnects whenever it breaks.
 async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
     let mut news = hub.directory.news();
     let (mut failures, mut refusal) = (0, None);
@@ -240,7 +244,7 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
         news.mark_unchanged();
         let addresses = hub.directory.addresses().remove(&peer).unwrap_or_default();
 
-        // An attempt at a wrong address may never end, so a new address ends it.
+        // An attempt at a wrong address may hang, so a change of the addresses cancels it.
         let dialled = tokio::select! {
             dialled = dial_one_of(&hub, peer, &addresses, failures) => dialled,
             () = await_other_addresses(&hub, peer, &addresses) => {
@@ -262,7 +266,7 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
             Err(error) => {
                 failures += 1;
 
-                // A mistyped address shows nowhere else.
+                // Log the first failure, because a mistyped address shows nowhere else.
                 if let DialError::Io(why) = &error
                     && !has_logged_silence
                 {
@@ -270,6 +274,7 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
                     tracing::info!(%peer, ?addresses, %why, "peer not reached");
                 }
 
+                // Wait before the next attempt, unless the directory has news.
                 tokio::select! {
                     biased;
                     () = error.back_off(peer, &mut refusal) => {}
@@ -280,7 +285,8 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
     }
 }
 
-/// Dials the address whose turn it is. A peer has none after its entry in the log was truncated.
+/// Dials one of a peer's addresses, and moves on to the next with each failure. A peer has no
+/// address after its log entry was truncated; this call then waits forever.
 async fn dial_one_of(
     hub: &PeerHub,
     peer: NodeId,
@@ -290,7 +296,8 @@ async fn dial_one_of(
     match addresses {
         [] => std::future::pending().await,
         [only] => dial(hub, peer, *only, None).await,
-        // Whatever listens at a wrong address may never answer the greeting.
+        // A stranger that listens at a wrong address may never answer the greeting, so limit the
+        // wait.
         several => {
             let dialled = dial(hub, peer, several[failures % several.len()], None);
             timeout(hub.silence_max, dialled)
@@ -323,7 +330,8 @@ impl OutLink {
     }
 }
 
-/// Waits until the other end closes the connection. It sends nothing more.
+/// Waits until the other end closes the connection. That end sends nothing after its welcome, so
+/// any data is an error too.
 pub(super) async fn broken(reader: &mut OwnedReadHalf) -> io::Error {
     match reader.read_u8().await {
         Ok(_) => io::Error::other("the other end spoke out of turn"),
@@ -342,7 +350,8 @@ pub(super) enum DialError {
 }
 
 impl DialError {
-    /// Logs the error, unless it is the refusal that was `logged` last, and waits before the next attempt.
+    /// Logs the error and waits before the next attempt. A refusal equal to `logged` is not logged
+    /// again.
     pub(super) async fn back_off(&self, peer: NodeId, logged: &mut Option<String>) {
         if let DialError::Refused(why) = self {
             if logged.replace(why.clone()).as_ref() != Some(why) {
@@ -389,12 +398,12 @@ fn configure(stream: &TcpStream, silence_max: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
 
-    // Keepalive probes are sent only while nothing else is. For unacknowledged data, only Linux has
-    // a limit: see TCP_USER_TIMEOUT in tcp(7).
+    // Keepalive probes are sent only while the connection is idle. For unacknowledged data, only
+    // Linux has a limit: see `TCP_USER_TIMEOUT` in tcp(7).
     #[cfg(target_os = "linux")]
     socket.set_tcp_user_timeout(Some(silence_max.min(Duration::from_secs(3600))))?;
 
-    // Linux accepts no more than 127.
+    // Linux accepts no more than 127 probes.
     let probes = silence_max.div_duration_f32(KEEPALIVE_INTERVAL).min(127.0);
     let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE_INTERVAL)
@@ -403,6 +412,7 @@ fn configure(stream: &TcpStream, silence_max: Duration) -> io::Result<()> {
     socket.set_tcp_keepalive(&keepalive)
 }
 
+/// A connection that a peer opened, on which this node receives messages.
 pub(super) struct InLink {
     pub(super) reader: BufReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
@@ -439,6 +449,7 @@ async fn serve_peer(hub: Arc<PeerHub>, stream: TcpStream) {
     }
 }
 
+/// Checks the greeting of an incoming connection, and then receives its messages.
 async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameError> {
     configure(&stream, hub.silence_max)?;
     let (reader, writer) = stream.into_split();
@@ -472,6 +483,7 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
     hub.directory.note_welcome();
 
     let hello = greeting.hello;
+    // With sessions, the peer's session task takes over the connection and sends the welcome.
     if let Some(offers) = peer.offers {
         let _ = offers.send(SessionOffer { hello, incoming }).await;
         return Ok(());
@@ -485,9 +497,9 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
     Ok(())
 }
 
-/// The queues of the peer that has sent this greeting, or the reason to refuse it.
+/// Returns the queues of the peer that sent this greeting, or the reason to refuse it.
 fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch> {
-    // The card is checked first, so that a stranger changes neither addresses nor incarnations.
+    // Check the hello first, so that a stranger changes neither addresses nor incarnations.
     let Greeting {
         hello,
         members,
@@ -506,7 +518,8 @@ fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch
     let peer =
         peer.ok_or_else(|| format!("{from} is not a peer of {own}, or has not been added yet"))?;
 
-    // A new folder also counts its incarnations anew, so the folder is the better reason.
+    // Check the folder before the incarnation. A new folder also counts incarnations from 1 again,
+    // but the lost folder is the better reason to report.
     if let Some(folders) = &hub.folders {
         folders.lock().meet(from, folder.as_ref())?;
     }
@@ -522,8 +535,8 @@ mod tests {
     use super::*;
     use crate::untyped::machine_type;
 
-    /// What a node of such a machine answers to peers with these incarnations,
-    /// one after the other.
+    /// Returns the responses of a node with this state machine to peers with these incarnations, in
+    /// turn.
     async fn answers(machine: &'static MachineType, incarnations: &[u64]) -> Vec<Option<String>> {
         let (one, two) = (NodeId(1), NodeId(2));
         let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -70,6 +70,7 @@ pub(crate) fn run_node(
         Ok(()) => {
             let signal = stopped_by.get();
             log_line(&format!("{node} stops: {}", signal.as_str()));
+            // As in shells, the exit code is 128 plus the signal's number.
             128 + signal as u8
         }
         Err(error) => report_error(&error),
@@ -130,7 +131,8 @@ fn stop_requested() -> io::Result<impl Future<Output = Signal>> {
     })
 }
 
-/// Without this, a node whose task has panicked would still look alive.
+/// Makes any panic end the process. Otherwise, a node whose task has panicked would still look
+/// alive.
 fn exit_on_panic() {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |about| {

@@ -3,9 +3,10 @@
 //! This is go-back-N on top of the links of `peers.rs`, which may lose any frame. So messages also
 //! keep their order.
 //!
-//! A node forgets what it has received when it crashes, so a resent message could arrive twice. Each
-//! packet therefore names the incarnations of both ends, and counts only between those two. When a peer
-//! turns out to have restarted, all that was meant for its earlier incarnation is dropped.
+//! A node forgets what it has received when it crashes, so a resent message could arrive twice.
+//! Each packet therefore names the incarnations (the numbers of the starts) of both ends, and is
+//! valid only between those two. When a peer turns out to have restarted, all messages for its
+//! earlier incarnation are dropped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,15 +18,16 @@ use tribunal_machine::NodeId;
 /// The time without an acknowledgement after which messages are sent again.
 const RESEND_AFTER: Duration = Duration::from_millis(100);
 
-/// The most messages to one peer that are on their way. Later ones wait in memory.
+/// The maximum number of messages in flight to one peer. Later messages wait in memory.
 const WINDOW: usize = 256;
 
-/// A packet begins with this. If it has a number, the rest of it is a message.
+/// The beginning of a packet. If it has a `number`, the rest of the packet is a message.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Header {
     /// The sender's incarnation.
     from: u64,
-    /// The receiver's, as far as the sender knows; 0 if it has not heard from it yet.
+    /// The receiver's incarnation, as far as the sender knows; 0 if it has not heard from the
+    /// receiver yet.
     to: u64,
     /// The number of messages that the sender has received.
     received: u64,
@@ -43,14 +45,14 @@ pub(super) struct ReliableLinks {
 /// The link to one incarnation of a peer.
 #[derive(Default)]
 struct PeerState {
-    /// 0 until its first packet.
+    /// The peer's incarnation; 0 until its first packet.
     incarnation: u64,
     received: u64,
     owes_acknowledgement: bool,
     acknowledged: u64,
     /// The messages after the acknowledged ones, oldest first.
     unacknowledged: VecDeque<Vec<u8>>,
-    /// The number of those that have been sent since the last timeout.
+    /// The number of unacknowledged messages that have been sent since the last timeout.
     on_their_way: usize,
     resend_at: Option<Instant>,
 }
@@ -69,7 +71,7 @@ impl ReliableLinks {
         peer.unacknowledged.push_back(message);
     }
 
-    /// Takes a peer's packet, and returns its message if that is the next one.
+    /// Handles a peer's packet, and returns its message if that is the next in order.
     pub(super) fn receive<'a>(
         &mut self,
         from: NodeId,
@@ -77,6 +79,7 @@ impl ReliableLinks {
     ) -> postcard::Result<Option<&'a [u8]>> {
         let (header, message): (Header, _) = postcard::take_from_bytes(packet)?;
         let peer = self.peers.entry(from).or_default();
+        // Ignore a late packet from an earlier incarnation of the peer.
         if header.from < peer.incarnation {
             return Ok(None);
         }
@@ -91,6 +94,7 @@ impl ReliableLinks {
         }
         peer.acknowledge(header.received);
 
+        // Accept only the next number. The peer resends anything that arrives after a gap.
         let is_next = header.number == Some(peer.received);
         peer.received += u64::from(is_next);
         Ok(is_next.then_some(message))
@@ -101,9 +105,10 @@ impl ReliableLinks {
         self.peers.values().filter_map(|peer| peer.resend_at).min()
     }
 
-    /// The new messages, the overdue ones, and the acknowledgements.
+    /// Returns the packets to send: new messages, overdue messages, and acknowledgements.
     pub(super) fn take_packets(&mut self, now: Instant) -> Vec<(NodeId, Vec<u8>)> {
         for (id, peer) in &mut self.peers {
+            // After a timeout, go back and resend from the oldest unacknowledged message.
             if peer.resend_at.take_if(|at| *at <= now).is_some() {
                 peer.on_their_way = 0;
             }
@@ -117,8 +122,10 @@ impl ReliableLinks {
 }
 
 impl PeerState {
+    /// Resets the link for a new incarnation of the peer.
     fn meet(&mut self, incarnation: u64) {
-        // No node has accepted a packet that named no incarnation, so those messages can still be sent.
+        // Before the first contact, packets named no incarnation, so no node has accepted them.
+        // Those messages can still be sent.
         let is_first = self.incarnation == 0;
         let unacknowledged = std::mem::take(&mut self.unacknowledged);
         *self = PeerState {
@@ -160,7 +167,8 @@ impl PeerState {
             packet.extend(&self.unacknowledged[place]);
             add(packet);
         }
-        // Each message carries the acknowledgement too.
+        // Each message carries the acknowledgement too, so a bare one is needed only if no message
+        // was sent.
         if self.owes_acknowledgement && self.on_their_way == end {
             add(header(None));
         }
@@ -177,8 +185,8 @@ mod tests {
 
     const MESSAGES: u32 = 600;
 
-    /// n1 sends numbers to n2 over links that lose, repeat and reorder packets. Returns those that
-    /// arrive.
+    /// Sends numbers from n1 to n2 over links that lose, repeat and reorder packets. Returns the
+    /// numbers that arrive.
     fn transfer(seed: u64, crashes: bool) -> Vec<u32> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut ends = [ReliableLinks::new(1), ReliableLinks::new(1)];

@@ -13,11 +13,11 @@
 //!     | <====== messages, both ways =============> |
 //! ```
 //!
-//! Each end reports to its machine that the link is up before it reads the first message, and that
-//! it is down after the last. If one connection fails, both end, so no message of a session arrives
-//! after either end has given it up. Nothing is repeated in a later session, so the lost messages
-//! are always a suffix. One end may see a session that the other never saw, but then none of its
-//! messages arrive.
+//! Each end reports to its state machine that the link is up before it reads the first message, and
+//! that it is down after the last. If one connection fails, both are closed, so no message of a
+//! session arrives after either end has given it up. Nothing is resent in a later session, so the
+//! lost messages are always a suffix. One end may see a session that the other never saw, but then
+//! none of its messages arrive.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -39,6 +39,7 @@ pub(super) struct SessionOffer {
     pub(super) incoming: InLink,
 }
 
+/// Runs one session with a peer after another, for as long as the node lives.
 pub(super) async fn keep_sessions(
     hub: Arc<PeerHub>,
     peer: NodeId,
@@ -78,7 +79,8 @@ struct SessionManager {
 }
 
 impl SessionManager {
-    /// The lower end connects, and waits for the connection back. Returns after the session.
+    /// Begins a session as the lower end: connects, and waits for the peer to connect back. Returns
+    /// after the session.
     async fn begin(&mut self, number: u64) -> Result<(), DialError> {
         let name = SessionName {
             incarnation: self.hub.identity.incarnation,
@@ -93,17 +95,19 @@ impl SessionManager {
             match offer {
                 Some(offer) if offer.hello.session == Some(name) => break offer.incoming,
                 Some(offer) => refuse(offer).await,
+                // The queue closes only when the node is stopping.
                 None => return pending().await,
             }
         };
         incoming.reply(&HelloReply::Welcome).await?;
         self.run(name, link, incoming, number).await;
-        // Only the lower end connects without a request, so it needs a pause.
+        // Only the lower end connects on its own initiative, so it must pause between sessions.
         sleep(REDIAL).await;
         Ok(())
     }
 
-    /// The higher end waits for a connection, and connects back, unless the session is over.
+    /// Joins a session as the higher end: waits for a connection, and connects back, unless the
+    /// session is over.
     async fn join(&mut self, number: u64) -> Result<(), DialError> {
         if self.next.is_none() {
             self.next = self.offers.recv().await;
@@ -118,6 +122,7 @@ impl SessionManager {
             return Ok(());
         };
         incoming.reply(&HelloReply::Welcome).await?;
+        // Stop dialling back if the peer offers another session, or closes this one.
         let link = tokio::select! {
             link = dial_back(&self.hub, self.peer, self.address, name) => link?,
             offer = self.offers.recv() => {
@@ -130,6 +135,8 @@ impl SessionManager {
         Ok(())
     }
 
+    /// Carries messages in both directions until the session ends, and reports its beginning and
+    /// end to the host.
     async fn run(
         &mut self,
         name: SessionName,
@@ -152,7 +159,8 @@ impl SessionManager {
             }
             () = self.superseded(name) => "the peer began another".to_owned(),
         };
-        // Both connections end before the machine is told, so that no message can arrive later.
+        // Close both connections before notifying the state machine, so that no message can arrive
+        // later.
         drop((link, incoming));
         outbox.close();
         tracing::info!(%peer, number, why, "session down");
@@ -165,6 +173,7 @@ impl SessionManager {
             let later = |name: SessionName| {
                 (name.incarnation, name.number) > (current.incarnation, current.number)
             };
+            // Only the lower end begins sessions, so only the higher end can be offered a new one.
             if self.hub.identity.node > self.peer && offer.hello.session.is_some_and(later) {
                 self.next = Some(offer);
                 return;
@@ -180,7 +189,7 @@ async fn refuse(mut offer: SessionOffer) {
     let _ = offer.incoming.reply(&HelloReply::Refused(why)).await;
 }
 
-/// Retries until the peer answers.
+/// Connects back to the lower end, and retries until it answers.
 async fn dial_back(
     hub: &PeerHub,
     peer: NodeId,
@@ -200,6 +209,7 @@ async fn dial_back(
 /// Waits until a connection closes, without reading its data.
 async fn closed(incoming: &mut InLink) {
     match incoming.reader.fill_buf().await {
+        // Data means that the connection is still open. Leave the data for the session.
         Ok(bytes) if !bytes.is_empty() => pending().await,
         _ => {}
     }

@@ -1,7 +1,7 @@
 //! The settings that a node's data depends on, such as the parity of an erasure code.
 //!
-//! With another value, the node would misread its data. So they are stored at its first start, and compared at
-//! each later one, and with those of its peers.
+//! With another value, the node would misread its data. So these settings are stored at the node's
+//! first start. They are compared at each later start, and with the settings of its peers.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ impl StoredSettings {
         Ok(())
     }
 
-    /// The error is the reason to refuse a peer with these settings.
+    /// Compares the settings with a peer's. An error is the reason to refuse the peer.
     pub(super) fn compare_with_peer(&self, of_peer: &Self) -> Result<(), String> {
         match self.first_difference(of_peer) {
             Some((name, own, other)) => Err(format!(
@@ -56,7 +56,8 @@ impl StoredSettings {
         }
     }
 
-    /// A name that both have, with its value here and there.
+    /// Returns the first setting that both have with different values: its name, this value and the
+    /// other value.
     fn first_difference<'a>(&'a self, other: &'a Self) -> Option<(&'a str, &'a str, &'a str)> {
         self.0.iter().find_map(|(name, own)| {
             let other = other.0.get(name).filter(|it| *it != own)?;

@@ -1,7 +1,7 @@
 //! Named timers with random lengths from a seed.
 //!
-//! An expiry is taken from here only when it is delivered, and never queued. So a timer that was
-//! cancelled or set again leaves none behind.
+//! An expired timer is taken from here only at the moment it is delivered, and is never queued. So
+//! a timer that was cancelled or set again leaves no stale expiry behind.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -43,7 +43,7 @@ impl<T: PartialEq> TimerQueue<T> {
         self.deadlines.retain(|(set, _)| set != timer);
     }
 
-    /// Removes the timer that fits, however long it would last.
+    /// Removes the first timer that matches, whether or not it has expired.
     pub fn take(&mut self, fits: impl Fn(&T) -> bool) -> Option<T> {
         let place = self.deadlines.iter().position(|(set, _)| fits(set))?;
         Some(self.deadlines.remove(place).0)

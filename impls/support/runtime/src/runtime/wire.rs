@@ -41,9 +41,11 @@ pub(super) struct PeerHello {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Greeting {
     pub(super) hello: PeerHello,
-    /// Only if they can change. They follow the hello, where earlier releases read no further.
+    /// The members, only if they can change. They follow the hello, because earlier releases read
+    /// no further than that.
     pub(super) members: Option<Members>,
-    /// It comes last for the same reason, behind empty members if there are none.
+    /// The sender's data folder. It comes last for the same reason, after empty members if there
+    /// are none.
     pub(super) folder: Option<FolderCard>,
 }
 
@@ -81,7 +83,7 @@ fn take_if_any<T: DeserializeOwned>(rest: &mut &[u8]) -> postcard::Result<Option
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SessionName {
-    /// The incarnation of the node that began it.
+    /// The incarnation of the node that began the session.
     pub(super) incarnation: u64,
     /// The number of the session in that incarnation.
     pub(super) number: u64,
@@ -129,6 +131,8 @@ impl PeerIdentity {
         }
     }
 
+    /// Returns the reason to refuse a hello that is for another protocol, cluster, state machine or
+    /// node.
     pub(super) fn refusal(&self, hello: &PeerHello) -> Option<String> {
         let expected = self.hello(self.node, None);
         if (hello.magic, hello.version) != (expected.magic, expected.version) {
@@ -164,7 +168,7 @@ mod tests {
         }
     }
 
-    /// Nodes of earlier versions speak to those of this one.
+    /// Nodes of earlier versions must be able to talk to nodes of this version.
     #[test]
     fn a_hello_travels_as_it_always_has() {
         let session = SessionName {

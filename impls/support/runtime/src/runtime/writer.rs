@@ -1,7 +1,7 @@
 //! The writer: a separate thread that writes and syncs frames, one at a time.
 //!
-//! A blocked write or sync must not delay answers that need no disk. Nor must a checkpoint delay the
-//! frames, so each gets a further thread.
+//! A blocked write or sync must not delay responses that need no disk. A checkpoint must not delay
+//! the frames either, so each checkpoint gets its own thread.
 
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,6 +45,7 @@ impl JournalWriter {
             let mut checkpointer = Checkpointer::default();
             for frame in inbox {
                 recorder.handed(frame.len())?;
+                // Simulate a slow disk, if the options ask for one.
                 thread::sleep(slow.delay + slow.jitter.mul_f64(random.random_range(0.0..1.0)));
                 if is_halted.load(Ordering::SeqCst) {
                     break;
@@ -121,8 +122,8 @@ impl Checkpointer {
 }
 
 impl Drop for Checkpointer {
-    /// The folder stays locked until the thread has ended. A failure now loses nothing, because the
-    /// files that the checkpoint should replace are still there.
+    /// Waits for the thread, so that the folder stays locked until it has ended. A failure at this
+    /// point loses nothing, because the files that the checkpoint should replace are still there.
     fn drop(&mut self) {
         if let Some(thread) = self.0.take() {
             let _ = thread.join();

@@ -1,4 +1,4 @@
-//! The administrative requests to the built-in servers, and their status.
+//! Sends administrative and status requests to the built-in servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) async fn ask_status(plan: &NodePlan) -> Result<NodeStatus, ClientErro
     })
 }
 
-/// Fails while further damage could lose data.
+/// Checks that a node has nothing to repair. Fails while further damage could lose data.
 pub(super) async fn ask_repaired(plan: &NodePlan) -> Result<(), ClientError> {
     let status = call(plan, json!({ "type": "status" })).await?;
     let why = "data is being repaired, or no other node has it";
@@ -67,6 +67,7 @@ pub(super) async fn administer(
         Administration::Transfer(to) => json!({ "type": "transfer", "to": node_name(to) }),
         Administration::Remove(node) => reconfigure("remove", node),
         Administration::Add(node) => {
+            // Adding takes two requests: the node first becomes a learner, and is then promoted.
             let members = ask_status(plan).await?.members.unwrap_or_default();
             if members.voters.contains(&node) {
                 return Ok(());

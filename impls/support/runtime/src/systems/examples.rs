@@ -9,7 +9,7 @@ use super::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
 use crate::service::{Body, Refusal, Service, one_field};
 use crate::trace::NodeConfig;
 
-/// The example machines, each with its single wrong version.
+/// The example state machines, each with its single seeded bug.
 pub static EXAMPLES: &[BuiltIn] = &[
     BuiltIn::new::<TwoPhase>(
         TwoPhase::NAME,
@@ -43,7 +43,8 @@ impl ServerMachine for Lock {
     }
 }
 
-/// The gate that makes a machine the correct or the wrong version.
+/// Returns the gate of an example's critical output: `Gate::Now` with the seeded bug, and otherwise
+/// `Gate::Durable`.
 pub fn gate(role: &NodeConfig, known: &'static [Bug]) -> Result<Gate, ConfigError> {
     let hasty = wrong_version(role, known, |_| Some(Gate::Now))?;
     Ok(hasty.unwrap_or(Gate::Durable))

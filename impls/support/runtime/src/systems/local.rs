@@ -52,7 +52,7 @@ impl Tuning {
     }
 }
 
-/// A built-in system, run as processes on this machine.
+/// A built-in system, run as processes on this host.
 #[derive(Clone, Debug)]
 pub struct LocalSystem {
     system: &'static BuiltIn,
@@ -62,7 +62,7 @@ pub struct LocalSystem {
 }
 
 impl LocalSystem {
-    /// The system, with this program for its nodes.
+    /// Creates the adapter, with the current executable as the program for the nodes.
     pub fn new(system: &'static BuiltIn) -> io::Result<Self> {
         Ok(LocalSystem {
             system,
@@ -80,7 +80,7 @@ impl LocalSystem {
         }
     }
 
-    /// Runs a wrong version in every node.
+    /// Runs a seeded bug in every node.
     pub fn with_bug(self, bug: Option<String>) -> Self {
         LocalSystem { bug, ..self }
     }
@@ -194,6 +194,7 @@ impl System for LocalSystem {
         (self.system.client)(to, all, options)
     }
 
+    /// Returns the failure detector's bound, extended by two heartbeat intervals for each node.
     /// Nodes send one heartbeat per interval.
     fn detects(&self, nodes: NodeNumber) -> Option<DetectionBound> {
         let silent = self.system.detects(nodes, &self.tuning.settings)?;

@@ -1,6 +1,6 @@
 //! The built-in systems: Tribunal's own machines as servers, and their adapter for runs.
 //!
-//! A run uses [`LocalSystem`] through the adapter's traits, exactly like a foreign system.
+//! A run uses [`LocalSystem`] through the adapter's traits, exactly like a third-party system.
 
 mod administration;
 pub mod examples;
@@ -32,28 +32,28 @@ use crate::settings::{ChosenSettings, Setting};
 use crate::trace::{Fix, NodeConfig};
 use crate::untyped::{self, DynConfig, ServiceType};
 
-/// A machine with a server.
+/// The description of a state machine as a server.
 #[derive(Clone, Copy, Debug)]
 pub struct BuiltIn {
     /// The name on the command line.
     pub name: &'static str,
     /// A description in one sentence.
     pub about: &'static str,
-    /// The wrong versions.
+    /// The seeded bugs.
     pub bugs: &'static [Bug],
-    /// The administrative operations that it supports.
+    /// The administrative operations that the system supports.
     pub capabilities: &'static [Capability],
-    /// The kinds of its messages and records.
+    /// Returns the kinds of the system's messages and records.
     pub crash_kinds: fn() -> CrashKinds,
-    /// Its settings.
+    /// The system's settings.
     pub settings: &'static [Setting],
     /// Model settings whose default differs from the server's, with the server's value.
     pub as_model: &'static [(&'static str, u8)],
-    /// Whether its nodes keep [`Bulk`](crate::Bulk) data, which may be damaged.
+    /// True if the nodes keep [`Bulk`](crate::Bulk) data, which may be damaged.
     pub has_bulk: bool,
     /// The default workload.
     pub workload: &'static str,
-    /// Whether its machine runs one instance of the protocol after the other.
+    /// True if the state machine runs a series of instances of the protocol.
     #[doc(hidden)] // for the program
     pub has_instances: bool,
     client: MakeClient,
@@ -64,7 +64,7 @@ pub struct BuiltIn {
 }
 
 impl BuiltIn {
-    /// Describes a machine.
+    /// Describes the state machine `M`.
     pub const fn new<M: ServerMachine>(
         name: &'static str,
         about: &'static str,
@@ -102,7 +102,7 @@ impl BuiltIn {
         }
     }
 
-    /// What its machine takes for granted.
+    /// Returns the state machine's assumptions.
     #[doc(hidden)] // for the program
     pub fn assumptions(&self) -> Assumptions {
         (self.machine.kind.assumptions)()
@@ -156,7 +156,7 @@ impl BuiltIn {
         self.serve_as(options, false, exit_with_parent)
     }
 
-    /// Like [`BuiltIn::serve`], for a node that is no member until a leader adds it.
+    /// Runs a node like [`BuiltIn::serve`], but the node is not a member until a leader adds it.
     #[cfg(unix)]
     pub fn join(&self, options: Options, exit_with_parent: bool) -> Result<u8, ConfigError> {
         if !self.capabilities.contains(&Capability::Membership) {
@@ -196,6 +196,7 @@ impl BuiltIn {
             silence.check(options.spans)?;
         }
 
+        // A node that joins claims no founders, and observers are never founders.
         let founds = |node: &NodeId| !joins && !configured.observers.contains(node);
         let claimed = Claimed {
             node: role.node,
@@ -211,7 +212,8 @@ impl BuiltIn {
         ))
     }
 
-    /// If the members can change, the peers of the command line need not be the founders.
+    /// Builds a setup that configures the state machine once the stored founders are known. If the
+    /// members can change, the peers on the command line need not be the founders.
     #[cfg(unix)]
     fn founded_setup(&self, mut role: NodeConfig, claimed: Claimed, setup: MachineSetup) -> Setup {
         let (configure, can_change) = (self.configure, claimed.can_change);
@@ -250,9 +252,10 @@ impl BuiltIn {
 /// Creates a client for the first argument's node, which may also use all the others.
 type MakeClient = fn(&NodePlan, &[NodePlan], &ClientOptions) -> Box<dyn Client>;
 
+/// A state machine's configuration, with the facts that the runtime derives from it.
 struct MachineSetup {
     config: DynConfig,
-    /// `None` if nodes suspect none.
+    /// The time until a silent node is suspected; `None` if nodes never suspect each other.
     silence: Option<SuspicionTimeout>,
     #[cfg_attr(windows, allow(dead_code))]
     observers: BTreeSet<NodeId>,
@@ -260,7 +263,7 @@ struct MachineSetup {
     stored_settings: Vec<(&'static str, String)>,
     #[cfg_attr(windows, allow(dead_code))]
     guard: FolderGuard,
-    /// Whether its clock can be set, as in a wrong version.
+    /// True if the node's clock can be set, which only a seeded bug asks for.
     #[cfg_attr(windows, allow(dead_code))]
     has_wall_clock: bool,
 }
@@ -272,12 +275,13 @@ pub struct SuspicionTimeout {
     pub shortest: Duration,
     /// After this silence, all other running nodes suspect the node, unless they are slow.
     pub longest: Duration,
-    /// Whether a node's suspicion depends only on the suspected node.
+    /// True if a node's suspicion depends only on the suspected node.
     pub pairwise: bool,
 }
 
 impl SuspicionTimeout {
-    /// Refuses heartbeats that are no more frequent than suspicions: all nodes would be suspected.
+    /// Refuses a heartbeat interval that is not shorter than the timeout, because all nodes would
+    /// be suspected.
     fn check(&self, spans: TimerConfig) -> Result<(), ConfigError> {
         if self.shortest > spans.heartbeat {
             return Ok(());
@@ -291,6 +295,7 @@ impl SuspicionTimeout {
     }
 }
 
+/// Returns the role of n1 in a cluster of this size, for checking settings without a real node.
 fn first_node(nodes: u8, settings: &ChosenSettings) -> NodeConfig {
     NodeConfig {
         node: NodeId(1),
@@ -303,9 +308,9 @@ fn first_node(nodes: u8, settings: &ChosenSettings) -> NodeConfig {
 
 /// A machine that can be configured from a [`NodeConfig`].
 pub trait ServerMachine: Service {
-    /// The administrative operations that it supports.
+    /// The administrative operations that the system supports.
     const CAPABILITIES: &'static [Capability] = &[];
-    /// Its settings.
+    /// The system's settings.
     const SETTINGS: &'static [Setting] = &[];
     /// Model settings whose default differs from the server's, with the server's value.
     const AS_MODEL: &'static [(&'static str, u8)] = &[];
@@ -323,10 +328,11 @@ pub trait ServerMachine: Service {
         let _ = (config, bug);
     }
 
-    /// The configuration; an error for an unknown wrong version.
+    /// Builds the configuration for a role. Returns an error for an unknown seeded bug.
     fn config(role: &NodeConfig) -> Result<Self::Config, ConfigError>;
 
-    /// The settings that stored data depends on, with their values. A node refuses to start with other ones.
+    /// Returns the settings that stored data depends on, with their values. A node refuses to start
+    /// with other values.
     #[doc(hidden)] // for the built-in systems
     fn stored_settings(role: &NodeConfig, config: &Self::Config) -> Vec<(&'static str, String)> {
         let _ = (role, config);
@@ -345,13 +351,14 @@ pub trait ServerMachine: Service {
         None
     }
 
-    /// Whether the clock shows the time of day, which can be set: only in a wrong version.
+    /// Returns whether the clock shows the time of day, which can be set. Only a seeded bug uses
+    /// such a clock.
     fn is_misled(config: &Self::Config) -> bool {
         let _ = config;
         false
     }
 
-    /// A client of a node, which may also use all the others.
+    /// Creates a client of the node in `plan`, which may also use all the other nodes.
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
         store::client(plan, plans, options)
     }
@@ -363,7 +370,8 @@ pub fn client_ports(plans: &[NodePlan]) -> BTreeMap<NodeNumber, SocketAddr> {
     ports.collect()
 }
 
-/// A node and its peers: the founders of the cluster. None, if the node has joined it later.
+/// Returns a node and its peers, which are the founders of the cluster. The result is empty if the
+/// node joined later.
 pub fn all_nodes(role: &NodeConfig) -> impl Iterator<Item = NodeId> + use<> {
     let peers = role.peers.clone();
     peers
@@ -371,7 +379,8 @@ pub fn all_nodes(role: &NodeConfig) -> impl Iterator<Item = NodeId> + use<> {
         .chain((!role.has_joined()).then_some(role.node))
 }
 
-/// The rule that a node breaks, if it runs a wrong version of the catalogue.
+/// Looks up the role's seeded bug in `known`, and converts it with `named`. Returns `None` if the
+/// node runs no bug.
 pub fn wrong_version<W>(
     role: &NodeConfig,
     known: &'static [Bug],
@@ -394,12 +403,12 @@ pub fn wrong_version<W>(
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The catalogue does not contain this wrong version.
+    /// The system has no seeded bug of this name.
     #[error("find the seeded bug `{name}`; known: {}", bug_names(known))]
     UnknownBug {
         /// The requested name.
         name: String,
-        /// The catalogue.
+        /// The system's seeded bugs.
         known: &'static [Bug],
     },
     /// An unknown setting, or an invalid value.

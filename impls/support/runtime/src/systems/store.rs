@@ -11,7 +11,7 @@ use crate::adapter::{Client, ClientOptions, NodePlan};
 use crate::client::StoreClient;
 use crate::service::{Body, Code, Refusal, one_field};
 
-/// A client of a node, which may also use all the others.
+/// Creates a client of the node in `plan`, which may also use all the other nodes.
 pub fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
     let client = StoreClient::new(plan.node, client_ports(plans), options.clone());
     Box::new(client)
@@ -45,7 +45,8 @@ pub fn parse_call(kind: &str, body: &Body) -> Result<Call, Refusal> {
     })
 }
 
-/// Converts a body for a protocol with separate requests for reads, which need no ticket.
+/// Converts a body to a request, for a protocol with separate requests for reads. Reads need no
+/// ticket.
 pub fn parse_request<R>(
     kind: &str,
     body: &Body,
@@ -61,7 +62,7 @@ pub fn parse_request<R>(
     })
 }
 
-/// The fields of the reply with this answer.
+/// Converts the store's response into the fields of a reply, or into an error.
 pub fn reply_body(answer: Answer) -> Result<Body, Refusal> {
     let (code, text) = match answer {
         Answer::Done => return Ok(Body::new()),
@@ -90,6 +91,7 @@ fn integer(body: &Body, field: &str) -> Result<i64, Refusal> {
     value.ok_or_else(|| Refusal::malformed("a whole number", field))
 }
 
+/// Parses the ticket of a command. `session` and `serial` must be given together or not at all.
 fn ticket(body: &Body) -> Result<Option<Ticket>, Refusal> {
     let field = |name| body.get(name).map(|_| unsigned(body, name)).transpose();
     let missing = |name, given| Refusal::malformed(&format!("a whole number with `{given}`"), name);

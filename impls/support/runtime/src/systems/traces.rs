@@ -22,8 +22,8 @@ impl BuiltIn {
         Ok(verdict)
     }
 
-    /// Like [`BuiltIn::judge_traces`]. If there is no violation, it also finds the bugs of an earlier
-    /// release that the traces show, with one more replay for each later fix.
+    /// Checks the traces like [`BuiltIn::judge_traces`]. If there is no violation, also finds the
+    /// bugs of an earlier release that the traces show, with one more replay for each later fix.
     pub fn judge_traces_naming_fixes(
         &self,
         traces: &BTreeMap<NodeId, PathBuf>,
@@ -34,6 +34,7 @@ impl BuiltIn {
         }
 
         let mut shown = Vec::new();
+        // If a replay with just one fix applied differs from the trace, the run has hit that bug.
         for fix in self.fixes_after(oldest) {
             let (with_fix, _) = self.replay_traces(traces, Some(fix))?;
             if let Some(difference) = with_fix.violation {
@@ -49,14 +50,14 @@ impl BuiltIn {
         Ok((verdict, shown))
     }
 
-    /// Whether a trace was recorded by this machine, as far as its first line shows.
+    /// Returns whether this state machine recorded a trace, as far as its first line shows.
     #[doc(hidden)] // for the program
     pub fn has_recorded(&self, trace: &Path) -> bool {
         trace::first_machine(trace).is_some_and(|name| name == self.machine.kind.name)
     }
 
-    /// Tells `on_call` the starts and steps of all nodes, in a causal order. Returns whether it has come
-    /// to the end of every trace.
+    /// Calls `on_call` for the starts and steps of all nodes, in a causal order. Returns whether
+    /// the replay reached the end of every trace.
     #[doc(hidden)] // for `Protocol`
     pub fn replay_merged(
         &self,

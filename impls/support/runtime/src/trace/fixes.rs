@@ -1,8 +1,9 @@
-//! Traces that are older than a fix of their protocol.
+//! Support for traces that were recorded before a fix of their protocol.
 //!
-//! Such a node followed the rules of its own release, and today's rules would blame its runtime for
-//! the difference. So each fixed bug stays in the machine, and is restored for the starts whose
-//! [`VERSION`](super::line::VERSION) is older than the fix. No comparison is skipped.
+//! The recording node followed the rules of its own release, and today's rules would blame its
+//! runtime for the difference. So each fixed bug stays in the state machine, and is restored for
+//! the starts whose [`VERSION`](super::line::VERSION) is older than the fix. No comparison is
+//! skipped.
 
 use std::path::PathBuf;
 
@@ -14,7 +15,7 @@ use tribunal_machine::later_bugs::LaterBug;
 #[doc(hidden)] // for the built-in protocols
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fix {
-    /// Restores the earlier outputs and the earlier hashes of states.
+    /// The bug that restores the earlier outputs and the earlier hashes of states.
     pub bug: LaterBug,
     /// The first version of traces with the fix.
     pub since: u32,

@@ -1,4 +1,5 @@
-//! Checks the traces of all nodes of a run: each one, and that all deliveries were sent.
+//! Checks the traces of all nodes of a run: each trace by itself, and then that every delivered
+//! message was sent.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -39,7 +40,7 @@ pub enum TraceError {
     },
 }
 
-/// The result.
+/// The result of checking the traces of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceVerdict {
     /// The first violation, if there is one.
@@ -69,7 +70,7 @@ impl fmt::Display for Violation {
 }
 
 impl TraceVerdict {
-    /// The steps of all machines.
+    /// Returns the total number of steps of all nodes.
     pub fn steps(&self) -> usize {
         self.nodes.values().map(|tally| tally.steps).sum()
     }
@@ -136,11 +137,12 @@ fn replay_file(
     Ok(None)
 }
 
-/// A message that was delivered more often than it was sent.
+/// Finds a message that was delivered more often than it was sent.
 fn find_unsent(
     traces: &BTreeMap<NodeId, PathBuf>,
     nodes: &[(NodeId, DynReplay<'_>)],
 ) -> Option<Violation> {
+    // Count the copies sent of each message, and then subtract one for each delivery.
     let mut under_way: BTreeMap<(NodeId, NodeId, Fingerprint), usize> = BTreeMap::new();
     for (from, replay) in nodes {
         for (to, message) in &replay.sent {

@@ -26,7 +26,7 @@ pub struct NodeConfig {
     pub node: NodeId,
     /// The other nodes.
     pub peers: Vec<NodeId>,
-    /// The wrong version, if any.
+    /// The seeded bug, if any.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bug: Option<String>,
     /// The automatic compaction of the log.
@@ -41,7 +41,8 @@ pub struct NodeConfig {
 const JOINED: &str = "(joined)";
 
 impl NodeConfig {
-    /// The same role in a cluster with these founders; none for a node that has joined it.
+    /// Returns this role in a cluster with these founders. `founders` is empty for a node that has
+    /// joined.
     #[cfg(unix)]
     pub(crate) fn with_founders(self, founders: &std::collections::BTreeSet<NodeId>) -> NodeConfig {
         let joined = founders.is_empty().then_some((JOINED, "1"));
@@ -81,8 +82,8 @@ pub enum TraceLine {
     Crash(String),
 }
 
-/// The cases that the free choices of the next start or step have taken. It is a line of its own, since
-/// [`TraceLine`] and its parts can get no further variant or field.
+/// The cases that the free choices of the next start or step have taken. They get a line of their
+/// own, because [`TraceLine`] and its parts cannot gain variants or fields.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ChoiceLine {
@@ -93,7 +94,7 @@ pub(super) struct ChoiceLine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TraceStart {
-    /// [`VERSION`].
+    /// The [`VERSION`] of the release that recorded the start.
     pub version: u32,
     /// The machine's name.
     pub machine: String,
@@ -101,7 +102,7 @@ pub struct TraceStart {
     pub role: NodeConfig,
     /// The number of starts, including this one.
     pub incarnation: u64,
-    /// The data on its disk.
+    /// The fingerprint of the data on the node's disk.
     pub found: Fingerprint,
     /// The complete data, if some of it may have been damaged.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -109,9 +110,9 @@ pub struct TraceStart {
     /// The node's clock.
     #[serde(skip_serializing_if = "is_zero", default)]
     pub clock: u64,
-    /// Its outputs.
+    /// The fingerprint of the outputs of the start.
     pub outputs: Fingerprint,
-    /// The recovered machine.
+    /// The fingerprint of the recovered state machine.
     pub state: Fingerprint,
 }
 
@@ -124,9 +125,9 @@ pub struct TraceStep {
     /// The node's clock.
     #[serde(skip_serializing_if = "is_zero", default)]
     pub clock: u64,
-    /// The outputs.
+    /// The fingerprint of the outputs.
     pub outputs: Fingerprint,
-    /// The machine after the step, if there was time to hash it.
+    /// The fingerprint of the state machine after the step, if there was time to hash it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub state: Option<Fingerprint>,
 }
@@ -142,7 +143,7 @@ pub enum TraceInput {
     Link { peer: NodeId, up: bool },
     /// A timer expired. The fingerprint identifies it, and the name is for readers.
     Timer { timer: Fingerprint, name: String },
-    /// A client asked.
+    /// A client sent a request.
     Request { id: u64, request: Bytes },
     /// This number of persists is durable.
     Persisted(usize),

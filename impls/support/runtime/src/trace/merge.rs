@@ -1,8 +1,10 @@
-//! The traces of all nodes as one sequence of steps, in which no message arrives before it was sent.
+//! Merges the traces of all nodes into one sequence of steps, in which no message arrives before it
+//! was sent.
 //!
-//! Traces have no common clock, so this need not be the order in real time. But every such order is a
-//! path of the model (Lamport 1978; Chandy and Lamport 1985). The nodes take turns, one step each, so
-//! that steps without a causal order tend to overlap.
+//! Traces have no common clock, so this need not be the order in real time. But every such order is
+//! a path of the model (Lamport 1978; Chandy and Lamport 1985). The nodes take turns, one step
+//! each, so that steps without a causal order tend to overlap. A *call* is a start or a step of a
+//! node.
 
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
@@ -21,16 +23,16 @@ use crate::untyped::{self, DynConfig, DynInput, MachineType};
 pub struct TracedCall<'a> {
     /// The node.
     pub node: NodeId,
-    /// The line of its trace, from 1.
+    /// The line in the node's trace, from 1.
     pub line: usize,
-    /// Its clock.
+    /// The node's clock.
     pub clock: Clock,
-    /// The cases of its free choices.
+    /// The cases of the call's free choices.
     pub chosen: &'a [u8],
-    /// Whether it is part of the end: the second half of what follows the last request and the last
-    /// start, at any node.
+    /// True if the call is part of the run's end: the second half of the calls after the last
+    /// request or start at any node.
     pub is_at_end: bool,
-    /// What happens.
+    /// The event that causes the call.
     pub cause: TracedCause<'a>,
 }
 
@@ -38,9 +40,9 @@ pub struct TracedCall<'a> {
 pub enum TracedCause<'a> {
     /// The node starts.
     Start {
-        /// Its [`Machine::Config`].
+        /// The node's [`Machine::Config`].
         config: DynConfig,
-        /// The [`Machine::Durable`] that it has found.
+        /// The [`Machine::Durable`] that the node found on its disk.
         disk: &'a dyn Any,
     },
     /// The node takes an input.
@@ -57,7 +59,7 @@ impl TracedInput {
     }
 }
 
-/// Is told each call, and may end the replay.
+/// A callback that receives each call, and may end the replay.
 pub type OnTracedCall<'a> = &'a mut dyn FnMut(TracedCall<'_>) -> ControlFlow<()>;
 
 type ConfigOf<'a> = &'a dyn Fn(&TraceStart) -> Result<DynConfig, String>;
@@ -65,6 +67,7 @@ type ConfigOf<'a> = &'a dyn Fn(&TraceStart) -> Result<DynConfig, String>;
 /// The sender, the receiver and the content of a message.
 type MessageName = (NodeId, NodeId, Fingerprint);
 
+/// The position of the merge in one node's trace.
 struct NodeTrace<'a> {
     node: NodeId,
     reader: TraceReader<'a>,
@@ -74,13 +77,13 @@ struct NodeTrace<'a> {
     is_over: bool,
 }
 
-/// The calls that the replay has not come to yet.
+/// The numbers of calls that the replay has not reached yet.
 #[derive(Default)]
 struct CallsLeft {
     all: usize,
-    /// Starts and requests.
+    /// The number of remaining starts and requests.
     from_outside: usize,
-    /// The number of all calls that were left after the last of those.
+    /// The number of calls that remained after the latest start or request.
     after_outside: usize,
 }
 
@@ -97,7 +100,7 @@ impl CallsLeft {
         Ok(left)
     }
 
-    /// Counts a line. Returns whether it is part of the end.
+    /// Counts a line as replayed. Returns whether it is part of the run's end.
     fn take(&mut self, line: &TraceLine) -> bool {
         self.all = self.all.saturating_sub(is_call(line).into());
         if is_from_outside(line) {
@@ -119,8 +122,8 @@ fn is_from_outside(line: &TraceLine) -> bool {
     }
 }
 
-/// Replays the traces together. Returns whether it has come to the end of each: it stops early if it is
-/// told to, or if a trace differs from the machine.
+/// Replays the traces together. Returns whether it reached the end of each. The replay stops early
+/// if `on_call` breaks, or if a trace differs from the state machine.
 pub(crate) fn replay_merged(
     traces: &BTreeMap<NodeId, PathBuf>,
     kind: &'static MachineType,
@@ -152,11 +155,13 @@ pub(crate) fn replay_merged(
                 for (to, message) in trace.replay.sent.drain(..) {
                     *in_flight.entry((trace.node, to, message)).or_default() += 1;
                 }
+                // Give the next node its turn after each call.
                 if is_call(&next.line) {
                     break;
                 }
             }
         }
+        // No node can move: every trace has ended, or waits for a message that was never sent.
         if !has_moved {
             return Ok(nodes.iter().all(|trace| trace.is_over));
         }
@@ -164,7 +169,7 @@ pub(crate) fn replay_merged(
 }
 
 impl NodeTrace<'_> {
-    /// The next line, unless it delivers a message that is not in flight yet.
+    /// Returns the next line, unless it delivers a message that is not in flight yet.
     fn next_line(
         &mut self,
         kind: &MachineType,
@@ -185,6 +190,7 @@ impl NodeTrace<'_> {
         let Some((next, message)) = self.waiting.take_if(is_sent) else {
             return Ok(None);
         };
+        // Consume one copy of the message.
         if let Some(copies @ 2..) = in_flight.remove(&message) {
             in_flight.insert(message, copies - 1);
         }
@@ -202,7 +208,7 @@ impl NodeTrace<'_> {
         Some((*from, self.node, message_to(self.node, &*message)))
     }
 
-    /// Replays a line, and reports it if it is a call. `None` if the replay must end.
+    /// Replays a line, and reports it if it is a call. Returns `None` if the replay must end.
     fn take(
         &mut self,
         next: &NumberedLine,
@@ -210,7 +216,7 @@ impl NodeTrace<'_> {
         config: ConfigOf<'_>,
         on_call: OnTracedCall<'_>,
     ) -> Option<()> {
-        // The step takes the timer that expires, so its copy comes first.
+        // Copy the input first, because replaying the step removes the timer that expires.
         let input = match &next.line {
             TraceLine::Step(step) => Some(self.replay.copy_of(&step.input)?),
             _ => None,

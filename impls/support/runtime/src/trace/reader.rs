@@ -1,5 +1,6 @@
-//! Reads the lines of a trace, up to the length that it had when it was opened. A running node may write
-//! faster than its steps can be replayed, and the reader would then never come to an end.
+//! Reads the lines of a trace, up to the length that the file had when it was opened. A running
+//! node may write faster than its steps can be replayed, so the reader might otherwise never
+//! finish.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Take};
@@ -19,7 +20,7 @@ pub(super) struct TraceReader<'a> {
 }
 
 pub(super) struct NumberedLine {
-    /// From 1.
+    /// The line's number, from 1.
     pub(super) number: usize,
     pub(super) line: TraceLine,
     /// For a start or a step, the cases of its free choices.
@@ -29,6 +30,7 @@ pub(super) struct NumberedLine {
 impl<'a> TraceReader<'a> {
     pub(super) fn open(path: &'a Path) -> Result<Self, TraceError> {
         let metadata = path.metadata().map_err(|source| io_error(path, source))?;
+        // A pipe or a device has no known length, so read it to its end.
         let length = if metadata.is_file() {
             metadata.len()
         } else {
@@ -37,7 +39,7 @@ impl<'a> TraceReader<'a> {
         TraceReader::open_up_to(path, length)
     }
 
-    /// A second reader of the same lines, from the first one.
+    /// Opens a second reader of the same lines, from the first line.
     pub(super) fn reopen(&self) -> Result<Self, TraceError> {
         TraceReader::open_up_to(self.path, self.length)
     }
@@ -56,7 +58,7 @@ impl<'a> TraceReader<'a> {
 
     /// The next event; `None` at the end.
     pub(super) fn next(&mut self) -> Result<Option<NumberedLine>, TraceError> {
-        // An unreadable line, which may be incomplete because the process ended.
+        // The error for an unreadable line, which may be incomplete because the process ended.
         let mut cut: Option<TraceError> = None;
         while self.read_line()? {
             let line = match serde_json::from_slice::<TraceLine>(&self.text) {
@@ -70,6 +72,7 @@ impl<'a> TraceReader<'a> {
                     continue;
                 }
             };
+            // A cut line is legitimate only at the end of the trace, or right before a restart.
             if let Some(error) = cut.filter(|_| !matches!(line, TraceLine::Start(_))) {
                 return Err(error);
             }
@@ -86,7 +89,7 @@ impl<'a> TraceReader<'a> {
         Ok(None)
     }
 
-    /// Returns whether there was a line.
+    /// Reads the next line into `text`. Returns whether there was one.
     fn read_line(&mut self) -> Result<bool, TraceError> {
         self.text.clear();
         self.number += 1;
@@ -104,7 +107,7 @@ impl<'a> TraceReader<'a> {
     }
 }
 
-/// The name of the machine that has begun a trace.
+/// Returns the name of the state machine in the first line of a trace.
 pub(crate) fn first_machine(path: &Path) -> Option<String> {
     match TraceReader::open(path).ok()?.next().ok()??.line {
         TraceLine::Start(start) => Some(start.machine),

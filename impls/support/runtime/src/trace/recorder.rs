@@ -1,7 +1,7 @@
 //! Records a trace while a node runs.
 //!
 //! The host and the writer thread add lines, and call [`Recorder::flush`] before the announced
-//! events happen. So if a process dies, events of unflushed lines never happened.
+//! events happen. So if a process dies, the events of unflushed lines never happened.
 //!
 //! Hashing the machine's whole state takes at most a twentieth of the time, so that a trace does
 //! not slow down a node with a long log. Other steps have no hash of the state.
@@ -21,7 +21,7 @@ use super::line::{
     VERSION, hash_of,
 };
 
-/// One part in this many of the time may be used to hash states.
+/// The share of the time that may be used to hash states, as one part in this many.
 const HASHING_SHARE: u32 = 20;
 
 /// The trace of a node, or none. Clones write to the same trace.
@@ -36,6 +36,7 @@ struct TraceFile {
     path: PathBuf,
     buffer: Vec<u8>,
     began: Instant,
+    /// The total time spent on hashing states.
     hashing: Duration,
 }
 
@@ -57,6 +58,7 @@ impl Recorder {
         let mut options = OpenOptions::new();
         let file = options.create(true).read(true).append(true).open(path);
         let mut file = file.map_err(failed)?;
+        // End an incomplete last line, so that the new start gets a line of its own.
         let buffer = match ends_a_line(&mut file).map_err(failed)? {
             true => Vec::new(),
             false => vec![b'\n'],
@@ -73,7 +75,7 @@ impl Recorder {
         })
     }
 
-    /// The node has recovered.
+    /// Records that the node has recovered.
     pub fn start<M: Machine>(
         &self,
         role: impl FnOnce() -> NodeConfig,
@@ -97,12 +99,12 @@ impl Recorder {
         });
     }
 
-    /// The format of an input in the trace; `None` without a trace.
+    /// Converts an input to the format of the trace. Returns `None` without a trace.
     pub fn taken<M: Machine>(&self, input: &Input<M>) -> Option<TraceInput> {
         self.trace.as_ref().map(|_| TraceInput::of(input))
     }
 
-    /// The machine took this input, with these outputs.
+    /// Records that the state machine took this input, with these outputs.
     pub fn step<M: Machine>(
         &self,
         taken: Option<TraceInput>,
@@ -121,7 +123,7 @@ impl Recorder {
         });
     }
 
-    /// The next start or step has taken these cases of its free choices.
+    /// Records the cases that the free choices of the next start or step have taken.
     pub(crate) fn chose(&self, cases: &[u8]) {
         if !cases.is_empty() {
             let chose = cases.to_vec();
@@ -129,29 +131,31 @@ impl Recorder {
         }
     }
 
-    /// These outputs are about to leave, in this order.
+    /// Records that these outputs are about to leave, in this order.
     pub fn leaves(&self, outputs: impl Iterator<Item = Fingerprint>) {
         self.add(|_| TraceLine::Leaves(outputs.collect()));
     }
 
-    /// This number of persists is about to be written, as one frame.
+    /// Records that this number of persists is about to be written as one frame, and flushes the
+    /// trace.
     pub fn handed(&self, persists: usize) -> Result<(), RecordError> {
         self.add(|_| TraceLine::Handed(persists));
         self.flush()
     }
 
-    /// The frame with this number of persists is durable.
+    /// Records that the frame with this number of persists is durable.
     pub fn durable(&self, persists: usize) {
         self.add(|_| TraceLine::Durable(persists));
     }
 
-    /// The node was stopped.
+    /// Records that the node was stopped, and flushes the trace.
     pub fn stop(&self) -> Result<(), RecordError> {
         self.add(|_| TraceLine::Stop {});
         self.flush()
     }
 
-    /// The node ends because of an error. Outputs that have not left are lost.
+    /// Records that the node ends because of an error, and flushes the trace. Outputs that have not
+    /// left are lost.
     pub fn crash(&self, why: &str) -> Result<(), RecordError> {
         self.add(|_| TraceLine::Crash(why.to_owned()));
         self.flush()

@@ -10,7 +10,7 @@
 //!  durable  the frame in flight
 //! ```
 //!
-//! This shares no code with the runtime's gate, because a shared mistake would be invisible.
+//! This check shares no code with the runtime's gate, because a shared mistake would be invisible.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -37,7 +37,8 @@ pub struct Replay<'a, M: Machine> {
 }
 
 impl<'a, M: Machine> Replay<'a, M> {
-    /// A node without events. `config` creates its configuration from its role.
+    /// Creates a replay that has seen no events yet. `config` builds a node's configuration from
+    /// its role.
     pub fn new(config: &'a dyn Fn(&NodeConfig) -> Result<M::Config, String>) -> Self {
         let config = |start: &TraceStart| Ok(Box::new(config(&start.role)?) as DynConfig);
         Replay {
@@ -68,7 +69,7 @@ pub(super) struct DynReplay<'a> {
     pub(super) tally: TraceCounts,
 }
 
-/// The checked events of a node.
+/// The numbers of checked events of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TraceCounts {
     /// Starts of the node.
@@ -85,13 +86,15 @@ pub struct TraceCounts {
     pub persists: usize,
 }
 
-/// The data that a disk must contain, and the data that it may.
+/// The data that a disk must contain after a crash, and the data that it may contain.
 struct ReplayDisk {
+    /// The durable data.
     memory: Box<dyn DynDurable>,
-    /// The persists handed over since, oldest first.
+    /// The persists that were handed to the disk but are not yet durable, oldest first.
     handed: VecDeque<BoxValue>,
 }
 
+/// One incarnation of a node: its state machine, and the state that a correct runtime keeps for it.
 struct ReplayNode {
     kind: &'static MachineType,
     node: NodeId,
@@ -135,7 +138,8 @@ impl<'a> DynReplay<'a> {
         self.disk.memory.durable()
     }
 
-    /// The input of the next step, if that is possible.
+    /// Returns a copy of the next step's input, without consuming its timer; `None` if the input is
+    /// impossible.
     pub(super) fn copy_of(&self, taken: &TraceInput) -> Option<DynInput> {
         let running = self.running.as_ref()?;
         let TraceInput::Timer { timer, .. } = taken else {
@@ -145,7 +149,8 @@ impl<'a> DynReplay<'a> {
         Some(DynInput::Timer((**set).copy()))
     }
 
-    /// `chosen` are the cases of the line's free choices.
+    /// Checks one line against the state machine. `chosen` are the cases of the line's free
+    /// choices.
     fn check_line(
         &mut self,
         number: usize,
@@ -197,6 +202,7 @@ impl<'a> DynReplay<'a> {
         Ok(())
     }
 
+    /// Checks a start against the disk, and recovers the state machine from it.
     fn start(&mut self, start: &TraceStart, choices: &mut Choices) -> Result<(), Mismatch> {
         if !(1..=VERSION).contains(&start.version) || start.machine != self.kind.name {
             return Err(format!(
@@ -239,8 +245,8 @@ impl<'a> DynReplay<'a> {
 }
 
 impl ReplayDisk {
-    /// The data must be the durable part, with a prefix of the persists handed over since. Returns
-    /// whether data outside the journal is damaged.
+    /// Checks that a start found the durable data, plus a prefix of the persists handed over since.
+    /// Returns whether data outside the journal is damaged.
     fn recover(&mut self, kind: &MachineType, start: &TraceStart) -> Result<bool, Mismatch> {
         let found = start.found;
         let mut whole = (kind.new_memory)();
@@ -250,11 +256,13 @@ impl ReplayDisk {
         }
         let count = self.handed.len();
         let mut is_damaged = false;
+        // Apply the handed persists one by one, until the data matches what the node found.
         loop {
             if hash_of(self.memory.durable()) == found {
                 self.handed.clear();
                 return Ok(false);
             }
+            // If only the bulk data differs, it was damaged. Keep looking for an exact match first.
             let rest =
                 |memory: &dyn DynDurable| without_bulk(|| memory.durable().write(Vec::new()));
             is_damaged |= start.whole.is_some() && rest(&*self.memory) == rest(&*whole);
@@ -274,7 +282,8 @@ impl ReplayDisk {
 }
 
 impl ReplayNode {
-    /// Returns the delivered message, if it was one.
+    /// Replays a step and compares its hashes. Returns the sender and the message, if the step
+    /// delivered one.
     fn step(
         &mut self,
         step: &TraceStep,
@@ -303,7 +312,7 @@ impl ReplayNode {
         Ok(delivered)
     }
 
-    /// The input in a line, if it is possible.
+    /// Checks that the input in a line is possible, and decodes it. An expiring timer is consumed.
     fn check_input(&mut self, taken: &TraceInput) -> Result<DynInput, Mismatch> {
         match taken {
             TraceInput::Timer { timer, name } => {
@@ -371,7 +380,8 @@ impl ReplayNode {
         }
     }
 
-    /// Returns the receiver, if the output is a message.
+    /// Checks that `output` is the next to leave, and that its persists are durable. Returns the
+    /// receiver, if the output is a message.
     fn check_output(&mut self, output: Fingerprint) -> Result<Option<NodeId>, Mismatch> {
         let Some((expected, to, behind)) = self.held.pop_front() else {
             return Err(format!("output {output} leaves, and none was asked for"));

@@ -13,6 +13,7 @@ use crate::trace::{NodeConfig, Recorder};
 /// The data for the record of a start: the trace, the node's configuration and the incarnation.
 pub(crate) type StartInfo<'a> = (&'a Recorder, &'a NodeConfig, u64);
 
+/// A running state machine with its configuration, without its types.
 pub(crate) trait DynMachine: Send + Sync {
     /// Takes an input, and records the step.
     fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder, choices: &mut Choices);
@@ -111,7 +112,8 @@ impl<M: Machine> DynMachine for TypedMachine<M> {
     }
 }
 
-/// Calls a machine with the answers to its free choices, and records those that it has used.
+/// Calls a state machine with the cases for its free choices, and records the cases that it has
+/// used.
 pub(super) fn with_choices<M: Machine, T>(
     choices: &mut Choices,
     recorder: &Recorder,

@@ -11,7 +11,7 @@ use super::value::{AnyValue, downcast, downcast_ref};
 
 pub(crate) type DynConfig = Box<dyn Any + Send>;
 
-/// The fold of a machine's records.
+/// The durable state that a state machine's records have built, without its types.
 pub(crate) trait DynDurable: Send {
     fn durable(&self) -> &dyn AnyValue;
 

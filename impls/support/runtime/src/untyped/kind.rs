@@ -26,6 +26,7 @@ pub(crate) struct MachineType {
     pub read_request: fn(&[u8]) -> postcard::Result<BoxValue>,
     /// The records of a persist, one by one.
     pub records_of: fn(&dyn AnyValue) -> Vec<&dyn Debug>,
+    /// Creates the empty durable state.
     pub new_memory: fn() -> Box<dyn DynDurable>,
 }
 

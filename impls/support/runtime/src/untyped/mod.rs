@@ -1,9 +1,9 @@
-//! Machines without their types.
+//! State machines with their types erased.
 //!
 //! The runtime and the checks of traces use only these traits, so they are compiled once, and not
 //! for each machine. The cost of a virtual call is small compared to a socket or a disk.
 //!
-//! A value must return to the machine that created it. Another machine would panic.
+//! A value must return to the state machine that created it. Any other would panic on the downcast.
 
 mod actor;
 mod durable_state;

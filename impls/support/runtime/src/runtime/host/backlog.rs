@@ -1,4 +1,4 @@
-//! The bytes that wait for the disk.
+//! Counts the bytes that wait for the disk, so that the host can apply backpressure.
 //!
 //! Nothing else slows down a node whose disk is behind: its peers' disks can make a quorum without
 //! it, and outputs that wait for it pile up as well.
@@ -7,10 +7,10 @@ use std::hash::Hasher;
 
 use crate::untyped::AnyValue;
 
-/// From so many bytes on, clients are refused.
+/// The size of the backlog, in bytes, at which clients are refused.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// What a persist costs besides its records: its boxes, and the outputs that wait for it.
+/// The cost of a persist apart from its records: its boxes, and the outputs that wait for it.
 const PERSIST_BYTES: u64 = 256;
 
 /// The size of the persists that no frame has taken yet.
@@ -35,13 +35,14 @@ impl Backlog {
         self.bytes >= BYTES_MAX
     }
 
-    /// Whether peers have filled it further. Then the node takes no input until its disk moves on,
-    /// like a process that is paused.
+    /// Returns whether peers have filled the backlog to twice the limit for clients. The node then
+    /// takes no input until its disk catches up, like a paused process.
     pub(super) fn stalls_node(&self) -> bool {
         self.bytes >= 2 * BYTES_MAX
     }
 }
 
+/// A hasher that only counts the bytes that it is given.
 struct ByteCounter(u64);
 
 impl Hasher for ByteCounter {

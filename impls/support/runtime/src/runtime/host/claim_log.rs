@@ -1,4 +1,6 @@
-//! Logs the claims of a machine at the moment at which they bind it.
+//! Logs a state machine's *claims*, such as votes and terms, at the moment they become binding:
+//! when a message is sent, or a frame is durable. The harness compares claims across nodes and
+//! restarts.
 
 use std::fmt::Display;
 
@@ -7,16 +9,17 @@ use tribunal_machine::NodeId;
 use crate::claims::{self, Claim, TermLine};
 use crate::untyped::{AnyValue, BoxValue, DynMachine, ServiceType};
 
-/// Under scenarios, a node is restarted long before it has logged so many. Without faults, more lines
-/// would only slow it down.
+/// The maximum number of lines that one process logs. Under scenarios, a node is restarted long
+/// before that. Without faults, more lines would only slow it down.
 const LINES_MAX: u32 = 20_000;
 
 pub(super) struct ClaimLog {
     served: &'static ServiceType,
     lines_left: u32,
     applied: u64,
+    /// The highest epoch that a sent message has promised.
     promised: u64,
-    /// The epoch in the last line since that promise.
+    /// The epoch in the last line that was logged since that promise.
     current: Option<u64>,
     /// The claims of the frame that is being written.
     unsynced: Vec<Claim>,
@@ -71,6 +74,7 @@ impl ClaimLog {
             return;
         }
         let view = machine.view();
+        // Log the epoch once after the start and after each promise, and again whenever it falls.
         if self.current.is_none_or(|it| view.epoch < it) {
             self.current = Some(view.epoch);
             self.log(&TermLine {

@@ -1,4 +1,5 @@
-//! Outputs that leave the node: recorded, delivered, and counted for a requested crash.
+//! Dispatches the outputs that leave a node: records them in the trace, delivers them, and counts
+//! them towards a requested crash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,14 +45,15 @@ impl Outgoing {
 
 pub(super) struct PendingCrash {
     place: CrashPoint,
-    /// The queue of the last answer, if the last output was one.
+    /// The queue of the last response, if the last output was a response.
     last: Option<Arc<Outbox>>,
 }
 
 impl MachineHost {
+    /// Sends all outputs that the gate releases, and answers the status requests that are due.
     pub(super) fn flush_outputs(&mut self) -> Result<(), NodeError> {
         loop {
-            // The first message to an added node is among the outputs of the step that adds it.
+            // Update the peers first: the step that adds a node also sends the first message to it.
             self.peers.follow(self.machine.roster());
 
             let leaving = self.release_outputs()?;
@@ -63,6 +65,7 @@ impl MachineHost {
             if self.crashing.is_some() {
                 return Ok(());
             }
+            // A message to this node itself causes a step, whose outputs need another pass.
             match self.to_self.pop_front() {
                 Some(message) => {
                     let from = self.node;
@@ -109,6 +112,7 @@ impl MachineHost {
                 }
             }
             Outgoing::Answer { id, outcome } => {
+                // Only a success counts towards a crash, because a refusal promises nothing.
                 let promises = matches!(outcome, Outcome::Ok(_));
                 let last = self.answer(id, outcome);
                 if promises {
@@ -118,7 +122,7 @@ impl MachineHost {
         }
     }
 
-    /// Notes an output. Returns whether the node should crash now.
+    /// Counts an output towards the requested crash. Returns whether the node should crash now.
     pub(super) fn count_output(
         &mut self,
         output: CrashAfter,
@@ -136,7 +140,7 @@ impl MachineHost {
         true
     }
 
-    /// Whether a frame has a record of the kind that counts for a crash.
+    /// Returns whether a frame has a record of the kind that counts towards the requested crash.
     pub(super) fn is_of_kind(&self, frame: &[BoxValue]) -> bool {
         let records = frame.iter();
         let mut records = records.flat_map(|persist| (self.served.kind.records_of)(&**persist));
@@ -162,8 +166,8 @@ impl MachineHost {
         process::crash(&mark)
     }
 
-    /// The next outputs, in order, after their trace has reached the kernel. A node with a
-    /// requested crash gets them one at a time.
+    /// Takes the next outputs from the gate, in order, and returns them once their trace has
+    /// reached the kernel. A node with a requested crash takes them one at a time.
     fn release_outputs(&mut self) -> Result<Vec<ReleasedOutput<Outgoing>>, NodeError> {
         let count_max = if self.crash.is_some() { 1 } else { usize::MAX };
         let leaving = std::iter::from_fn(|| self.gate.pop()).take(count_max);
@@ -190,7 +194,7 @@ impl MachineHost {
         }
     }
 
-    /// Sends what reliable links have ready.
+    /// Sends the packets that the reliable links have ready.
     fn send_packets(&mut self) {
         let Some(links) = &mut self.reliable else {
             return;
@@ -200,7 +204,7 @@ impl MachineHost {
         }
     }
 
-    /// `frame` begins with [`framing::open`].
+    /// Seals a frame, which must begin with [`framing::open`], and queues it for a peer.
     fn send_frame(&self, to: NodeId, frame: postcard::Result<Vec<u8>>, session: Option<u64>) {
         match frame.map_err(FrameError::from).and_then(framing::seal) {
             Ok(frame) => self.peers.send(to, session, frame),
@@ -208,7 +212,7 @@ impl MachineHost {
         }
     }
 
-    /// Returns the queue with the answer.
+    /// Sends the response to a request. Returns the queue that holds the response.
     fn answer(&mut self, id: RequestId, outcome: Outcome<BoxValue>) -> Option<Arc<Outbox>> {
         let Some(origin) = self.waiting.remove(&id) else {
             tracing::error!(

@@ -1,6 +1,7 @@
 //! A node whose inputs come from a harness, one at a time, so that it can follow a path of the
-//! model checker. Its timers never expire by themselves, nothing reaches its disk before the harness
-//! says so, and its messages go to the harness instead of its peers. All else is as usual.
+//! model checker. Each input is an *order*. The node's timers never expire by themselves, nothing
+//! reaches its disk before the harness says so, and its messages go to the harness instead of its
+//! peers. Everything else works as usual.
 
 use std::io::{self, BufRead, Write};
 
@@ -17,18 +18,19 @@ use crate::untyped::{DynDurable, DynInput};
 /// One line from the harness.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScriptedInput {
-    /// What happens to the node. Persists that are to be complete afterwards complete one by one.
+    /// The event that happens to the node. Persists that must be complete after it are completed
+    /// one by one.
     pub turn: Transition,
     /// The message that arrives, if one does.
     pub message: Vec<u8>,
 }
 
-/// The answer to an order.
+/// The node's response to an order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScriptedResult {
-    /// The machine.
+    /// The fingerprint of the state machine.
     pub state: Fingerprint,
-    /// The data on its disk.
+    /// The fingerprint of the data on the node's disk.
     pub disk: Fingerprint,
     /// The messages and answers that left, in order.
     pub left: Vec<SentOutput>,
@@ -50,7 +52,7 @@ pub struct ScriptedOrder {
 pub struct ScriptedReply {
     #[serde(flatten)]
     pub result: ScriptedResult,
-    /// Whether it came to a free choice without a case, and took the first.
+    /// True if the node reached a free choice without a given case, and took the first case.
     #[serde(default)]
     pub is_ahead: bool,
 }
@@ -58,7 +60,7 @@ pub struct ScriptedReply {
 /// A message or an answer that left a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SentOutput {
-    /// It is identified by this.
+    /// The fingerprint that identifies the output.
     pub id: Fingerprint,
     /// A description.
     pub said: String,
@@ -66,7 +68,7 @@ pub struct SentOutput {
     pub message: Option<(NodeId, Vec<u8>)>,
 }
 
-/// The next order, or `None` if the harness is gone.
+/// Reads the next order from standard input. Returns `None` if the harness is gone.
 pub(in crate::runtime) fn read_input() -> io::Result<Option<ScriptedOrder>> {
     let mut line = String::new();
     match io::stdin().lock().read_line(&mut line)? {
@@ -89,6 +91,7 @@ impl MachineHost {
             self.clock.frozen = Some(Clock(turn.clock));
             let goes_on = !matches!(turn.event, Event::Crash { .. });
             self.apply_event(turn.event, &message, &mut *disk).await?;
+            // Complete persists until as many are pending as in the model.
             while goes_on && self.gate.waiting() > turn.pending {
                 self.complete_frame(1, &mut *disk).await?;
             }
@@ -127,6 +130,7 @@ impl MachineHost {
                 self.step(DynInput::Message { from, message });
             }
             Event::Link { peer, up } => {
+                // Any fresh number will do for the session, so borrow the request counter.
                 self.request_next += 1;
                 let session = up.then_some(self.request_next);
                 self.on_event(super::HostEvent::Link { peer, session })?;
@@ -142,7 +146,8 @@ impl MachineHost {
                 self.step(DynInput::Request { id, request });
             }
             Event::Persist(count) => self.complete_frame(count, disk).await?,
-            // The harness kills the node next, which does not hear of these.
+            // These persists survive the crash. The harness kills the node next, so the state
+            // machine is not notified of them.
             Event::Crash { kept, .. } => self.write_frame(kept, disk).await?,
         }
         Ok(())
@@ -157,7 +162,8 @@ impl MachineHost {
             && let Some(frame) = self.gate.take_frame(count)
         {
             for persist in &frame {
-                // The disk has what a restart would decode. A list begins with its length.
+                // Update `disk` with what a restart would decode. The encoding of a list begins
+                // with its length, here 1.
                 let list_of_one = persist.write(vec![1]);
                 let read = list_of_one.and_then(|bytes| disk.read_persists(&bytes));
                 read.map_err(io::Error::other)?;
@@ -179,7 +185,8 @@ impl MachineHost {
         Ok(())
     }
 
-    /// Keeps an output for the harness. Messages of an earlier session are lost.
+    /// Captures an output for the harness, and returns false if the node is not scripted. Messages
+    /// of an earlier session are dropped.
     pub(super) fn capture(&mut self, output: &Outgoing) -> bool {
         let Some(captured) = &mut self.captured else {
             return false;

@@ -1,7 +1,7 @@
 //! Folds the closed files of a data folder into a checkpoint.
 //!
-//! It reads them again, as a start would. So it shares nothing with the running node, which need
-//! neither wait for it nor keep a second copy of its data.
+//! The files are read again, as at a start. The checkpoint thus shares nothing with the running
+//! node, which need neither wait for it nor keep a second copy of its data.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::untyped::MachineType;
 pub(in crate::runtime) struct Checkpoint {
     pub(super) folder: Arc<DataFolder>,
     pub(super) kind: &'static MachineType,
-    /// The files that it replaces.
+    /// The files that the checkpoint replaces.
     pub(super) closed: FolderListing,
     pub(super) generation: u64,
-    /// The number of the first frame after it.
+    /// The number of the first frame after the checkpoint.
     pub(super) sequence: u64,
 }
 
@@ -43,6 +43,8 @@ impl Checkpoint {
         let mut bytes = folder.preamble(CHECKPOINT, sequence);
         bytes.extend(frames::encode(sequence, &durable?));
 
+        // The order keeps a crash safe: first the bulk data, then the checkpoint that refers to it,
+        // and only then the removal of the old files.
         SideFile::empty(self.generation).append(folder, &bulk)?;
         folder.replace(&name, &bytes)?;
 

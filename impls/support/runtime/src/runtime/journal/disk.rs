@@ -63,7 +63,7 @@ pub trait DiskFile: Debug + Send {
 /// A lock on a folder, until it is dropped.
 pub type FolderLock = Box<dyn Any + Send>;
 
-/// The file system of this machine.
+/// The real file system of this host.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileSystem;
 

@@ -20,8 +20,8 @@ use crate::untyped::{self, MachineType};
 /// recipe. That is a special case of layout 2, and is read in the same way.
 const LAYOUT: u32 = 2;
 
-/// A long file is synced in pieces of this size. All at once, it would hold up the syncs of the
-/// journal, which share the disk and the file system's own journal with it.
+/// The size of the pieces in which a long file is synced. A single large sync would hold up the
+/// syncs of the journal, which share the disk and the file system's own journal with it.
 const PIECE_BYTES: usize = 1 << 20;
 
 const MAGIC: [u8; 8] = *b"TRIBUNAL";
@@ -67,10 +67,10 @@ pub(in crate::runtime) struct DataFolder {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     identity: Identity,
-    /// The folders in which subfolders were created for this one.
+    /// The parent folders in which this start created a folder on the way to this one.
     created_in: Vec<PathBuf>,
     mutant: Option<Mutant>,
-    /// The mutex only lets threads share the folder.
+    /// The lock on the folder. The mutex is only there to let threads share the folder.
     _lock: Mutex<FolderLock>,
 }
 
@@ -130,6 +130,7 @@ impl DataFolder {
             let found = format!("files of layout {layout}, not 1 to {LAYOUT}");
             return Err(JournalError::foreign(&path, found));
         }
+        // The preamble follows the magic bytes and the four bytes of the layout.
         let preamble = MAGIC.len() + 4;
         let FrameRead::Frame { payload, end } = frames::read_at(&bytes, preamble, 0) else {
             return Err(damaged(preamble, "the file's preamble is broken"));
@@ -156,7 +157,7 @@ impl DataFolder {
         })
     }
 
-    /// The beginning of every file: its kind, its owner, and a number.
+    /// Encodes the preamble with which every file begins: its kind, its owner, and a number.
     pub(super) fn preamble(&self, kind: &str, number: u64) -> Vec<u8> {
         let payload = postcard::to_allocvec(&(kind, &self.identity, number));
         let frame = frames::encode(0, &payload.expect("a preamble is plain data"));
@@ -181,7 +182,7 @@ impl DataFolder {
         self.sync()
     }
 
-    /// The value in a small file of its own; `None` if there is no such file.
+    /// Reads the value in a small file of its own. Returns `None` if there is no such file.
     pub(in crate::runtime) fn load<T: DeserializeOwned>(
         &self,
         name: &str,
@@ -196,7 +197,7 @@ impl DataFolder {
             .map(Some)
     }
 
-    /// Replaces such a file atomically.
+    /// Writes a value to a small file of its own, atomically.
     pub(in crate::runtime) fn store(
         &self,
         name: &str,
@@ -209,8 +210,8 @@ impl DataFolder {
         )
     }
 
-    /// Removes files. This is durable only after the next [`DataFolder::sync`], but the files are
-    /// never needed again, so they may reappear.
+    /// Removes a file. The removal is durable only after the next [`DataFolder::sync`], but the
+    /// file is never needed again, so it may safely reappear.
     pub(super) fn remove(&self, name: &str) -> Result<(), JournalError> {
         let path = self.path(name);
         let removed = self.disk.remove(&path);
@@ -252,7 +253,7 @@ fn create_all(disk: &dyn Disk, path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut created_in = Vec::new();
     for folder in missing.into_iter().rev() {
         match disk.create_folder(folder) {
-            // Another process has just created it. It must be durable as well.
+            // If another process has just created the folder, it must be made durable as well.
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
             _ => created_in.extend(folder.parent().map(Path::to_owned)),
         }
@@ -260,7 +261,7 @@ fn create_all(disk: &dyn Disk, path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(created_in)
 }
 
-/// Whether the error means that the node cannot have created anything in the folder.
+/// Returns whether the error means that the node cannot have created anything in the folder.
 fn is_not_ours(error: &io::Error) -> bool {
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
     // Some read-only file systems report EINVAL for a sync.
@@ -270,6 +271,7 @@ fn is_not_ours(error: &io::Error) -> bool {
 /// The extension of an incomplete file.
 pub(super) const TEMPORARY: &str = ".tmp";
 
+/// The content of a file whose preamble has been verified.
 pub(super) struct CheckedFile {
     pub path: PathBuf,
     pub bytes: Vec<u8>,
@@ -280,8 +282,8 @@ pub(super) struct CheckedFile {
 }
 
 impl CheckedFile {
-    /// The payload of a file with one frame. It was complete before it was renamed, so it cannot be
-    /// torn.
+    /// Returns the payload of a file with one frame. The file was complete before it was renamed,
+    /// so it cannot be torn.
     pub(super) fn only_frame(&self) -> Result<&[u8], JournalError> {
         match frames::read_at(&self.bytes, self.start, self.number) {
             FrameRead::Frame { payload, end } if end == self.bytes.len() => Ok(payload),

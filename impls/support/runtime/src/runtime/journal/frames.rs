@@ -24,6 +24,7 @@ const MARKER: [u8; 4] = *b"TRBF";
 const END: u8 = 0xe5;
 const SECTOR: usize = 512;
 
+/// The result of reading at one position of a journal.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FrameRead<'a> {
     Frame {
@@ -84,6 +85,8 @@ fn classify_break(
         ));
     }
     let damaged = |why| FrameRead::Damaged(format!("frame {sequence} is broken: {why}"));
+    // Without a valid header, the write is torn only if the header is cut short or partly
+    // unwritten.
     let Some(header) = header else {
         let whole = HEADER.min(rest.len());
         let torn = (rest.len() < HEADER && begins_a_header(rest, sequence))
@@ -110,6 +113,7 @@ struct FrameHeader {
 }
 
 impl FrameHeader {
+    /// Parses a header. Returns `None` if it is incomplete, or its marker or checksum is wrong.
     fn read(bytes: &[u8]) -> Option<FrameHeader> {
         let bytes: &[u8; HEADER] = bytes.first_chunk()?;
         let word = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|i| bytes[at + i]));
@@ -142,16 +146,17 @@ fn find_later(bytes: &[u8], sequence: u64) -> Option<(usize, u64)> {
     })
 }
 
-/// Whether an incomplete header can belong to frame `sequence`, of any length.
+/// Returns whether an incomplete header can belong to frame `sequence`, of any length.
 fn begins_a_header(piece: &[u8], sequence: u64) -> bool {
     let same = |from: usize, expected: &[u8]| {
         let mut pairs = piece.iter().skip(from).zip(expected);
         pairs.all(|(byte, expected)| byte == expected)
     };
+    // Bytes 4 to 8 hold the length, which can have any value.
     same(0, &MARKER) && same(8, &sequence.to_le_bytes())
 }
 
-/// Whether a sector in `start..end` contains only zeros.
+/// Returns whether the part of some sector within `start..end` contains only zeros.
 fn has_hole(bytes: &[u8], start: usize, end: usize) -> bool {
     let mut at = start;
     while at < end {
@@ -168,7 +173,7 @@ fn has_hole(bytes: &[u8], start: usize, end: usize) -> bool {
 mod tests {
     use super::*;
 
-    /// Three frames behind each other, and where they begin and end.
+    /// Returns three consecutive frames, and their boundaries.
     fn journal(length: usize) -> (Vec<u8>, Vec<usize>) {
         let (mut bytes, mut ends) = (vec![7; 40], vec![40]);
         for sequence in 1..=3 {

@@ -19,22 +19,24 @@ use crate::untyped::{AnyValue, DynDurable, MachineType};
 pub(in crate::runtime) struct DynJournal {
     pub folder: Arc<DataFolder>,
     kind: &'static MachineType,
+    /// The number in the name of the current journal file.
     generation: u64,
+    /// The number of the next frame.
     sequence: u64,
     file: Box<dyn DiskFile>,
     path: PathBuf,
     side_file: SideFile,
-    /// The number of bytes since the latest checkpoint began, with those in the file beside it.
+    /// The number of bytes written since the latest checkpoint began, including bulk data.
     bytes: u64,
-    /// The maximum before the next one; `None` while one is being written.
+    /// The size above which the next checkpoint is due; `None` while a checkpoint is being written.
     bytes_max: Option<u64>,
     settings: JournalSettings,
     pub recovery: Recovery,
 }
 
 impl DynJournal {
-    /// Opens a data folder like [`Journal::open_on`](super::Journal::open_on). Also returns the fold
-    /// of its records.
+    /// Opens a data folder like [`Journal::open_on`](super::Journal::open_on). Also returns the
+    /// durable state that its records build.
     pub fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
@@ -45,6 +47,7 @@ impl DynJournal {
         let folder = DataFolder::open(disk, path, identity, settings.mutant)?;
         let mut listing = FolderListing::list(&folder, path)?;
         let incarnation = listing.read_incarnation(&folder)?;
+        // A new folder gets an empty first journal.
         if listing.generations(JOURNAL).count() + listing.generations(CHECKPOINT).count() == 0 {
             if incarnation.is_some() {
                 let gone = "the node was started before, but its journal is missing";
@@ -62,7 +65,8 @@ impl DynJournal {
             return Err(JournalError::damaged(&folder.path(INCARNATION), 0, why));
         }
 
-        // Nothing was changed before this line. From here on, the folder belongs to this node.
+        // The folder's existing files were not changed before this line. From here on, it belongs
+        // to this node.
         let name = file_name(JOURNAL, last.generation);
         let path = folder.path(&name);
         let mut file = folder.append(&name)?;
@@ -70,8 +74,8 @@ impl DynJournal {
         if last.torn_bytes > 0 && !keeps {
             file.cut(last.end).map_err(JournalError::io("cut", &path))?;
         }
-        // If its sync failed earlier, its pages are clean, but not on the disk. Without another
-        // write, the next sync would do nothing.
+        // Write the last frame again. If its sync failed earlier, its pages are clean but not on
+        // the disk, and the next sync would skip them.
         let again = file.rewrite(last.end - last.last_frame.len() as u64, &last.last_frame);
         again.map_err(JournalError::io("write", &path))?;
 
@@ -99,7 +103,7 @@ impl DynJournal {
         Ok((journal, memory))
     }
 
-    /// Whether the node has never written a record.
+    /// Returns whether the node has never written a record.
     pub fn is_empty(&self) -> bool {
         self.sequence == 1
     }
@@ -128,15 +132,17 @@ impl DynJournal {
         self.folder.replace(INCARNATION, &bytes)
     }
 
+    /// Writes the persists as one frame, and syncs it.
     pub fn append(&mut self, persists: &[&dyn AnyValue]) -> Result<(), JournalError> {
         let write = || {
-            // The format of a list of lists of records, which begins with its length.
+            // Encode the persists as a list of lists of records, which begins with its length.
             let length = postcard::to_extend(&persists.len(), Vec::new());
             let bytes = persists.iter().fold(length, |bytes, it| it.write(bytes?));
             check_size(&self.path, bytes)
         };
         let (payload, bulk) = write_bulk(self.side_file.length, write);
         let payload = payload?;
+        // The bulk data must be durable before the frame that refers to it.
         self.side_file.append(&self.folder, &bulk)?;
         let frame = frames::encode(self.sequence, &payload);
         let written = self.file.write(&frame);
@@ -155,7 +161,8 @@ impl DynJournal {
         self.bytes_max.is_some_and(|most| self.bytes > most)
     }
 
-    /// Goes on in a new journal, and returns the checkpoint that is to replace all earlier files.
+    /// Switches to a new journal file, and returns the checkpoint that is to replace all earlier
+    /// files.
     pub fn begin_checkpoint(&mut self) -> Result<Checkpoint, JournalError> {
         let folder = &self.folder;
         let checkpoint = Checkpoint {
@@ -166,6 +173,7 @@ impl DynJournal {
             sequence: self.sequence,
         };
 
+        // Skip the number that the checkpoint takes.
         self.generation += 2;
         let name = file_name(JOURNAL, self.generation);
         folder.replace(&name, &folder.preamble(JOURNAL, self.sequence))?;
@@ -176,12 +184,13 @@ impl DynJournal {
         Ok(checkpoint)
     }
 
-    /// The checkpoint was written, with this length.
+    /// Records that the checkpoint was written, with this length.
     pub fn end_checkpoint(&mut self, length: u64) {
         self.bytes_max = Some(self.settings.checkpoint_bytes.max(length));
     }
 }
 
+/// Returns the encoded bytes, unless the encoding failed or is too long for one frame.
 pub(super) fn check_size(
     path: &Path,
     bytes: postcard::Result<Vec<u8>>,

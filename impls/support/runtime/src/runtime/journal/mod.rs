@@ -11,8 +11,7 @@
 //! ```
 //!
 //! A frame contains the persists of one group commit, in order, under one checksum and one sequence
-//! number. It counts completely or not at all, so a crash keeps a prefix of the persists, each
-//! complete.
+//! number. A frame is atomic, so a crash keeps a prefix of the persists, each complete.
 //!
 //! A journal that exceeds its size is closed, and followed by an empty one. Another thread then
 //! folds the closed files into a checkpoint, which gets the number in between, while writes go on.
@@ -78,7 +77,7 @@ pub enum JournalError {
     Foreign {
         /// The file or folder.
         path: PathBuf,
-        /// Its content.
+        /// A description of the content that was found.
         found: String,
     },
     /// Durable bytes have changed, or are missing.
@@ -134,7 +133,7 @@ pub struct JournalSettings {
     /// A journal longer than this, and longer than the latest checkpoint, is replaced by a
     /// checkpoint at its next write.
     pub checkpoint_bytes: u64,
-    /// The rule that is broken, if any.
+    /// The seeded bug, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -187,7 +186,7 @@ impl<M: Machine> Journal<M> {
         })
     }
 
-    /// The fold of all records so far.
+    /// Returns the durable state that all records so far have built.
     pub fn durable(&self) -> &M::Durable {
         let durable: &dyn Any = self.memory.durable();
         durable.downcast_ref().expect("it is that of the machine")
@@ -209,7 +208,7 @@ impl<M: Machine> Journal<M> {
         Ok(())
     }
 
-    /// Whether the journal exceeds its size.
+    /// Returns whether the journal exceeds its size limit.
     pub fn checkpoint_is_due(&self) -> bool {
         self.log.checkpoint_is_due()
     }

@@ -11,10 +11,10 @@ use super::{
 use crate::side_file::{bulk_position, read_bulk};
 use crate::untyped::DynDurable;
 
-/// The findings in the newest checkpoint and the journals after it.
+/// The result of reading the newest checkpoint and the journals after it.
 #[derive(Default)]
 pub(super) struct FolderScan {
-    /// The bytes of the checkpoint, and those of the journals. Both include their bulk data.
+    /// The length of the checkpoint. Like `journals_length`, it includes the bulk data.
     pub(super) checkpoint_length: u64,
     pub(super) journals_length: u64,
     /// The number of the next frame.
@@ -27,7 +27,7 @@ pub(super) struct FolderScan {
 #[derive(Default)]
 pub(super) struct JournalEnd {
     pub(super) generation: u64,
-    /// The position where its complete frames end.
+    /// The position at which the journal's complete frames end.
     pub(super) end: u64,
     pub(super) torn_bytes: u64,
     pub(super) last_frame: Vec<u8>,
@@ -65,13 +65,15 @@ pub(super) fn read_folder(
         let bulk = SideFile::read(folder, listing, generation)?;
         let bulk_length = bulk.len() as u64;
         let end = read_bulk(bulk, || read_journal(folder, generation, memory, &mut scan))?;
+        // Only the last journal can have been interrupted by a crash.
         if generation != last && end.torn_bytes > 0 {
             let path = folder.path(&file_name(JOURNAL, generation));
             let why = "its last frame is incomplete, but another journal follows";
             return Err(JournalError::damaged(&path, end.end as usize, why));
         }
 
-        // In layout 1, a checkpoint shares the file with its journal.
+        // In layout 1, a checkpoint shares its bulk file with its journal, so count those bytes
+        // once.
         let shared = if generation == first {
             checkpoint_bulk
         } else {
@@ -83,7 +85,7 @@ pub(super) fn read_folder(
     Ok(scan)
 }
 
-/// Returns the length of its bulk data.
+/// Reads a checkpoint into `memory`. Returns the length of its bulk data.
 fn read_checkpoint(
     folder: &DataFolder,
     generation: u64,
@@ -99,6 +101,7 @@ fn read_checkpoint(
     Ok(bulk_position())
 }
 
+/// Applies the frames of one journal file to `memory`, up to its end or a torn write.
 fn read_journal(
     folder: &DataFolder,
     generation: u64,
@@ -138,6 +141,7 @@ fn read_journal(
     })
 }
 
+/// The files of a data folder, by kind.
 #[derive(Debug, Default)]
 pub(super) struct FolderListing {
     /// The kind and generation of each complete file.
@@ -148,8 +152,8 @@ pub(super) struct FolderListing {
 }
 
 impl FolderListing {
-    /// A folder with other files is not a data folder, and must not be changed. The error calls it
-    /// `path`.
+    /// Lists the folder. A folder with unknown files is not a data folder, and must not be changed;
+    /// the error then calls it `path`.
     pub(super) fn list(folder: &DataFolder, path: &Path) -> Result<Self, JournalError> {
         let mut found = FolderListing::default();
         for name in folder.names()? {
@@ -186,7 +190,7 @@ impl FolderListing {
         self.generations(CHECKPOINT).max().unwrap_or(0)
     }
 
-    /// The numbers of the journals after that checkpoint, in order.
+    /// Returns the numbers of the journals from the newest checkpoint on, in order.
     fn current_journals(&self) -> Vec<u64> {
         let first = self.newest_checkpoint();
         let mut current = Vec::from_iter(self.generations(JOURNAL).filter(|it| *it >= first));
@@ -200,9 +204,11 @@ impl FolderListing {
         files.map(|(kind, generation)| file_name(kind, *generation))
     }
 
-    /// The files that a checkpoint has replaced, and those of one that was never completed.
+    /// Returns the files that a checkpoint has replaced, and those of a checkpoint that was never
+    /// completed.
     pub(super) fn stale_files(&self) -> impl Iterator<Item = String> {
         let first = self.newest_checkpoint();
+        // A later number without a journal belongs to an unfinished checkpoint.
         let is_stale = move |generation: u64| {
             generation < first || (generation > first && !self.has(JOURNAL, generation))
         };

@@ -1,8 +1,8 @@
-//! The file beside a journal, for [`Bulk`](crate::Bulk) data, which may be damaged.
+//! The file next to a journal, for [`Bulk`](crate::Bulk) data, which may be damaged.
 //!
-//! It has the data of a checkpoint, or that of each frame of a journal, which is durable before the
-//! frame is written. Only they know its structure. A start accepts any content,
-//! and treats a missing file as an empty one.
+//! The file holds the bulk data of a checkpoint, or of each frame of a journal. A frame's data is
+//! durable before the frame is written. Only the checkpoint or the frames know the file's
+//! structure. A start accepts any content, and treats a missing file as empty.
 
 use super::disk::DiskFile;
 use super::folder::DataFolder;
@@ -11,7 +11,7 @@ use super::{BULK, JournalError, file_name};
 
 pub(super) struct SideFile {
     name: String,
-    /// `None` while it is empty.
+    /// The open file; `None` while there is no data.
     file: Option<Box<dyn DiskFile>>,
     pub(super) length: u64,
 }
@@ -64,6 +64,7 @@ impl SideFile {
                 file.sync().map_err(JournalError::io("sync", &path))?;
             }
             None => {
+                // The first write creates the file, and makes its name durable too.
                 folder.replace(&self.name, bytes)?;
                 self.file = Some(folder.append(&self.name)?);
             }

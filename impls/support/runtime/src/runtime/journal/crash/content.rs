@@ -1,8 +1,9 @@
-//! Files and folders between the kernel and the disk.
+//! Models files and folders for crash tests: their content in the kernel (`visible`), their content
+//! on the disk (`durable`), and the states in between that a crash may leave.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a disk writes whole or not at all.
+/// The number of bytes that a disk writes atomically.
 pub(super) const SECTOR: usize = 512;
 
 /// Names an inode.
@@ -13,11 +14,12 @@ pub(super) type Inode = u64;
 pub(super) struct File {
     pub(super) visible: Vec<u8>,
     pub(super) durable: Vec<u8>,
-    /// What each sector may hold instead, oldest first.
+    /// The unsynced versions of each sector, oldest first. A crash may leave any of them.
     pub(super) written: BTreeMap<usize, Vec<Vec<u8>>>,
-    /// Sectors whose pages are clean and not on the disk.
+    /// The sectors that a failed sync has lost: their pages are marked clean, but are not on the
+    /// disk.
     lost: BTreeSet<usize>,
-    /// Lengths that it may have instead.
+    /// The other lengths that the file may have after a crash.
     pub(super) lengths: BTreeSet<usize>,
 }
 
@@ -80,7 +82,7 @@ impl File {
         }
     }
 
-    /// One sector, as it would stand on a disk.
+    /// Returns one sector as it would be on a disk, padded with zeros.
     pub(super) fn sector(bytes: &[u8], number: usize) -> Vec<u8> {
         let start = (number * SECTOR).min(bytes.len());
         let mut sector = bytes[start..bytes.len().min(start + SECTOR)].to_vec();
@@ -91,7 +93,7 @@ impl File {
     pub(super) fn write(&mut self, at: usize, bytes: &[u8]) {
         let end = at + bytes.len();
         if self.visible.len() < end {
-            // On the way the file may have ended at any sector, or inside one.
+            // While it grew, the file may have ended at any sector boundary, or inside a sector.
             let from = self.visible.len();
             self.lengths.insert((from + end) / 2);
             self.lengths
@@ -116,6 +118,7 @@ impl File {
     }
 
     pub(super) fn sync(&mut self) {
+        // A sync skips the sectors that a failed sync has lost, so their old content stays durable.
         let kept: BTreeMap<usize, Vec<Vec<u8>>> = self
             .lost
             .iter()

@@ -1,5 +1,5 @@
-//! A simulated POSIX disk: what is visible, what is durable, and what hangs
-//! between the two.
+//! A simulated POSIX disk for the journal's crash tests. It tracks which data is visible, which is
+//! durable, and which may or may not survive a crash.
 //!
 //! | what was done since the last sync | after a crash |
 //! |---|---|
@@ -7,11 +7,10 @@
 //! | the length changed | any length it had, or one on the way |
 //! | names made, moved, removed | each is so or not, in any combination; a move is never half done |
 //!
-//! Sectors are written whole or not at all; a longer block may so be torn.
-//! A sync of a file that fails leaves its pages clean and their fate open: no
-//! later sync writes them (Rebello et al., "Can Applications Recover from fsync
-//! Failures?", ATC 2020). A sync of a folder that fails leaves the file system
-//! read-only, as a journalling one does.
+//! Sectors are written atomically, so a longer block may be torn. A failed sync of a file marks its
+//! pages clean, though they may not be on the disk: no later sync writes them (Rebello et al., "Can
+//! Applications Recover from fsync Failures?", ATC 2020). A failed sync of a folder makes the file
+//! system read-only, as in a journalling file system.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -23,7 +22,7 @@ use super::content::{Change, File, Folder, Inode};
 
 const ROOT: Inode = 0;
 
-/// Everything that the kernel and the disk know.
+/// The complete state of the kernel's cache and the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct State {
     pub(super) files: BTreeMap<Inode, File>,
@@ -31,7 +30,7 @@ pub(super) struct State {
     read_only: bool,
 }
 
-/// How an operation is made to fail.
+/// The way in which an operation is made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
     /// The device reports an error.
@@ -40,7 +39,8 @@ pub(super) enum Failure {
     Enospc,
 }
 
-/// A state worth a crash, and what had been said by then.
+/// A state of the disk at which a crash can be tested. `said` holds the promises that the node had
+/// made by then.
 #[derive(Clone, Debug)]
 pub(super) struct Moment<T> {
     pub(super) state: State,
@@ -58,7 +58,9 @@ struct Inner<T> {
     state: State,
     said: T,
     moments: Vec<Moment<T>>,
+    /// The number of operations so far.
     operations: usize,
+    /// The number of the operation that is to fail, and the way in which it fails.
     failing: Option<(usize, Failure)>,
 }
 
@@ -68,7 +70,7 @@ impl State {
         State::settled(BTreeMap::new(), BTreeMap::from([(ROOT, Folder::default())]))
     }
 
-    /// A disk of which everything is durable.
+    /// Creates a disk on which everything is durable.
     pub(super) fn settled(files: BTreeMap<Inode, File>, folders: BTreeMap<Inode, Folder>) -> State {
         State {
             files,
@@ -77,7 +79,7 @@ impl State {
         }
     }
 
-    /// Whether nothing can be written any more.
+    /// Returns whether the file system has become read-only.
     pub(super) fn is_read_only(&self) -> bool {
         self.read_only
     }
@@ -114,6 +116,7 @@ impl State {
         Ok((self.folder(parent)?, name.to_string_lossy().into_owned()))
     }
 
+    /// Returns an unused inode number.
     fn fresh(&self) -> Inode {
         let files = self.files.keys().copied();
         files
@@ -125,7 +128,7 @@ impl State {
 }
 
 impl<T: Clone> Simulated<T> {
-    /// A disk in a state; `said` is what had been said before.
+    /// Creates a disk in the given state. `said` holds the promises that the node has already made.
     pub(super) fn new(state: State, said: T) -> Arc<Self> {
         let inner = Inner {
             moments: vec![Moment {
@@ -142,12 +145,12 @@ impl<T: Clone> Simulated<T> {
         })
     }
 
-    /// Makes the operation of that number, from 0, fail.
+    /// Makes the operation with this number, counted from 0, fail.
     pub(super) fn fail(&self, operation: usize, how: Failure) {
         self.lock().failing = Some((operation, how));
     }
 
-    /// Whether an operation was made to fail.
+    /// Returns whether the injected failure has happened.
     pub(super) fn has_failed(&self) -> bool {
         let inner = self.lock();
         inner
@@ -155,12 +158,12 @@ impl<T: Clone> Simulated<T> {
             .is_some_and(|(failing, _)| failing < inner.operations)
     }
 
-    /// How many operations were asked for.
+    /// Returns the number of operations so far.
     pub(super) fn operations(&self) -> usize {
         self.lock().operations
     }
 
-    /// From now on this has been said, whatever happens.
+    /// Records the node's promises, which must hold after any later crash.
     pub(super) fn say(&self, said: T) {
         let mut inner = self.lock();
         inner.said = said;
@@ -187,8 +190,8 @@ impl<T: Clone> Inner<T> {
         });
     }
 
-    /// Does something that may be made to fail; `fails` says what is left of
-    /// it then.
+    /// Runs an operation and records the resulting state. If this operation is to fail, runs
+    /// `fails` instead, which applies its partial effect.
     fn operate<R>(
         &mut self,
         operation: impl FnOnce(&mut State) -> io::Result<R>,
@@ -214,6 +217,7 @@ impl<T: Clone> Inner<T> {
     }
 }
 
+/// The partial effect of an operation that fails without changing anything.
 fn nothing(_: &mut State, _: Failure) {}
 
 impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
@@ -268,6 +272,7 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         let make = |state: &mut State| {
+            // Creating an existing file truncates it.
             if let Ok(file) = state.file(path) {
                 file.cut(0);
                 return state.find(path);

@@ -1,4 +1,6 @@
-//! Runs a script on the simulated disk and looks at every crash of it.
+//! Runs a script on the simulated disk, and checks that the journal recovers from every possible
+//! crash. A *moment* is the state after one disk operation. An *image* is one disk that a power
+//! loss may leave behind.
 //!
 //! ```text
 //!   script ── every moment ──┬─ power loss: every image ──> recovery ── every moment ─┐
@@ -18,18 +20,18 @@ use crate::runtime::Mutant;
 use crate::runtime::journal::{Identity, Journal, JournalError, JournalSettings};
 use tribunal_machine::NodeId;
 
-/// Deep enough that folders above it are made, too.
+/// The data folder. Its path is deep enough that the folders above it must be created too.
 const DATA: &str = "/srv/nodes/n1";
 
 /// One persist.
 type Persist = Vec<Record>;
 
-/// What a script does.
+/// One step of a script.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// One group commit; what waits for it leaves.
+    /// One group commit, after which the outputs that wait for it leave.
     Commit(Vec<Persist>),
-    /// The next generation.
+    /// A checkpoint, which begins the next generation of files.
     Checkpoint,
     /// A checkpoint, with a group commit after its beginning.
     CheckpointAround(Vec<Persist>),
@@ -37,34 +39,34 @@ pub(super) enum Step {
     Restart,
 }
 
-/// What a node has let others see by some moment.
+/// The promises that a node has made to others up to some moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Exposure {
-    /// Every persist that was handed over, oldest first.
+    /// Every persist that was handed to the journal, oldest first.
     handed: Vec<Persist>,
-    /// How many of them must survive: an output relied on them.
+    /// The number of those persists that must survive, because an output relied on them.
     released: usize,
-    /// The incarnation under which it spoke.
+    /// The latest incarnation that others have seen.
     incarnation: u64,
 }
 
-/// How much was looked at.
+/// The numbers of crashes and recoveries that were explored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Looked {
     pub(super) crashes: usize,
     pub(super) recoveries: usize,
 }
 
-/// A crash after which the journal broke its word.
+/// The description of a crash after which the journal broke a guarantee.
 #[derive(Debug)]
 pub(super) struct Broken(pub(super) String);
 
-/// Why a node went no further.
+/// The reason why a node stopped.
 #[derive(Debug)]
 pub(super) enum Stop {
-    /// The disk failed it, or it refused to go on.
+    /// The disk failed, or the node refused to continue.
     Ended(JournalError),
-    /// It broke its word.
+    /// The journal broke a guarantee.
     Broken(String),
 }
 
@@ -85,12 +87,12 @@ impl From<Stop> for Broken {
 
 pub(super) type Disk = Arc<Simulated<Exposure>>;
 
-/// Explores scripts, with the right journal or a wrong one.
+/// Explores the crashes of scripts, with the correct journal or a seeded bug.
 #[derive(Default)]
 pub(super) struct Explorer {
     mutant: Option<Mutant>,
     looked: Looked,
-    /// What was looked at, so that it is once.
+    /// The cases that were already explored, each with its depth, so that none is explored twice.
     seen: HashSet<(State, Exposure, u8)>,
 }
 
@@ -102,7 +104,7 @@ impl Explorer {
         }
     }
 
-    /// Every crash of a script.
+    /// Checks every crash of a script.
     pub(super) fn crashes(&mut self, script: &[Step]) -> Result<Looked, Broken> {
         let disk = self.perform(script, None)?;
         for moment in disk.moments() {
@@ -111,13 +113,15 @@ impl Explorer {
         Ok(self.looked)
     }
 
-    /// Every crash of a script in which one operation fails, for each
-    /// operation and each way to fail.
+    /// Checks every crash of a script in which one operation fails, for each operation and each
+    /// kind of failure.
     pub(super) fn failures(&mut self, script: &[Step]) -> Result<Looked, Broken> {
+        // Count the operations in a run without failures.
         let operations = self.perform(script, None)?.operations();
         for failing in 0..operations {
             for how in [Failure::Eio, Failure::Enospc] {
                 let disk = self.perform(script, Some((failing, how)))?;
+                // Skip the early moments, which do not yet differ from the run without failures.
                 for moment in disk.moments().into_iter().skip(failing) {
                     self.crash(&moment.state, &moment.said, 2)
                         .map_err(|broken| {
@@ -132,21 +136,21 @@ impl Explorer {
         Ok(self.looked)
     }
 
-    /// Carries a script out on an empty disk, up to the first error.
+    /// Runs a script on an empty disk, up to the first error.
     fn perform(&self, script: &[Step], failing: Option<(usize, Failure)>) -> Result<Disk, Broken> {
         let disk = Simulated::new(State::empty(), Exposure::default());
         if let Some((operation, how)) = failing {
             disk.fail(operation, how);
         }
         match self.perform_on(&disk, script, Exposure::default()) {
-            // What fails ends the process; what follows is the crash's business.
+            // The injected failure ends the process. The caller tests the crashes that may follow.
             Err(Stop::Ended(_)) if failing.is_some() => Ok(disk),
             Err(stop) => Err(stop.into()),
             Ok(()) => Ok(disk),
         }
     }
 
-    /// Starts a node that has said this much, and carries a script out.
+    /// Starts a node that has already made the promises in `said`, and runs a script.
     pub(super) fn perform_on(
         &self,
         disk: &Disk,
@@ -169,10 +173,10 @@ impl Explorer {
         Ok(())
     }
 
-    /// Starts the node and holds it to its word: what is found is a prefix of
-    /// what was handed over, no persist split, and holds all that an output
-    /// relied on; the incarnation is one that never spoke. From then on it
-    /// speaks of what it has found.
+    /// Starts the node and checks the journal's guarantees. The recovered data must be a prefix of
+    /// whole persists, and include every persist that an output relied on. The incarnation must be
+    /// one that others have never seen. The recovered data then becomes the node's promise in
+    /// `said`.
     fn start(&self, disk: &Disk, said: &mut Exposure) -> Result<Journal<Lists>, Stop> {
         let journal = self.open(disk)?;
         let found = journal.durable();
@@ -205,6 +209,7 @@ impl Explorer {
         said: &mut Exposure,
         persists: &[Persist],
     ) -> Result<(), Stop> {
+        // During the append, the persists may or may not survive. After it, they must.
         said.handed.extend_from_slice(persists);
         disk.say(said.clone());
         journal.append(persists)?;
@@ -227,14 +232,14 @@ impl Explorer {
         )
     }
 
-    /// The node starts from this state, keeps its word and goes on.
+    /// Checks that the node starts from this disk, keeps its guarantees, and can write again.
     pub(super) fn resumes(&self, disk: &Disk, said: &Exposure) -> Result<(), Broken> {
         let more = vec![vec![Record::Push(99)], vec![Record::Push(98)]];
         Ok(self.perform_on(disk, &[Step::Commit(more)], said.clone())?)
     }
 
-    /// Crashes here in every way, and recovers; with `depth` left, crashes in
-    /// the recovery as well.
+    /// Crashes in this state in every possible way, and recovers. If `depth` is above 1, also
+    /// crashes during the recovery.
     pub(super) fn crash(
         &mut self,
         state: &State,
@@ -249,18 +254,19 @@ impl Explorer {
             self.recover(image, said, depth)
                 .map_err(|broken| Broken(format!("after a power loss {}", broken.0)))?;
         }
-        // A kill: the kernel still knows what was written.
+        // After a kill, the kernel's cache still holds the unsynced writes.
         self.recover(state.clone(), said, depth)
             .map_err(|broken| Broken(format!("after a kill {}", broken.0)))
     }
 
     fn recover(&mut self, state: State, said: &Exposure, depth: u8) -> Result<(), Broken> {
+        // The offset of 100 keeps recoveries apart from crashes in the same set.
         if !self.seen.insert((state.clone(), said.clone(), depth + 100)) {
             return Ok(());
         }
         self.looked.recoveries += 1;
         if state.is_read_only() {
-            // The node cannot start, and so says nothing.
+            // The node cannot start, so it makes no promises.
             return Ok(());
         }
         let disk = Simulated::new(state, said.clone());

@@ -1,15 +1,15 @@
-//! Every disk that a crash may leave behind.
+//! Enumerates the *images* of a simulated disk: every state that a power loss may leave behind.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::content::{File, Folder, Inode, SECTOR};
 use super::disk::State;
 
-/// More images than this are no small script's.
+/// The maximum number of images. More mean that the script is too large.
 const IMAGES_MAX: usize = 1 << 14;
 
-/// What is left of a state when the power fails, each possibility once, in an
-/// order of its own: what a search finds first is the same every time.
+/// Returns each image that a power loss may leave of `state`, once. The order is deterministic, so
+/// a search always finds the same failure first.
 pub(super) fn after_power_loss(state: &State) -> Vec<State> {
     let files: Vec<(Inode, Vec<Vec<u8>>)> = state
         .files
@@ -32,6 +32,7 @@ pub(super) fn after_power_loss(state: &State) -> Vec<State> {
         "{count} images: the script is too large"
     );
     let (mut images, mut seen) = (Vec::new(), HashSet::new());
+    // Each number selects one combination: a content for every file, and names for every folder.
     for number in 0..count {
         let mut picks = digits(number, &choices);
         let mut pick = |options: usize| picks.next().filter(|pick| *pick < options);
@@ -54,7 +55,7 @@ pub(super) fn after_power_loss(state: &State) -> Vec<State> {
     images
 }
 
-/// A number's digits where each place counts to another bound.
+/// Returns the digits of a number in a mixed radix, with one base for each place.
 fn digits(mut number: usize, bounds: &[usize]) -> impl Iterator<Item = usize> {
     bounds.iter().map(move |bound| {
         let digit = number % bound;
@@ -63,10 +64,11 @@ fn digits(mut number: usize, bounds: &[usize]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// What a file may hold.
+/// Returns every content that a file may have after a power loss.
 fn contents(file: &File) -> Vec<Vec<u8>> {
     let mut lengths = file.lengths.clone();
     lengths.insert(file.durable.len());
+    // Each written sector holds either its durable content or one of its later versions.
     let sectors: Vec<(usize, Vec<Vec<u8>>)> = file
         .written
         .iter()
@@ -97,9 +99,10 @@ fn contents(file: &File) -> Vec<Vec<u8>> {
     found.into_iter().collect()
 }
 
-/// What names a folder may have.
+/// Returns every set of names that a folder may have after a power loss.
 fn names(folder: &Folder) -> Vec<BTreeMap<String, Inode>> {
     let mut found = BTreeSet::new();
+    // `kept` is a bit mask of the pending changes that have reached the disk.
     for kept in 0..1_u32 << folder.pending.len() {
         let mut names = folder.durable.clone();
         for (place, change) in folder.pending.iter().enumerate() {
@@ -112,7 +115,7 @@ fn names(folder: &Folder) -> Vec<BTreeMap<String, Inode>> {
     found.into_iter().collect()
 }
 
-/// Without what no name leads to.
+/// Removes the files and folders that cannot be reached from the root, which is inode 0.
 fn reachable(mut image: State) -> State {
     let mut seen = BTreeSet::from([0]);
     let mut left = vec![0];
@@ -164,8 +167,8 @@ mod tests {
         let mut file = disk.create(Path::new("/f")).unwrap();
         disk.sync_folder(Path::new("/")).unwrap();
         file.write(&[7; 2 * SECTOR]).unwrap();
-        // Lengths 0, one sector (also the middle), two; of one sector written
-        // or not, and of two in all combinations.
+        // The length is 0, one sector (also the midpoint) or two. One sector is written or not, and
+        // two sectors give four combinations.
         assert_eq!(after_power_loss(&state()).len(), 1 + 2 + 4);
     }
 

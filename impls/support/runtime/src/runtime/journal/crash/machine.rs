@@ -1,27 +1,27 @@
-//! A machine that is nothing but its durable state: a list.
+//! A state machine for the journal's tests. It has nothing but its durable state, a list.
 
 use crate::Bulk;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::{Channel, ClockUse, Context, Input, Machine, Outputs, View};
 
-/// Does nothing; its journal is what is looked at.
+/// A state machine that does nothing. Only its journal is tested.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(in super::super) struct Lists;
 
 /// The shapes that a protocol's records have.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(in super::super) enum Record {
-    /// One more entry.
+    /// Appends an entry.
     Push(u64),
-    /// The entries from here on are gone.
+    /// Removes the entries from this index on.
     TruncateFrom(usize),
-    /// All there is: a snapshot that was installed.
+    /// Replaces all entries, as an installed snapshot does.
     Install(Vec<u64>),
-    /// Bytes beside the journal.
+    /// Bulk data, which is stored in the file next to the journal.
     Beside(Bulk),
 }
 
-/// The entries, and what lies beside the journal.
+/// The entries, and the bulk data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(in super::super) struct List(
     pub(in super::super) Vec<u64>,
@@ -61,7 +61,7 @@ impl Machine for Lists {
     }
 }
 
-/// What is durable once all of these persists are.
+/// Returns the durable state after all of these persists.
 pub(in super::super) fn fold(persists: &[Vec<Record>]) -> List {
     let mut list = List::default();
     for record in persists.iter().flatten() {

@@ -1,5 +1,5 @@
-//! The journal on a disk that forgets: every crash of small scripts, and
-//! random ones.
+//! Tests the journal on a simulated disk that loses unsynced data: every crash of small scripts,
+//! and random crashes of longer ones.
 //!
 //! | file | holds |
 //! |---|---|
@@ -32,6 +32,7 @@ fn long(first: u64) -> Vec<Record> {
     )]
 }
 
+/// Checks that the journal keeps its guarantees after every crash of the script.
 fn every_crash_keeps_the_word(script: &[Step]) {
     let looked = Explorer::of(None).crashes(script);
     let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
@@ -64,6 +65,7 @@ fn a_snapshot_installed_in_the_place_of_entries() {
     ]);
 }
 
+/// Checks the same guarantees with each disk operation failing in turn.
 fn every_failure_keeps_the_word(script: &[Step]) {
     let looked = Explorer::of(None).failures(script);
     let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
@@ -81,7 +83,7 @@ fn one_operation_of_all_fails() {
     ]);
 }
 
-/// What a wrong journal is refuted by.
+/// Returns the description of the crash that exposes a seeded bug of the journal.
 fn refutation(mutant: Mutant) -> String {
     let script = [
         Step::Commit(vec![push([1])]),

@@ -1,5 +1,5 @@
-//! Long lives of a node, drawn from a seed: scripts, failing operations, and
-//! crashes at any moment, one upon the other.
+//! Random tests of the journal. A *life* is a series of starts of one node, generated from a seed.
+//! Each start runs a random script, may have a failing operation, and crashes at a random moment.
 
 use std::ops::Range;
 
@@ -12,17 +12,17 @@ use super::images::after_power_loss;
 use super::{Record, long, push};
 use crate::runtime::Mutant;
 
-/// How many lives, unless the environment names one seed.
+/// The number of lives, unless `JOURNAL_SEED` names one seed.
 const LIVES: u64 = 300;
 
-/// How many lives it may take to notice a wrong journal: a rule that matters
-/// only when one operation of many fails is seldom broken.
+/// The maximum number of lives for detecting a seeded bug. A bug that needs one particular
+/// operation to fail rarely shows.
 const LIVES_MAX: u64 = 4000;
 
-/// About how many operations a start and its script ask for.
+/// The approximate number of disk operations in a start and its script.
 const OPERATIONS: usize = 40;
 
-/// How often a node starts in a life.
+/// The number of starts in a life.
 const STARTS: usize = 8;
 
 fn script(random: &mut ChaCha8Rng) -> Vec<Step> {
@@ -53,7 +53,7 @@ fn persist(random: &mut ChaCha8Rng) -> Vec<Record> {
     }
 }
 
-/// Lives a life; what broke, if anything did.
+/// Runs one life. An error describes the guarantee that was broken.
 fn live(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let explorer = Explorer::of(mutant);
@@ -65,12 +65,14 @@ fn live(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
             disk.fail(random.random_range(0..OPERATIONS), how);
         }
         match explorer.perform_on(&disk, &script(&mut random), said) {
+            // The node may stop only because of an injected failure.
             Err(Stop::Ended(error)) if !disk.has_failed() => {
                 return Err(format!("start {start}: the node does not go on: {error}"));
             }
             Err(Stop::Broken(why)) => return Err(format!("start {start}: {why}")),
             _ => {}
         }
+        // Crash at a random moment: by a kill one time in three, otherwise by a power loss.
         let moments = disk.moments();
         let moment = &moments[random.random_range(0..moments.len())];
         said = moment.said.clone();
@@ -81,7 +83,7 @@ fn live(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
                 let images = after_power_loss(&moment.state);
                 let place = random.random_range(0..images.len());
                 let mut images: Vec<State> = images.into_iter().collect();
-                // A hash set's order is no seed's.
+                // Sort the images, so that the seed's choice does not depend on their order.
                 images.sort_unstable();
                 images.swap_remove(place)
             }
@@ -105,7 +107,7 @@ fn random_lives_keep_the_word() {
     keep_the_word(0..LIVES / 6);
 }
 
-/// Looks for a life in which a wrong journal is noticed.
+/// Asserts that some life, from the seed `from` on, exposes a seeded bug.
 fn is_noticed(mutant: Mutant, from: u64) {
     let refuted = (from..LIVES_MAX).find(|seed| live(*seed, Some(mutant)).is_err());
     println!("{mutant}: refuted by seed {refuted:?}");
@@ -117,7 +119,7 @@ fn random_lives_notice_every_wrong_journal() {
     is_noticed(Mutant::FolderNotSynced, 0);
     is_noticed(Mutant::IncarnationNotRaised, 0);
     is_noticed(Mutant::TornTailKept, 0);
-    // Which one life in hundreds shows: near one that does.
+    // Only one life in hundreds exposes this bug, so start near such a seed.
     is_noticed(Mutant::SyncRetried, 540);
 }
 
