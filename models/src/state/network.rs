@@ -1,10 +1,11 @@
 //! Messages in flight between nodes.
 //!
-//! A machine with [`Channel::Unordered`] has a bag: messages overtake each other, and one that is
-//! never delivered counts as lost.
+//! A state machine with [`Channel::Unordered`] has a *bag*, which is an unordered multiset:
+//! messages overtake each other, and a message that is never delivered counts as lost.
 //!
-//! A machine with [`Channel::Fifo`] has a session for each pair of nodes, with one lane in each
-//! direction:
+//! A state machine with [`Channel::Fifo`] has a *session* for each pair of nodes, like a TCP
+//! connection. A session has one *lane*, or queue, in each direction. A lane moves through these
+//! states:
 //!
 //! ```text
 //!   Rising --receiver told up--> Up --break, peer crashes--> Broken
@@ -20,9 +21,12 @@
 //! sessions of a node, and the restarted node knows nothing of them. A new session rises once both
 //! ends know that the old one is over.
 //!
-//! Reliable links ([`tribunal_machine::Assumption`]) are a bag too, and ordered ones are lanes that
-//! are always up. The model never duplicates their messages, and it loses one only by an explicit
-//! step, after its sender or its receiver has crashed.
+//! Reliable links ([`tribunal_machine::Assumption`]) are a bag too, and ordered links are lanes
+//! that are always up. The model never duplicates their messages. It loses a message only by an
+//! explicit step, after the sender or the receiver has crashed.
+//!
+//! Actions refer to a message by its *slot*: its index in the bag, or the index of the lane that it
+//! heads.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -49,7 +53,7 @@ pub struct Envelope<M: Machine> {
     pub sent: Clock,
 }
 
-/// All messages in flight, without types.
+/// All messages in flight, with their types erased.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Network {
     /// Messages in a canonical order, including duplicates.
@@ -58,7 +62,7 @@ pub enum Network {
     Lanes {
         /// The number of nodes.
         nodes: u8,
-        /// All lanes. One from a node to itself is always up.
+        /// All lanes. The lane from a node to itself is always up.
         lanes: Vec<Lane>,
     },
 }
@@ -74,8 +78,8 @@ pub struct Lane {
     pub queue: SmallVec<[Shared<AnyEnvelope>; 2]>,
 }
 
-/// A search copies and hashes every lane of every state, and nearly all hold at most two messages.
-/// The derived code took a fifth of its time.
+/// Written by hand for speed. A search copies and hashes every lane of every state, and nearly all
+/// lanes hold at most two messages. The derived code took a fifth of the search's time.
 impl Clone for Lane {
     #[inline(always)]
     fn clone(&self) -> Self {
@@ -145,12 +149,12 @@ impl Network {
         self.bag().len() + queued.sum::<usize>()
     }
 
-    /// Whether no message is in flight.
+    /// Returns whether no message is in flight.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Whether the network is a bag, without sessions.
+    /// Returns whether the network is a bag, without sessions.
     pub fn is_bag(&self) -> bool {
         matches!(self, Network::Bag(_))
     }
@@ -160,15 +164,16 @@ impl Network {
         self.handles().map(|envelope| &**envelope)
     }
 
-    /// The same messages, with their handles.
+    /// The handles of all messages in flight, without duplicates in a bag.
     pub(crate) fn handles(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
         let bag = self.distinct().map(|(_, envelope)| envelope);
         let queued = self.lanes().iter().flat_map(|lane| &lane.queue);
         bag.chain(queued)
     }
 
-    /// The messages of a bag that equal the one before, which [`Network::handles`] leaves out.
+    /// The duplicates in a bag, which [`Network::handles`] leaves out.
     pub(crate) fn further_copies(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
+        // The bag is sorted, so equal messages are adjacent.
         let pairs = self.bag().windows(2);
         pairs.filter(|pair| pair[0] == pair[1]).map(|pair| &pair[1])
     }
@@ -180,13 +185,14 @@ impl Network {
         }
     }
 
+    /// The messages that can be delivered next, with their slots.
     pub(crate) fn deliverable(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
         let lanes = self.lanes().iter().enumerate();
         let heads = lanes.filter_map(|(slot, lane)| Some((slot as u16, lane.head()?)));
         self.distinct().chain(heads)
     }
 
-    /// The slot of this message or of an equal one, if it can be delivered.
+    /// The slot of this message or of an equal message, if it can be delivered.
     pub(crate) fn slot_of(&self, envelope: &Shared<AnyEnvelope>) -> Option<u16> {
         let Network::Bag(bag) = self else {
             let (slot, head) = self.head(envelope.from, envelope.to)?;
@@ -208,7 +214,7 @@ impl Network {
         Some((slot as u16, lanes[slot].head()?))
     }
 
-    /// Whether a lane has messages, even if it cannot deliver them yet.
+    /// Returns whether a lane has messages, even if it cannot deliver them yet.
     pub(crate) fn has_queued(&self, from: NodeId, to: NodeId) -> bool {
         !self.lane(from, to).queue.is_empty()
     }
@@ -220,6 +226,7 @@ impl Network {
         }
     }
 
+    /// The first copy of each message in a bag, with its slot.
     pub(crate) fn distinct(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
         let bag = self.bag();
         let first = |(slot, _): &(usize, _)| *slot == 0 || bag[*slot] != bag[*slot - 1];
@@ -227,19 +234,20 @@ impl Network {
         slots.map(|(slot, envelope)| (slot as u16, envelope))
     }
 
+    /// Returns a copy of the network in which `map` has replaced the handle of each message.
     pub(crate) fn map_handles(&self, map: impl Fn(&AnyEnvelope) -> Shared<AnyEnvelope>) -> Self {
         let mut copy = self.clone();
         if let Network::Lanes { lanes, .. } = &mut copy {
             let queues = lanes.iter_mut().flat_map(|lane| &mut lane.queue);
             queues.for_each(|envelope| *envelope = map(envelope));
         }
-        // The order of a bag depends on the kind of its handles.
+        // The order of a bag depends on the kind of its handles, so the bag is filled again.
         copy.lose_all();
         self.bag().iter().for_each(|it| copy.send(map(it)));
         copy
     }
 
-    /// The network between renamed nodes, with the image of each message.
+    /// Returns a copy of the network with its nodes renamed by `name` and its messages by `image`.
     pub(crate) fn renamed(
         &self,
         name: impl Fn(NodeId) -> NodeId,
@@ -252,6 +260,7 @@ impl Network {
                 queue: lane.queue.iter().map(&image).collect(),
             };
         }
+        // Renamed messages sort differently, so the bag is filled again.
         copy.lose_all();
         self.bag().iter().for_each(|it| copy.send(image(it)));
         copy
@@ -259,6 +268,7 @@ impl Network {
 
     /// Every lane, with its sender and its receiver.
     pub(crate) fn lanes_between(&self) -> impl Iterator<Item = (NodeId, NodeId, &Lane)> {
+        // There is a lane for each ordered pair of nodes.
         let nodes = self.lanes().len().isqrt();
         let id = |index: usize| NodeId(index as u8 + 1);
         let lanes = self.lanes().iter().enumerate();
@@ -280,7 +290,7 @@ impl Network {
         })
     }
 
-    /// Whether this is among [`Network::link_events`].
+    /// Returns whether this report is among [`Network::link_events`].
     pub(crate) fn has_link_event(&self, node: NodeId, peer: NodeId, up: bool) -> bool {
         let expected = if up {
             LaneState::Rising
@@ -294,7 +304,8 @@ impl Network {
         self.pairs().filter(|(a, b)| self.can_break(*a, *b))
     }
 
-    /// Whether two nodes have a session, and `a` is the lower one.
+    /// Returns whether two nodes have a live session. Requires `a < b`, so that each pair counts
+    /// once.
     pub(crate) fn can_break(&self, a: NodeId, b: NodeId) -> bool {
         let alive = |state| matches!(state, LaneState::Rising | LaneState::Up);
         !self.is_bag() && a < b && alive(self.lane(a, b).state) && alive(self.lane(b, a).state)
@@ -307,12 +318,14 @@ impl Network {
         }
     }
 
-    /// Whether a message sent now would not be lost.
+    /// Returns whether the network would accept a message from `from` to `to`, rather than lose it.
     pub(crate) fn accepts(&self, from: NodeId, to: NodeId) -> bool {
         match self {
             Network::Bag(_) => true,
             Network::Lanes { .. } => {
                 let alive = matches!(self.lane(from, to).state, LaneState::Rising | LaneState::Up);
+                // The opposite lane holds the sender's view: the sender must know that the session
+                // is up.
                 alive && self.lane(to, from).state == LaneState::Up
             }
         }
@@ -340,7 +353,7 @@ impl Network {
         }
     }
 
-    /// The same network without the slots in the bit set `gone`.
+    /// Returns a copy of the network without the slots in the bit set `gone`.
     pub(crate) fn without(&self, gone: u64) -> Self {
         let mut network = self.clone();
         set_bits(gone).for_each(|slot| network.take(slot));
@@ -361,6 +374,7 @@ impl Network {
         }
     }
 
+    /// Removes the messages of a bag for which `dead` is true. Lanes stay as they are.
     pub(crate) fn remove_if(&mut self, dead: impl Fn(&Shared<AnyEnvelope>) -> bool) {
         if let Network::Bag(bag) = self
             && bag.iter().any(&dead)
@@ -379,7 +393,8 @@ impl Network {
         }
     }
 
-    /// Leaves it to a later step to tell a node that its first session with a peer is up.
+    /// Postpones the report to `node` that its first session with `peer` is up. A later step
+    /// delivers it.
     pub(crate) fn put_off_report(&mut self, node: NodeId, peer: NodeId) {
         self.lane_mut(peer, node).state = LaneState::Rising;
     }
@@ -391,6 +406,7 @@ impl Network {
         }
     }
 
+    /// Records that `node` has learnt that its session with `peer` is up, or that it is over.
     pub(crate) fn notify(&mut self, node: NodeId, peer: NodeId, up: bool) {
         let lane = self.lane_mut(peer, node);
         if up {
@@ -402,17 +418,21 @@ impl Network {
         self.reconnect(node, peer);
     }
 
+    /// Breaks the session between two nodes.
     pub(crate) fn cut(&mut self, a: NodeId, b: NodeId) {
         self.end_lane(a, b);
         self.end_lane(b, a);
         self.reconnect(a, b);
     }
 
+    /// Ends all sessions of a crashed node, and drops the messages that are queued for it.
     pub(crate) fn crash(&mut self, node: NodeId) {
         let Network::Lanes { nodes, .. } = self else {
+            // Only sessions are affected by a crash.
             return; // Messages in a bag do not know.
         };
         for peer in (1..=*nodes).map(NodeId).filter(|peer| *peer != node) {
+            // The restarted node knows of no session. Its peer learns of the break later.
             let inward = self.lane_mut(peer, node);
             inward.state = LaneState::Down;
             inward.queue.clear();
@@ -422,7 +442,8 @@ impl Network {
         self.lane_mut(node, node).queue.clear();
     }
 
-    /// Ends the session. The receiver does not know yet, unless it never knew of the session.
+    /// Ends one direction of a session. The receiver learns of it later, unless it never knew of
+    /// the session.
     fn end_lane(&mut self, from: NodeId, to: NodeId) {
         let lane = self.lane_mut(from, to);
         match lane.state {
@@ -435,6 +456,7 @@ impl Network {
         }
     }
 
+    /// Starts a new session between two nodes, if both know that the old session is over.
     fn reconnect(&mut self, a: NodeId, b: NodeId) {
         let down = |lane: &Lane| lane.state == LaneState::Down;
         if down(self.lane(a, b)) && down(self.lane(b, a)) {
@@ -443,7 +465,7 @@ impl Network {
         }
     }
 
-    /// The senders and receivers of all lanes.
+    /// The senders and receivers of all lanes between different nodes.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (NodeId, NodeId)> + use<> {
         let nodes = match self {
             Network::Bag(_) => 0,
@@ -474,7 +496,7 @@ fn lane_slot(nodes: u8, from: NodeId, to: NodeId) -> usize {
     usize::from(from.0 - 1) * usize::from(nodes) + usize::from(to.0 - 1)
 }
 
-/// The slots in a bit set, the last first: if it is taken, the others keep their numbers.
+/// The slots in a bit set, highest first, so that removing one slot does not renumber the rest.
 pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = u16> {
     std::iter::from_fn(move || {
         let slot = set.checked_ilog2()?;
@@ -483,7 +505,8 @@ pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = u16> {
     })
 }
 
-/// The order of a bag. Comparing the hashes of interned messages is cheaper than comparing them.
+/// The sort order of a bag. Hashes come first, because comparing the hashes of interned messages is
+/// cheaper than comparing their contents.
 fn bag_order(one: &Shared<AnyEnvelope>, other: &Shared<AnyEnvelope>) -> Ordering {
     let by_hash = one.content_hash().cmp(&other.content_hash());
     by_hash.then_with(|| one.order(other))

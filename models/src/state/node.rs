@@ -1,7 +1,10 @@
-//! A node of the model: a machine and the state that its host keeps for it.
+//! A node of the model: a state machine, and the state that its host keeps for it (disk, waiting
+//! outputs, timers and clock).
 //!
 //! This module implements the host's contract (`tribunal_machine::machine`). A reaction to a
-//! [`Stimulus`] depends only on the node, so it can be computed once and remembered.
+//! [`Stimulus`] depends only on the node, so it can be computed once and cached.
+//!
+//! A *persist* is a request to write records to disk. It is *outstanding* until they are durable.
 //!
 //! # Outputs behind a persist
 //!
@@ -11,9 +14,10 @@
 //!
 //! # When a persist completes immediately
 //!
-//! Always with [`Granularity::Atomic`]. With [`Granularity::Staged`] it completes by a separate
-//! action, which may complete several of the oldest together, as a host writes several in one
-//! frame. The exception is a persist that meets all of these conditions:
+//! With [`Granularity::Atomic`], every persist completes immediately. With [`Granularity::Staged`],
+//! a persist completes by a separate action. That action may complete several of the oldest
+//! persists together, as a host writes several in one frame. The exception is a persist that meets
+//! all of these conditions:
 //!
 //! 1. nothing else is outstanding and no output is waiting;
 //! 2. the persist is the first output of its step, timers aside;
@@ -33,10 +37,11 @@
 //!
 //! # What invariants may see
 //!
-//! A machine's memory runs ahead of its disk: it may hold a decision that nobody has heard of and
-//! that a crash will undo. Invariants and hooks therefore see the machine ([`Node::shown`]) only
-//! while no output is waiting. By then its conclusions have left, or there was nobody to tell. A
-//! state that a crash erases before it is shown never happened for anybody else.
+//! A state machine's memory runs ahead of its disk: it may hold a decision that no other node has
+//! heard of, and that a crash will undo. Invariants and hooks therefore see the state machine
+//! ([`Node::shown`]) only while no output is waiting. By then its conclusions have left the node,
+//! or it had none to send. If a crash erases a state before it is shown, no other node or client
+//! has observed that state.
 //!
 //! # Crashes
 //!
@@ -45,9 +50,10 @@
 //!
 //! # Free choices
 //!
-//! A call of the machine that comes to an open choice is undone, and the node is *undecided*. Its
-//! only next step takes one of the cases, and makes the call again. No other node moves meanwhile,
-//! and no property sees such a state. So the choice is part of one step, and each case a branch.
+//! If a call of the state machine reaches a choice that has no answer yet, the call is undone and
+//! the node is *undecided*. The node's only next step picks one of the cases, and repeats the call.
+//! No other node moves meanwhile, and no property sees such a state. So the choice is part of one
+//! step, and each case is a branch of the search.
 //!
 //! # Encoding
 //!
@@ -69,27 +75,30 @@ use crate::state::encoding::{Encoded, read_back};
 use crate::state::shared::Shared;
 use tribunal_machine::sorted::Set;
 
-/// A step with more outputs is taken to have no end. The longest seeds have 250 operations on five
-/// nodes, and a step that repeats them all for each peer has a tenth of this.
+/// The limit on the outputs of one step. A step with more is assumed to loop forever. The longest
+/// seeds have 250 operations on five nodes, and a step that repeats them all for each peer has a
+/// tenth of this.
 const OUTPUTS_MAX: usize = 10_000;
 
-/// A machine and the state that its host keeps for it.
+/// A state machine and the state that its host keeps for it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Node<M: Machine> {
     machine: M,
     durable: Shared<M::Durable>,
     /// Persists that were requested but are not durable yet, oldest first.
     outstanding: Vec<Vec<M::Record>>,
+    /// The outputs that wait for a persist or behind an earlier output, oldest first.
     held: Vec<GatedOutput<M>>,
     timers: Set<M::Timer>,
     clock: Clock,
     undecided: Option<Box<UndecidedCall<M>>>,
-    /// Whether it has ever crashed. Only noted with reliable links, which then promise it nothing.
+    /// True if the node has ever crashed. Only recorded with reliable links, whose guarantees end
+    /// with a node's crash.
     has_crashed: bool,
 }
 
-/// The size of a state is that of its hash, and counts against budgets. So the parts that most
-/// systems lack take no room.
+/// The size of a state is the number of bytes that it hashes, and counts against budgets. So the
+/// fields that most systems do not use are hashed only if they are set.
 impl<M: Machine> Hash for Node<M> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.machine.hash(hasher);
@@ -104,10 +113,11 @@ impl<M: Machine> Hash for Node<M> {
     }
 }
 
-/// A call of the machine that waits for a free choice.
+/// A call of the state machine that waits for a free choice.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct UndecidedCall<M: Machine> {
-    /// `None` for a start. The node's machine is then the one that the first cases give.
+    /// The input of the call, or `None` for a start. During an undecided start, the node holds the
+    /// state machine that results from taking the first case of each choice.
     input: Option<Input<M>>,
     choice: OpenChoice,
 }
@@ -122,9 +132,10 @@ pub(crate) enum Cause<M: Machine> {
     FolderLoss,
 }
 
+/// An output that is held back until earlier persists are durable.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct GatedOutput<M: Machine> {
-    /// The number of oldest outstanding persists that it waits for.
+    /// The number of outstanding persists, counted from the oldest, that the output waits for.
     behind: usize,
     departure: Departure<M>,
 }
@@ -162,9 +173,9 @@ pub enum Departure<M: Machine> {
 pub enum Stimulus<M: Machine> {
     /// The machine receives an input, or a timer expires.
     Input(Input<M>),
-    /// This many of the oldest outstanding persists become durable.
+    /// The given number of outstanding persists become durable, oldest first.
     Complete(usize),
-    /// A crash that keeps this many outstanding persists, and a recovery.
+    /// A crash that keeps the given number of outstanding persists, followed by a recovery.
     Crash(usize),
     /// Like `Crash`, but data outside the journal is damaged before the recovery. Has no effect if
     /// there is no such data.
@@ -190,16 +201,16 @@ pub struct Reaction<M: Machine> {
     pub timers: Vec<TimerRequest<M>>,
 }
 
-/// What a node does when it reacts in place: a [`Reaction`] without the node. Its lists can be
-/// emptied and used again.
+/// The effects of a node that reacts in place: a [`Reaction`] without the node. The lists can be
+/// emptied and reused.
 pub(crate) struct NodeEffects<M: Machine> {
-    /// Whether the durable state is new.
+    /// True if the durable state has changed.
     pub(crate) wrote: bool,
     pub(crate) passed: Vec<Shared<M::Durable>>,
     pub(crate) left: Vec<Departure<M>>,
     pub(crate) timers: Vec<TimerRequest<M>>,
-    /// If rules about steps need it: the machine before and after each call that has changed it.
-    /// There is none before a start.
+    /// The state machine before and after each call that changed it. A start has no state before.
+    /// Only recorded if rules about steps need it.
     pub(crate) changes: Option<Vec<(Option<M>, M)>>,
 }
 
@@ -260,7 +271,8 @@ impl<M: Machine> Node<M> {
         Self::recovered(durable, clock, Vec::new(), host, effects)
     }
 
-    /// A node that only properties look at. One that is not shown holds an output that means nothing.
+    /// Builds a node that is only used to evaluate properties. A node that must not be shown gets a
+    /// dummy waiting output, which hides its state machine.
     pub(crate) fn observed(machine: M, durable: M::Durable, is_shown: bool) -> Self {
         let waiting = (!is_shown).then(|| GatedOutput {
             behind: 1,
@@ -281,7 +293,7 @@ impl<M: Machine> Node<M> {
         }
     }
 
-    /// The machine, unless outputs are still waiting.
+    /// The state machine, unless outputs are still waiting or its start is undecided.
     pub fn shown(&self) -> Option<&M> {
         let is_starting = (self.undecided.as_ref()).is_some_and(|call| call.input.is_none());
         (self.held.is_empty() && !is_starting).then_some(&self.machine)
@@ -296,8 +308,8 @@ impl<M: Machine> Node<M> {
         self.has_crashed
     }
 
-    /// The machine, even if outputs are still waiting. Use it to print or to try something, never
-    /// to judge.
+    /// The state machine, even if outputs are still waiting. Use it for printing or for trial
+    /// steps, never to check a property.
     pub fn machine(&self) -> &M {
         &self.machine
     }
@@ -307,14 +319,17 @@ impl<M: Machine> Node<M> {
         &self.durable
     }
 
+    /// Drops the waiting messages to `peer`.
     fn forget_held(&mut self, peer: NodeId) {
         let is_to = |held: &GatedOutput<M>| matches!(held.departure, Departure::Send { to, .. } if to == peer);
         self.held.retain(|held| !is_to(held));
     }
 
-    /// Arranges each run of waiting messages that will leave in the same step.
+    /// Brings each run of waiting messages that will leave in the same step into the order that
+    /// `form` asks for.
     pub(crate) fn arrange_held(&mut self, form: HeldMessages) {
-        // No output overtakes another.
+        // No output overtakes another, so each waits for at least as many persists as the output
+        // before it.
         let mut behind = 0;
         for held in &mut self.held {
             behind = behind.max(held.behind);
@@ -370,8 +385,8 @@ impl<M: Machine> Node<M> {
         effects.into_reaction(node)
     }
 
-    /// Reacts to an event, and adds to `effects`, which must be empty. `copy` is a copy of the
-    /// machine, if the caller has one anyway.
+    /// Reacts to an event, and records the results in `effects`, which must be empty. `copy` is a
+    /// copy of the state machine, if the caller already has one.
     pub(crate) fn react_in_place(
         &mut self,
         cause: Cause<M>,
@@ -403,7 +418,7 @@ impl<M: Machine> Node<M> {
         }
     }
 
-    /// Makes the undecided call again, with one more answer.
+    /// Repeats the undecided call, with `case` as the answer to its open choice.
     fn decide(
         &mut self,
         case: u8,
@@ -418,6 +433,7 @@ impl<M: Machine> Node<M> {
         match call.input {
             Some(input) => NodeStepper::new(self, copy, host, effects).step(input, given),
             None => {
+                // The undecided call was a start, so the recovery runs again.
                 *self = Node {
                     has_crashed: self.has_crashed,
                     ..Self::recovered(self.durable.clone(), self.clock, given, host, effects)
@@ -426,6 +442,8 @@ impl<M: Machine> Node<M> {
         }
     }
 
+    /// Crashes and recovers the node. The oldest `kept` outstanding persists survive. With
+    /// `damages`, the disk is damaged before the recovery.
     fn crash(
         &mut self,
         kept: usize,
@@ -436,12 +454,15 @@ impl<M: Machine> Node<M> {
         let (mut durable, mut passed) = (self.durable.clone(), Vec::new());
         apply_persists::<M>(&mut durable, &self.outstanding[..kept], &mut passed);
         if damages {
+            // The disk before the damage is an intermediate state too.
             passed.extend((kept > 0).then(|| durable.clone()));
+            // If there is nothing to damage, the stimulus has no effect.
             if !M::damage(durable.make_mut()) {
                 return;
             }
         }
 
+        // A server may recover from a checkpoint, so the durable state is encoded and decoded.
         let decoded = read_back(M::NAME, Encoded::Disk, &*durable);
         effects.wrote = kept > 0 || damages || decoded.is_some();
         let durable = decoded.map_or(durable, Shared::from);
@@ -456,7 +477,8 @@ impl<M: Machine> Node<M> {
         effects.wrote = true;
     }
 
-    /// `given` are the cases of the first choices.
+    /// Builds a node by recovering from `durable`. `given` holds the answers to the recovery's
+    /// first choices.
     fn recovered(
         durable: Shared<M::Durable>,
         clock: Clock,
@@ -480,6 +502,7 @@ impl<M: Machine> Node<M> {
             has_crashed: false,
         };
         if let Some(choice) = open {
+            // The recovery will run again once the choice is made, so its outputs are dropped.
             let input = None;
             node.undecided = Some(Box::new(UndecidedCall { input, choice }));
             return node;
@@ -493,7 +516,8 @@ impl<M: Machine> Node<M> {
     }
 }
 
-/// Calls a machine with answers to its first choices. Also returns the first choice without one.
+/// Runs `call` with `given` as the answers to its first choices. Also returns the first choice that
+/// had no answer.
 #[inline]
 fn with_choices<M: Machine, T>(
     given: Vec<u8>,
@@ -523,9 +547,10 @@ fn apply_persists<M: Machine>(
     }
 }
 
+/// Calls a node's state machine, and handles its outputs as a host would.
 struct NodeStepper<'a, M: Machine> {
     node: &'a mut Node<M>,
-    /// A copy of the machine, until its first call.
+    /// The caller's copy of the state machine. It is valid only for the first call.
     copy: Option<&'a M>,
     host: Host<'a, M>,
     effects: &'a mut NodeEffects<M>,
@@ -551,7 +576,8 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         Context { config, clock }
     }
 
-    /// `given` are the cases of the first choices.
+    /// Passes an input to the state machine, and handles its outputs. `given` holds the answers to
+    /// the call's first choices.
     fn step(&mut self, input: Input<M>, given: Vec<u8>) {
         // An open choice undoes the call, and rules about steps compare the machine with its copy.
         let needs_copy = M::MAY_CHOOSE || self.effects.changes.is_some();
@@ -562,6 +588,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
 
         let (context, mut outputs) = (self.context(), Outputs::limited_to(OUTPUTS_MAX));
         let step = || self.node.machine.step(context, input, &mut outputs);
+        // The call reached an open choice: undo it, and leave the node undecided.
         if let (((), Some(choice)), Some(before)) = (with_choices::<M, _>(given, step), before) {
             let input = kept_input;
             self.node.machine = before.clone();
@@ -586,6 +613,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         if at_once {
             self.complete(1);
         }
+        // Completing a persist calls the state machine, which may request further persists.
         while is_atomic && !self.node.outstanding.is_empty() && self.node.undecided.is_none() {
             self.complete(1);
         }
@@ -624,6 +652,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
             Gate::Durable => self.node.outstanding.len(),
             Gate::Now => 0,
         };
+        // Even an ungated output must not overtake the outputs that are waiting.
         if behind == 0 && self.node.held.is_empty() {
             self.effects.left.push(departure);
         } else {
@@ -631,9 +660,11 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         }
     }
 
-    /// Completes the oldest `count` persists. Outputs behind them leave before the machine is told.
+    /// Completes the oldest `count` persists. The outputs that waited for them leave before the
+    /// state machine receives `Persisted`.
     fn complete(&mut self, count: usize) {
         let NodeEffects { wrote, passed, .. } = self.effects;
+        // After an earlier write in this reaction, the current disk becomes an intermediate state.
         if std::mem::replace(wrote, true) {
             passed.push(self.node.durable.clone());
         }
@@ -651,18 +682,22 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         self.step(Input::Persisted(count), Vec::new());
     }
 
-    /// Conditions 1 to 4 of the module's documentation.
+    /// Checks conditions 1 to 4 of the module's documentation.
     fn may_complete_at_once(&self, outputs: &[Output<M>]) -> bool {
+        // Condition 1: nothing is outstanding or waiting.
         let idle = self.node.outstanding.is_empty() && self.node.held.is_empty();
         if !self.host.reductions.at_once || !idle {
             return false;
         }
+        // Condition 2: the persist comes first, apart from timers.
         let mut visible = outputs
             .iter()
             .filter(|output| !matches!(output, Output::SetTimer { .. } | Output::CancelTimer(_)));
         if !matches!(visible.next(), Some(Output::Persist(_))) {
             return false;
         }
+        // Conditions 3 and 4: some message is sent, all messages are gated, and `Persisted` is
+        // trivial.
         let gated = |output: &Output<M>| match output {
             Output::Send { gate, .. } => *gate == Gate::Durable,
             other => matches!(other, Output::Persist(_)),
@@ -673,6 +708,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         sends && visible.all(gated) && self.only_forgets()
     }
 
+    /// Returns whether handling `Persisted` would do no more than `forget_outstanding`.
     fn only_forgets(&self) -> bool {
         let mut stepped = self.node.machine.clone();
         let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
@@ -719,15 +755,15 @@ mod tests {
     const ID: RequestId = RequestId(0);
     const PEER: NodeId = NodeId(2);
 
-    /// Asks for whatever it is told to ask for, and remembers how many
-    /// persists it was told of.
+    /// A test state machine that emits the outputs listed in each request, and counts the persists
+    /// that were reported to it.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     struct Script {
         told: usize,
         counts: bool,
     }
 
-    /// What a request makes it ask for.
+    /// The outputs that a request makes the state machine emit.
     type Asked = Vec<(u8, bool)>;
     const PERSIST: u8 = 0;
     const SEND: u8 = 1;
@@ -787,7 +823,7 @@ mod tests {
         }
     }
 
-    /// Has a fresh node ask for something.
+    /// Sends a request to a fresh node, and returns the reaction.
     fn asked(request: &[(u8, bool)], host: Host<'_, Script>) -> Reaction<Script> {
         let input = Input::Request {
             id: ID,
@@ -798,7 +834,7 @@ mod tests {
             .react(&Stimulus::Input(input), host)
     }
 
-    /// The places in their step of the messages that left.
+    /// The messages that left, each as its position among the outputs of its step.
     fn sent(reaction: &Reaction<Script>) -> Vec<usize> {
         let place = |departure: &Departure<Script>| match departure {
             Departure::Send { message, .. } => Some(*message),

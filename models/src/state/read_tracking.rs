@@ -1,4 +1,5 @@
-//! Notices which parts of a state a judgement reads.
+//! Tracks which parts of a state a judgement reads. A *judgement* is one evaluation of a property,
+//! or of a similar predicate, on a state.
 //!
 //! A judgement need not be repeated while the parts that it has read stay the same. Systems do not
 //! declare what they read, so the accessors of a state call [`record_read`].
@@ -17,7 +18,7 @@ pub(crate) struct Parts(pub(crate) u16);
 
 impl Parts {
     pub(crate) const NONE: Parts = Parts(0);
-    /// The machine of any node, and whether it is shown.
+    /// The state machine of any node, and whether it is shown.
     pub(crate) const MACHINES: Parts = Parts(1);
     pub(crate) const DISKS: Parts = Parts(1 << 1);
     pub(crate) const CLOCKS: Parts = Parts(1 << 2);
@@ -25,15 +26,17 @@ impl Parts {
     /// The clients' history.
     pub(crate) const CLIENTS: Parts = Parts(1 << 4);
     pub(crate) const MESSAGES: Parts = Parts(1 << 5);
-    /// Which nodes have stopped, and whether there was a fault. They change seldom, so every
-    /// judgement counts as one that reads them.
+    /// The stopped nodes, and whether there was a fault. Both seldom change, so every judgement is
+    /// assumed to read them.
     pub(crate) const FAULTS: Parts = Parts(1 << 6);
-    /// Those parts beyond the core that a bound of "any number" changes.
+    /// The parts beyond the core that change under a bound of "any number".
     pub(crate) const COUNTS: Parts = Parts(1 << 7);
     pub(crate) const BUDGETS: Parts = Parts(1 << 8);
-    /// Whether there was a fault, if a judgement really asks.
+    /// The flag that there was a fault. Unlike `FAULTS`, it is recorded only if a judgement really
+    /// reads it.
     pub(crate) const HAD_FAULTS: Parts = Parts(1 << 9);
-    /// Whether any client has a result. Unlike the rest of the history, no shortcut changes that.
+    /// The fact that some client has a result. Unlike the rest of the history, no shortcut changes
+    /// it.
     pub(crate) const ANY_RESULT: Parts = Parts(1 << 10);
     pub(crate) const BEYOND_CORE: Parts = Parts(Parts::MESSAGES.0 | Parts::BUDGETS.0);
     pub(crate) const ALL: Parts = Parts(u16::MAX);
@@ -42,7 +45,7 @@ impl Parts {
         self.0 & other.0 != 0
     }
 
-    /// These parts, or none.
+    /// Returns these parts if `condition` holds, and the empty set otherwise.
     pub(crate) fn only_if(self, condition: bool) -> Parts {
         if condition { self } else { Parts::NONE }
     }
@@ -62,6 +65,7 @@ impl BitOrAssign for Parts {
 }
 
 thread_local! {
+    /// The parts that this thread's current judgement has read.
     static READ: Cell<Parts> = const { Cell::new(Parts::NONE) };
 }
 
@@ -70,7 +74,8 @@ pub(crate) fn record_read(part: Parts) {
     READ.set(Parts(READ.get().0 | part.0));
 }
 
-/// Does some work, and reports the parts that it has read. They do not count for any work around it.
+/// Runs `work`, and returns its result with the parts that it read. These reads do not count for an
+/// enclosing call.
 pub(crate) fn track_reads<T>(work: impl FnOnce() -> T) -> (T, Parts) {
     let earlier = READ.replace(Parts::FAULTS);
     let done = work();

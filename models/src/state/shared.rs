@@ -24,19 +24,21 @@ use std::sync::atomic::{Ordering, fence};
 /// A handle to a value. It takes one word, even in an `Option`, because millions of states consist
 /// of handles.
 pub struct Shared<T: 'static> {
-    /// The lowest bit marks an owned value, whose address is a counted reference of an `Arc`.
+    /// The address of the entry. The lowest bit marks an owned value, whose address is a counted
+    /// reference of an `Arc`.
     address: NonNull<SharedEntry<T>>,
     holds: PhantomData<Arc<SharedEntry<T>>>,
 }
 
+/// The tag bit in the address of an owned value.
 const OWNED: usize = 1;
 
 // SAFETY: a handle only gives shared access to its value, and the last owner drops it.
 unsafe impl<T: Send + Sync> Send for Shared<T> {}
-// SAFETY: as above.
+// SAFETY: a handle only gives shared access to its value, and the last owner drops it.
 unsafe impl<T: Send + Sync> Sync for Shared<T> {}
 
-/// A value in a table, after the fields that are read most.
+/// A stored value with its hash and number. These two are read most often, so they come first.
 #[repr(C)]
 pub(crate) struct SharedEntry<T> {
     pub(crate) hash: u64,
@@ -45,7 +47,8 @@ pub(crate) struct SharedEntry<T> {
 }
 
 impl<T> SharedEntry<T> {
-    /// An entry that lives until it is freed. The caller chooses distinct numbers.
+    /// Allocates an entry that lives until it is freed explicitly. The caller chooses distinct
+    /// numbers.
     pub(crate) fn leaked(hash: u64, number: u32, value: T) -> &'static Self {
         Box::leak(Box::new(SharedEntry {
             hash,
@@ -85,7 +88,8 @@ impl<T> Shared<T> {
         unsafe { &*self.as_ptr() }
     }
 
-    /// Whether both are the same stored value, as equal values of one table are.
+    /// Returns whether both handles point to the same stored value, as equal values of one table
+    /// do.
     pub fn same(&self, other: &Self) -> bool {
         self.address == other.address
     }
@@ -102,13 +106,14 @@ impl<T> Shared<T> {
         self.entry().number
     }
 
+    /// The stored hash of an interned value. An owned value has none.
     pub(crate) fn content_hash(&self) -> Option<u64> {
         (!self.is_owned()).then(|| self.as_entry().hash)
     }
 }
 
 impl<T: Clone> Shared<T> {
-    /// The value, to change it. It is copied first, unless this is its only handle.
+    /// Returns the value for mutation. The value is copied first, unless this is its only handle.
     pub(crate) fn make_mut(&mut self) -> &mut T {
         if !self.is_only_handle() {
             *self = Shared::from(T::clone(self));
@@ -133,6 +138,7 @@ impl<T: Clone> Shared<T> {
 
 impl<T> From<T> for Shared<T> {
     fn from(value: T) -> Self {
+        // Only interned entries use these two fields.
         let (hash, number) = (0, 0);
         let entry = Arc::new(SharedEntry {
             hash,
@@ -178,6 +184,7 @@ impl<T> Deref for Shared<T> {
 
 impl<T: PartialEq> PartialEq for Shared<T> {
     fn eq(&self, other: &Self) -> bool {
+        // Try the cheap tests first: equal addresses, then different hashes.
         self.same(other)
             || match (self.content_hash(), other.content_hash()) {
                 (Some(one), Some(two)) if one != two => false,
@@ -188,7 +195,8 @@ impl<T: PartialEq> PartialEq for Shared<T> {
 
 impl<T: Eq> Eq for Shared<T> {}
 
-/// Interned values feed the hash of their content, which their table salts.
+/// An interned value feeds the stored hash of its content to the hasher. Its table has salted that
+/// hash.
 impl<T: Hash> Hash for Shared<T> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         match self.content_hash() {
@@ -204,7 +212,7 @@ impl<T: fmt::Debug> fmt::Debug for Shared<T> {
     }
 }
 
-/// Hashes a value. The result depends only on the salt, the value and the machine's byte order.
+/// Hashes a value. The result depends only on the salt, the value and the host's byte order.
 pub fn content_hash<T: Hash + ?Sized>(salt: u64, value: &T) -> u64 {
     let mut hasher = FoldHasher(SEED);
     hasher.fold(salt);
@@ -240,6 +248,7 @@ impl Hasher for FoldHasher {
             word[..chunk.len()].copy_from_slice(chunk);
             self.fold(u64::from_le_bytes(word));
         }
+        // The last chunk is padded with zeros, so the length tells trailing zeros apart.
         self.fold(bytes.len() as u64);
     }
 

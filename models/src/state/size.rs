@@ -2,8 +2,8 @@
 
 use std::hash::{Hash, Hasher};
 
-/// The number of bytes that a value hashes. A derived `Hash` visits every element of every
-/// collection, so this follows the memory that the value takes.
+/// Returns the number of bytes that a value feeds to a hasher. A derived `Hash` visits every
+/// element of every collection, so this grows with the memory that the value takes.
 pub fn content_size(value: &impl Hash) -> usize {
     let mut counter = ByteCounter(0);
     // Models hash their states through this type anyway, so the compiler makes no further copy.

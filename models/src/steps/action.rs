@@ -1,4 +1,5 @@
-//! Possible actions, with their effects.
+//! The actions that lead from one state of a model to the next, such as a delivery or a crash, with
+//! their effects.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,11 +21,11 @@ pub struct Action {
     pub(crate) step: ModelStep,
     pub(crate) reaction: Option<Shared<AnyReaction>>,
     pub(crate) answer_lost: bool,
-    /// A description, if the explorer shows it.
+    /// A description for the explorer, if it shows this action.
     pub(crate) label: Option<Arc<str>>,
 }
 
-/// An action in terms of one state, such as slots of its network.
+/// An action in terms that are valid in only one state, such as the slots of its network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ModelStep {
     /// A message arrives. With `copy`, another copy stays in flight.
@@ -63,15 +64,15 @@ pub(crate) enum ModelStep {
 
     /// A clock ticks.
     Tick { node: NodeId },
-    /// A node stops for good.
+    /// A node stops permanently.
     Halt { node: NodeId },
-    /// Nothing can happen any more, although something should.
+    /// The cluster can make no further progress, although it should.
     Stuck,
     /// An undecided node takes a case of its free choice.
     Choose { node: NodeId, case: u8 },
 }
 
-/// What a crash does to the durable data of its node.
+/// The effect of a crash on the durable data of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DiskFate {
     Intact,
@@ -81,7 +82,7 @@ pub(crate) enum DiskFate {
     Lost,
 }
 
-/// An action in terms that also identify it in other states.
+/// An action in terms that also identify it in other states: it names a message, not a slot.
 #[derive(Clone, PartialEq)]
 pub(crate) enum ReplayStep {
     Deliver(Shared<AnyEnvelope>, bool),
@@ -196,9 +197,9 @@ impl ModelStep {
         }
     }
 
-    /// Whether it is a request with only these outputs, which tell its client nothing: a refusal, or
-    /// an answer that the client no longer needs. A first request that gets no answer is not: its
-    /// client waits from then on.
+    /// Returns whether this step is a request whose client learns nothing from `outputs`: they hold
+    /// only a refusal, or an answer that the client no longer needs. A first request that gets no
+    /// answer does not count, because its client waits from then on.
     pub(crate) fn is_told_nothing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
         let Self::Request { operation, .. } = *self else {
             return false;
@@ -212,7 +213,8 @@ impl ModelStep {
         (is_late || !outputs.is_empty()) && outputs.iter().all(is_futile)
     }
 
-    /// Whether it loses all later messages of a link too. Only a restart leaves a gap in an ordered link.
+    /// Returns whether this step is a loss that also drops all later messages of its link. Only a
+    /// restart leaves a gap in an ordered link.
     pub(crate) fn loses_rest(&self, state: &AnyCluster) -> bool {
         let Self::Lose { slot } = *self else {
             return false;
@@ -222,8 +224,8 @@ impl ModelStep {
         !state.network.is_bag() && ![envelope.from, envelope.to].iter().any(has_restarted)
     }
 
-    /// Takes messages from the network, or changes its sessions. What a node sends is left out.
-    /// `loses_rest` is the result of [`ModelStep::loses_rest`].
+    /// Applies the step to the network: removes messages, or changes sessions. The messages that
+    /// the node sends are not added here. `loses_rest` is the result of [`ModelStep::loses_rest`].
     pub(crate) fn apply_to(&self, network: &mut Network, links: Links, loses_rest: bool) {
         let has_sessions = links == Links::Sessions;
         match *self {
@@ -239,6 +241,7 @@ impl ModelStep {
         }
     }
 
+    /// The limit whose budget this step spends, if any.
     pub(crate) fn spent_limit(&self) -> Option<Limit> {
         match *self {
             Self::Deliver { copy: true, .. } => Some(Limit::Duplicates),
@@ -263,6 +266,7 @@ impl ModelStep {
     }
 }
 
+/// The result of an action for the node that reacts to it.
 pub(crate) struct NodeOutcome<'a> {
     pub(crate) id: NodeId,
     pub(crate) node: &'a Shared<AnyNode>,
@@ -316,7 +320,7 @@ impl Action {
         self.outputs().iter().filter_map(AnyOutput::envelope)
     }
 
-    /// Whether an answer to a client is among the outputs.
+    /// Returns whether an answer to a client is among the outputs.
     pub(crate) fn has_answers(&self) -> bool {
         matches!(
             self.reaction.as_deref(),
@@ -324,7 +328,8 @@ impl Action {
         )
     }
 
-    /// Whether the node breaks a rule about steps, if that applies here.
+    /// Returns whether the node's reaction breaks a rule about steps. The caller must check that
+    /// the rule applies in this state.
     #[inline]
     pub(crate) fn breaks_rule(&self) -> bool {
         matches!(
@@ -336,13 +341,13 @@ impl Action {
         )
     }
 
-    /// Whether no node notices the action.
+    /// Returns whether no node notices the action.
     pub(crate) fn is_no_op(&self) -> bool {
         matches!(self.reaction.as_deref(), Some(AnyReaction::NoOp) | None)
     }
 
-    /// Whether the action is a request that changes nothing: the node refuses it immediately, or
-    /// repeats an answer that the client no longer needs.
+    /// Returns whether the action is a request that changes nothing: the node refuses it
+    /// immediately, or repeats an answer that the client no longer needs.
     pub(crate) fn is_futile_request(&self, state: &AnyCluster) -> bool {
         let is_unchanged = match self.reaction.as_deref() {
             Some(AnyReaction::Effect { changed, .. }) => !changed,
@@ -351,6 +356,7 @@ impl Action {
         is_unchanged && self.step.is_told_nothing(state, self.outputs())
     }
 
+    /// Returns the step in a form that is valid in other states, and whether its answer is lost.
     pub(crate) fn replay_step(&self, state: &AnyCluster) -> (ReplayStep, bool) {
         let message = |slot| state.network.at(slot).clone();
         let step = match self.step {
@@ -362,7 +368,7 @@ impl Action {
     }
 }
 
-/// The reaction follows from the state and the step.
+/// The reaction is not compared, because it follows from the state and the step.
 impl PartialEq for Action {
     fn eq(&self, other: &Self) -> bool {
         self.step == other.step && self.answer_lost == other.answer_lost

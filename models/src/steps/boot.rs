@@ -12,7 +12,8 @@ use crate::state::network::Network;
 use crate::steps::model::Settings;
 
 impl AnyCluster {
-    /// Starts every node, with all sessions up: how they rise is explored after breaks and crashes.
+    /// Starts every node, with all sessions up. The search explores the setup of sessions only
+    /// after breaks and crashes.
     pub(crate) fn boot(
         system: &dyn DynSystem,
         settings: &Settings,
@@ -41,6 +42,7 @@ impl AnyCluster {
             add_outputs(raw.outputs, &sessions);
         }
         let index = |id: NodeId| usize::from(id.0) - 1;
+        // Report each session to its node as up.
         for (id, peer) in network.pairs().filter(|_| has_sessions) {
             // An undecided node takes no other input.
             if nodes[index(id)].choice.cases > 0 {
@@ -57,6 +59,7 @@ impl AnyCluster {
             add_outputs(raw.outputs, &sessions);
         }
 
+        // The reduction `dead` leaves out messages that can no longer affect their receiver.
         let dead = settings.reductions.dead;
         let sent = sent.iter();
         network.send_all(sent.filter(|it| !dead || !system.is_dead(it, &nodes[index(it.to)])));
@@ -75,6 +78,7 @@ impl AnyCluster {
             tables: None,
         };
 
+        // A node may already have broken a rule about steps while it started.
         let mut rules = outputs.iter().filter_map(AnyOutput::broken_rule);
         if let Some(violation) = rules.find(|it| system.applies(it.property, &state)) {
             state.broken.get_or_insert(violation.clone().into());

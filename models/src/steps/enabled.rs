@@ -1,4 +1,8 @@
-//! The actions that a state enables.
+//! Lists the actions that a state enables, for the search. Each `offer_*` function adds the actions
+//! of one kind, as far as the budgets and the shortcuts allow.
+//!
+//! The same pass notes the state's *prospects*: the ways in which it could still make progress.
+//! They decide whether the cluster is stuck.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -19,29 +23,31 @@ use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 use crate::steps::react::ATTEMPTS_MAX;
 
+/// Collects the enabled actions of one state, and its prospects.
 struct ActionSink<'a> {
     actions: &'a mut Vec<Action>,
     prospects: Prospects,
-    /// Whether the network is too full for some action.
+    /// True if some action was left out because the network had no room for its messages.
     full: bool,
 }
 
-/// What can happen besides faults, or could with a larger budget. Only steps with an effect count, so
-/// this is the same with every reduction.
+/// The ways in which a state can make progress without faults, or could with a larger budget. Only
+/// steps with an effect count, so the result is the same with every reduction.
 #[derive(Clone, Copy, Default)]
 struct Prospects {
-    /// A step that the nodes take by themselves, such as a timeout.
+    /// True if the nodes can take a step by themselves, such as a timeout.
     by_itself: bool,
-    /// The arrival of a message that may as well be lost.
+    /// True if the delivery of a message would have an effect. The message may also be lost.
     by_message: bool,
+    /// True if some node would accept a client's request.
     by_request: bool,
-    /// Whether all nodes refuse one of the planned operations.
+    /// True if all nodes refuse one of the planned operations.
     has_refused_operation: bool,
 }
 
 /// The actions that do not depend on the messages in flight.
 pub(crate) struct LocalActions {
-    /// Their places in the thread's store of actions.
+    /// The positions of these actions in the thread's store of actions.
     places: Range<usize>,
     prospects: Prospects,
 }
@@ -58,7 +64,7 @@ impl<'a> ActionSink<'a> {
 
 impl AnyModel {
     pub(crate) fn list_enabled(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
-        // A choice belongs to the step that came to it, so no bound can stop it.
+        // A choice is part of the step that reached it, so no bound can stop it.
         if let Some(node) = self.undecided_node(state) {
             let cases = 0..state.node(node).choice.cases;
             actions.extend(cases.map(|case| self.action(state, ModelStep::Choose { node, case })));
@@ -72,8 +78,9 @@ impl AnyModel {
         self.offer_stuck(state, offers);
     }
 
-    /// The same, reusing the [`LocalActions`] of a state with the same core and budgets, which `known`
-    /// looks up. Requires [`AnyModel::can_cache_actions`]. New lists are appended to `store`.
+    /// Lists the enabled actions like `list_enabled`, but reuses the [`LocalActions`] of a state
+    /// with the same core and budgets, which `known` looks up. Requires
+    /// [`AnyModel::can_cache_actions`]. New lists are appended to `store`.
     pub(crate) fn enabled_cached<'a>(
         &self,
         state: &AnyCluster,
@@ -95,6 +102,8 @@ impl AnyModel {
 
         let stored = &store[local.places.clone()];
         offers.actions.extend_from_slice(stored);
+        // Only `by_message` depends on the messages in flight. The other prospects come from the
+        // cache.
         offers.prospects = Prospects {
             by_message: offers.prospects.by_message,
             ..local.prospects
@@ -102,7 +111,8 @@ impl AnyModel {
         self.offer_stuck(state, offers);
     }
 
-    /// Whether all actions except deliveries follow from what [`AnyModel::enabled_cached`] knows.
+    /// Returns whether all actions except deliveries follow from the core and the budgets, so that
+    /// [`AnyModel::enabled_cached`] may reuse them.
     pub(crate) fn can_cache_actions(&self, state: &AnyCluster) -> bool {
         let is_bounded = self.settings.bounds.get(Limit::InFlight) > 0;
         let has_free_messages = state.network.is_bag() && self.synchrony.is_none() && !is_bounded;
@@ -135,15 +145,17 @@ impl AnyModel {
         }
     }
 
-    /// Judges a state in which the nodes do nothing by themselves.
+    /// Returns whether a state counts as stuck, given that its nodes take no step by themselves.
     fn is_stuck(&self, state: &AnyCluster, prospects: Prospects) -> bool {
         let is_awaited = state.is_awaited();
         let lives_on_requests = is_awaited || prospects.has_refused_operation;
+        // An accepted request is progress, unless a client waits or an operation is refused
+        // everywhere.
         if prospects.by_request && !lives_on_requests {
             return false;
         }
 
-        // If nobody asks for anything, nothing has to start.
+        // If no client has planned an operation, the cluster may stay in its first state.
         let is_idle = || self.plan.is_empty() && *state == self.start;
         let (may_end, read) = track_reads(|| self.system.may_end(state));
         self.note_read(read);
@@ -152,7 +164,8 @@ impl AnyModel {
         }
 
         if prospects.by_request {
-            // The cluster is stuck if that request was used up earlier, by a refusal or a crash.
+            // Only a request can help. The cluster would be stuck if a refusal or a crash had used
+            // that request up earlier, so the result depends on the clients' history.
             self.note_read(Parts::CLIENTS);
             return false;
         }
@@ -169,12 +182,14 @@ impl AnyModel {
 
     fn offer_deliveries(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         let is_lossy = self.links == Links::Lossy;
-        // If time waits for a message, it does not equal a lost one.
+        // Under a timing assumption, the clock waits for a message, so leaving it in flight is not
+        // the same as losing it.
         let may_stay = is_lossy && self.synchrony.is_none();
         let skips_ignored = self.uses(Shortcut::IgnoredMessages);
         for (slot, envelope) in state.network.deliverable() {
             let to = envelope.to;
             let deliver = |copy| self.action(state, ModelStep::Deliver { slot, to, copy });
+            // A repeated request stays in flight, and each of its deliveries counts as a duplicate.
             if envelope.is_repeated_request {
                 let copy = deliver(true);
                 if !copy.is_no_op() && self.may_spend(state, Limit::Duplicates) {
@@ -185,12 +200,14 @@ impl AnyModel {
 
             let action = deliver(false);
             let idle = action.is_no_op();
+            // A message that cannot stay in flight forever must arrive.
             offers.prospects.by_itself |= !may_stay;
             offers.prospects.by_message |= !idle;
             if idle && may_stay && skips_ignored {
                 continue;
             }
 
+            // If the network is a set, a message stays in flight after its delivery.
             if self.is_set {
                 let step = ModelStep::Deliver {
                     slot,
@@ -216,6 +233,7 @@ impl AnyModel {
     }
 
     fn offer_expiries(&self, state: &AnyCluster, node: NodeId, offers: &mut ActionSink<'_>) {
+        // By symmetry, the timeouts of n1 represent those of all nodes.
         if node > NodeId(1) && self.are_nodes_alike(state) {
             return;
         }
@@ -224,6 +242,8 @@ impl AnyModel {
                 continue;
             }
             let spent = state.budget.left(limit) == 0;
+            // With the budget spent, computing the action could only mark the limit or add a
+            // prospect. Both are done.
             if spent && self.stats.is_hit(limit) && offers.prospects.by_itself {
                 continue;
             }
@@ -242,8 +262,8 @@ impl AnyModel {
         self.synchrony.is_none() || self.system.is_due(state, node, timer)
     }
 
-    /// Whether all nodes are interchangeable, so that n1 represents every one. Equal states are not
-    /// enough, because they may contain a name: all nodes may have voted for n1.
+    /// Returns whether all nodes are interchangeable, so that n1 represents them all. Equal states
+    /// are not enough, because they may contain a name: all nodes may have voted for n1.
     pub(crate) fn are_nodes_alike(&self, state: &AnyCluster) -> bool {
         self.settings.reductions.symmetry
             && state.network.is_empty()
@@ -276,7 +296,8 @@ impl AnyModel {
         }
     }
 
-    /// Notes that a limit on operations was reached, once all planned ones were invoked.
+    /// Marks the limit on operations, or on reads, as reached once all those planned have been
+    /// invoked.
     fn record_plan_limits(&self, state: &AnyCluster) {
         for (limit, reads) in [(Limit::Operations, false), (Limit::Reads, true)] {
             let mut mine = state.ops().iter().zip(&*self.plan);
@@ -288,19 +309,23 @@ impl AnyModel {
         }
     }
 
-    /// Whether a client may send a request, budgets aside. A retry is possible even after an answer.
+    /// Returns whether a client may send a request, regardless of budgets. A retry is possible even
+    /// after an answer.
     pub(crate) fn may_request(&self, state: &AnyCluster, index: usize) -> bool {
         let (planned, progress) = (&self.plan[index], &state.ops()[index]);
         if progress.stage != Stage::Planned {
             return planned.may_retry && progress.attempts < ATTEMPTS_MAX;
         }
+        // A client sends one operation at a time, and waits until the operation that it follows was
+        // invoked.
         let is_done = |it: usize| matches!(state.ops()[it].stage, Stage::Ok(_) | Stage::Failed);
         let mut earlier = (0..index).filter(|other| self.plan[*other].client == planned.client);
         let invoked = |other: usize| state.ops()[other].attempts > 0;
         (planned.is_first_of_client || earlier.all(is_done)) && planned.follows.is_none_or(invoked)
     }
 
-    /// Whether the client may retry a refused operation, even if it may not retry an open one.
+    /// Returns whether the client may retry a refused operation, even if it may not retry an open
+    /// operation.
     pub(crate) fn may_renew(&self, state: &AnyCluster, index: usize) -> bool {
         let progress = &state.ops()[index];
         progress.stage == Stage::Failed
@@ -324,7 +349,7 @@ impl AnyModel {
                 if action.is_no_op() || !self.may_spend(state, limit) {
                     continue;
                 }
-                // No operator has to act, so this is no prospect.
+                // An operator need not act, so this step does not count as a prospect.
                 self.offer(state, action, offers);
             }
         }
@@ -365,7 +390,8 @@ impl AnyModel {
         }
     }
 
-    /// Whether a clock may advance: it must not get too far ahead, and nothing may be late.
+    /// Returns whether a node's clock may advance. It must not get too far ahead, and no message or
+    /// timer may be overdue.
     pub(crate) fn may_tick(&self, state: &AnyCluster, node: NodeId) -> bool {
         let ClockUse::BoundedDrift { drift } = self.clock else {
             return false;
@@ -382,6 +408,8 @@ impl AnyModel {
         ahead <= drift && !self.is_overdue(state, node)
     }
 
+    /// Returns whether the timing assumption requires a delivery or a timeout at this node before
+    /// its clock advances.
     fn is_overdue(&self, state: &AnyCluster, node: NodeId) -> bool {
         let Some(synchrony) = self.synchrony else {
             return false;
@@ -405,9 +433,12 @@ impl AnyModel {
 
     fn offer_crashes(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         let spent = state.budget.left(Limit::Crashes) == 0;
+        // No budget is left and the limit is already marked, so there is no need to compute the
+        // crashes.
         if spent && self.stats.is_hit(Limit::Crashes) {
             return;
         }
+        // With sessions, even a crash that leaves the node unchanged breaks its sessions.
         let may_skip = self.uses(Shortcut::IdleCrashes) && state.network.is_bag();
         for action in self.crashes(state, false) {
             if !(may_skip && action.is_no_op()) && self.may_spend(state, Limit::Crashes) {
@@ -434,8 +465,8 @@ impl AnyModel {
         }
     }
 
-    /// Whether a disk may be damaged: other nodes must have the data, and earlier damage be
-    /// repaired.
+    /// Returns whether a disk may be damaged. Other nodes must have the data, and all earlier
+    /// damage must be repaired.
     pub(crate) fn may_damage(&self, state: &AnyCluster) -> bool {
         let repairs = |node| self.system.repairs(node, state.node(node));
         state.nodes().count() > 1 && !state.nodes().any(repairs)
@@ -443,6 +474,8 @@ impl AnyModel {
 
     fn offer_losses(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         let lossless = self.synchrony.is_some();
+        // With the shortcut, a message that is never delivered counts as lost. Explicit losses are
+        // then needed only to make room in a full network.
         if lossless || self.uses(Shortcut::Losses) && !offers.full {
             return;
         }
@@ -453,7 +486,7 @@ impl AnyModel {
         }
     }
 
-    /// Whether the loss of this message is a step. Sessions lose messages only by breaking.
+    /// Returns whether the loss of this message is a step. Sessions lose messages only by breaking.
     pub(crate) fn may_lose(&self, state: &AnyCluster, envelope: &AnyEnvelope) -> bool {
         match self.links {
             Links::Lossy => !envelope.is_repeated_request,
@@ -484,6 +517,7 @@ impl AnyModel {
 
     fn has_room(&self, state: &AnyCluster, action: &Action) -> bool {
         let room = usize::from(self.settings.bounds.get(Limit::InFlight));
+        // A bound of zero means no limit.
         if room == 0 {
             return true;
         }
@@ -499,7 +533,7 @@ impl AnyModel {
         ) {
             action.step.apply_to(network.to_mut(), self.links, false);
         }
-        // Repeated requests stay with their clients.
+        // Repeated requests stay with their clients, so they take no room in the network.
         let takes_room =
             |it: &&Shared<AnyEnvelope>| network.accepts(it.from, it.to) && !it.is_repeated_request;
         let sent = action.sent().filter(takes_room).count();
@@ -510,7 +544,7 @@ impl AnyModel {
         sent == 0 || in_flight - usize::from(is_taken) + sent <= room
     }
 
-    /// Whether a client would retry without the answers among these outputs.
+    /// Returns whether a client would retry if the answers among these outputs were lost.
     pub(crate) fn is_worth_losing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
         let would_retry = |index: usize| {
             self.plan[index].may_retry && state.ops()[index].stage.result().is_none()
@@ -519,6 +553,8 @@ impl AnyModel {
         outputs.iter().any(is_missed)
     }
 
+    /// Returns whether the budget of `limit` allows another step. If not, records that the limit
+    /// was reached.
     fn may_spend(&self, state: &AnyCluster, limit: Limit) -> bool {
         let may = state.budget.left(limit) > 0;
         if !may {

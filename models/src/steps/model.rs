@@ -16,10 +16,10 @@
 //! | `memo.rs` | the cache |
 //!
 //! stateright sees a single property. With several, it would replace the path to one violation by a
-//! longer path to another. The last state of the path shows which property is broken.
+//! longer path to another. The last state of the path shows which property is violated.
 //!
-//! A new model is plain: every state owns its components, and nothing is remembered.
-//! [`Model::interning`] makes it fast without changing its states.
+//! A new model is plain: every state owns its components, and nothing is cached.
+//! [`Model::interning`] makes the model fast without changing its states.
 
 use std::cell::{RefCell, RefMut};
 use std::fmt::Debug;
@@ -64,6 +64,7 @@ pub struct Settings {
     pub reductions: Reductions,
 }
 
+/// A bounded cluster as a model, with the types of its system erased.
 #[derive(Clone)]
 pub(crate) struct AnyModel {
     pub(crate) system: Arc<dyn DynSystem>,
@@ -81,25 +82,27 @@ pub(crate) struct AnyModel {
     /// The state of n1 after its first boot. Unlike `start`, it stays the same after a prefix.
     pub(crate) booted_node: Shared<AnyNode>,
     pub(crate) only: OnlyProperty,
-    /// Whether actions carry a description, for the explorer.
+    /// True if actions carry a description, for the explorer.
     pub(crate) labels: bool,
     pub(crate) stats: Arc<SearchStats>,
-    /// `None` if every state owns its components.
+    /// The interned components and cached steps. `None` if every state owns its components.
     pub(crate) cache: Option<Arc<StepCache>>,
-    /// What each thread of a search remembers, if its loop is not ours.
+    /// The cache of each thread, for searches that run in stateright's loop rather than in ours.
     thread_caches: Arc<ThreadLocal<RefCell<ThreadCache>>>,
-    /// The recovery search of each property that needs one. Empty if none is to be judged.
+    /// The recovery search of each property that needs one. Empty if no such property is checked.
     pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
-    /// Whether it is a violation if a dead message that stays in the network has an effect.
+    /// True if it counts as a violation when a message that was declared dead stays in the network
+    /// and has an effect.
     pub(crate) judges_dead: bool,
-    /// The parts that judgements are known to read. No shortcut may hide them.
+    /// The parts of a state that properties are known to read. No shortcut may hide them.
     pub(crate) read: Parts,
     /// [`ModelSystem::VOUCHES_FOR_REDUCTIONS`].
     pub(crate) is_vouched_for: bool,
-    /// It belongs to the cache, which remembers nodes in this form.
+    /// The arrangement of the messages that wait in a node. It is tied to the cache, which stores
+    /// nodes in this form.
     pub(crate) held: HeldMessages,
-    // Only the main search of a check has the rest; copies do not.
-    /// Whether the network is a set ([`crate::reductions::unlimited`]).
+    // Only the main search of a check sets the remaining fields. Copies of the model reset them.
+    /// True if the network is a set ([`crate::reductions::unlimited`]).
     pub(crate) is_set: bool,
     pub(crate) symmetry: Option<Arc<Symmetry>>,
     pub(crate) probe: Option<Arc<SymmetryProbe>>,
@@ -139,7 +142,8 @@ impl AnyModel {
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
             judges_dead: true,
-            // A message that must arrive cannot stand for a lost one.
+            // Reliable links must deliver each message, so an undelivered message cannot represent
+            // a lost one.
             read: Parts::MESSAGES.only_if(links.are_reliable()),
             is_vouched_for: spec.vouches_for_reductions,
             held: HeldMessages::AsSent,
@@ -159,7 +163,7 @@ impl AnyModel {
         self
     }
 
-    /// The same model with its own counters and without a cache.
+    /// Returns a copy of the model with its own counters and without a cache.
     pub(crate) fn uncached(&self) -> Self {
         let uncached = |it: &Option<Arc<RecoveryCheck>>| Some(Arc::new(it.as_ref()?.uncached()));
         let mut model = AnyModel {
@@ -172,7 +176,8 @@ impl AnyModel {
         model
     }
 
-    /// The same cluster within other bounds, which must not change the configuration of a node.
+    /// Returns a copy of the model with other bounds, which must not change the configuration of a
+    /// node.
     pub(crate) fn with_bounds(&self, bounds: Bounds, system: Arc<dyn DynSystem>) -> Self {
         assert_eq!(
             system.configs(),
@@ -190,13 +195,15 @@ impl AnyModel {
         }
     }
 
-    /// Judges only this property, even if it is known not to hold.
+    /// Checks only this property, even if it is known not to hold.
     pub(crate) fn judging_only(mut self, property: OnlyProperty) -> Self {
         self.only = property;
         self.properties = judged_properties(&*self.system, property);
         self
     }
 
+    /// Returns a copy that shares the step cache, but has its own counters and none of the main
+    /// search's extras.
     pub(crate) fn fresh_copy(&self) -> Self {
         AnyModel {
             labels: false,
@@ -215,17 +222,19 @@ impl AnyModel {
         self.stats.is_stopped()
     }
 
-    /// The node that must take a case of its free choice before anything else happens.
+    /// The node that must make its free choice before anything else can happen.
     #[inline]
     pub(crate) fn undecided_node(&self, state: &AnyCluster) -> Option<NodeId> {
         self.may_choose.then(|| state.undecided_node()).flatten()
     }
 
-    /// Whether messages are in flight that may all be lost.
+    /// Returns whether the network is lossy and holds a message that can be lost.
     pub(crate) fn has_losable_messages(&self, state: &AnyCluster) -> bool {
         self.links == Links::Lossy && state.network.messages().any(|it| !it.is_repeated_request)
     }
 
+    /// Returns whether the search may go on from this state. A violation or a bound of the system
+    /// ends a path.
     pub(crate) fn may_expand(&self, state: &AnyCluster) -> bool {
         if self.is_stopped() || state.broken.is_some() {
             return false;
@@ -238,7 +247,7 @@ impl AnyModel {
         !is_beyond
     }
 
-    /// A handle to a value, interned in one of the tables if there is a cache.
+    /// Returns a handle to a value. If there is a cache, the value is interned in `table`.
     pub(crate) fn intern<T: Hash + Eq + Clone + Debug>(
         &self,
         table: fn(&StepCache) -> &InternTable<T>,
@@ -251,6 +260,7 @@ impl AnyModel {
     }
 
     pub(crate) fn thread_cache(&self) -> Option<RefMut<'_, ThreadCache>> {
+        // A model without a step cache has no thread caches either.
         self.cache.as_ref()?;
         Some(self.thread_caches.get_or_default().borrow_mut())
     }
@@ -278,6 +288,7 @@ impl AnyModel {
     }
 }
 
+/// The properties to check. An optional property is included only if `only` names it.
 fn judged_properties(system: &dyn DynSystem, only: OnlyProperty) -> Vec<AnyProperty> {
     let mut properties = system.properties();
     properties.retain(|property| !property.is_optional || only == Some(property.name));
@@ -331,8 +342,8 @@ impl stateright::Model for AnyModel {
 
 /// The bounded cluster of a system, with typed states.
 ///
-/// It takes the reductions of its settings on trust. Only a check verifies them, and does without
-/// those that a property could notice.
+/// The model trusts the reductions in its settings. Only a check verifies them, and turns off those
+/// that a property could notice.
 pub struct Model<S: ModelSystem> {
     model: AnyModel,
     system: PhantomData<fn() -> S>,
@@ -353,7 +364,7 @@ impl<S: ModelSystem> Model<S> {
         }
     }
 
-    /// Interns components and remembers steps, for a search with `threads` threads. Interned values
+    /// Interns components and caches steps, for a search with `threads` threads. Interned values
     /// stay until the process ends.
     pub fn interning(self, threads: usize) -> Self {
         Model {

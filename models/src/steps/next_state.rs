@@ -1,4 +1,5 @@
-//! The successor of a state.
+//! Computes the successor of a state as two differences: one for the *core* of the state (see
+//! `state::delta`), and one for its network.
 
 use crate::checking::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
 use crate::checking::panics::catch_panic;
@@ -20,9 +21,11 @@ impl AnyModel {
         state.apply(action, &effect, traffic)
     }
 
-    /// The effect on the core of a state. It depends only on the core and the node's reaction.
+    /// Returns the effect of an action on the core of a state. The effect depends only on the core
+    /// and on the node's reaction.
     pub(crate) fn core_delta(&self, state: &AnyCluster, action: &Action) -> CoreDelta {
         let mut effect = CoreDelta::unchanged(state);
+        // A panic in the system's code is a violation, and any partial effect is discarded.
         if let Err(panic) = catch_panic(|| self.fill_delta(state, &mut effect, action)) {
             effect = CoreDelta::unchanged(state);
             self.break_property(&mut effect, Violation::new(NO_PANIC, panic));
@@ -78,7 +81,7 @@ impl AnyModel {
             if applies {
                 self.break_property(effect, violation.clone());
             } else {
-                // It may apply to the same step of a node that still waits for its disk.
+                // The rule may apply to the same step if the node is still waiting for its disk.
                 self.note_read(Parts::MACHINES);
             }
         }
@@ -101,8 +104,8 @@ impl AnyModel {
         Violation::new(DEAD_MESSAGES, why)
     }
 
-    /// The sent messages that may still have an effect, unless all may. Nodes that stopped for good
-    /// receive none.
+    /// Returns the sent messages that may still have an effect, or `None` if all of them may.
+    /// Halted nodes receive no messages.
     fn live_messages(
         &self,
         state: &AnyCluster,
@@ -112,6 +115,7 @@ impl AnyModel {
         let lives = |envelope: &&Shared<AnyEnvelope>| {
             let node = match envelope.to {
                 id if halted & 1 << id.0 != 0 => return false,
+                // The sender's own state is the one after the step.
                 id if id == outcome.id => outcome.node,
                 id => state.node(id),
             };
@@ -129,6 +133,8 @@ impl AnyModel {
         effect: &CoreDelta,
     ) -> NetworkDelta {
         let mut traffic = NetworkDelta::unchanged(&state.network);
+        // A `Replaced` network is edited directly. Otherwise, the removed slots are recorded as
+        // bits.
         match (&mut traffic, action.step) {
             (NetworkDelta::Replaced(network), step) => {
                 step.apply_to(network, self.links, step.loses_rest(state))
@@ -146,7 +152,8 @@ impl AnyModel {
         if let Some(outcome) = action.outcome()
             && self.settings.reductions.dead
         {
-            // A step without a write can kill messages too, as when a candidate becomes leader.
+            // A step without a write can make messages dead too, as when a candidate becomes
+            // leader.
             traffic.remove_if(&state.network, |envelope| {
                 envelope.to == outcome.id && self.is_dead(envelope, outcome.node)
             });
@@ -176,7 +183,8 @@ impl AnyModel {
             return ask();
         };
 
-        // An answer for a recovery path or a twin must not hide the drop from the audit or the twins.
+        // Searches for a recovery path or a twin share this cache. Their results have other keys,
+        // so that they do not hide a drop from the audit or from the symmetry check.
         let subject = (
             receiver.number(),
             self.audit.is_some(),
@@ -197,7 +205,7 @@ impl AnyModel {
         is_dead
     }
 
-    /// Only the first violation is reported.
+    /// Records a violation, unless the step already has one. Only the first violation is reported.
     pub(crate) fn break_property(&self, effect: &mut CoreDelta, broken: Violation) {
         if effect.broken.is_none() && self.may_break(broken.property) {
             effect.broken = Some(broken.into());

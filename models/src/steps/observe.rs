@@ -1,4 +1,5 @@
-//! Updates the ghost and the clients' history after an action.
+//! Updates the ghost and the clients' history after an action. The *ghost* is extra state that only
+//! properties use, to remember facts about the past.
 
 use crate::erased::dyn_system::{AnyOutput, ClientEvents, FirstViolation};
 use crate::erased::opaque::AnyValue;
@@ -29,6 +30,7 @@ impl AnyModel {
         let (reaction, outcome) = (action.reaction.as_ref()?, action.outcome()?);
         let compute = || {
             let is_crash = matches!(action.step, ModelStep::Crash { .. });
+            // A crashed node starts afresh, so the observer gets no earlier state.
             let before = (!is_crash).then_some(&**state.node(outcome.id));
             let (system, ghost) = (&self.system, &state.ghost);
             let (new, broken) = system.observe(ghost, before, &outcome, self.only);
@@ -42,7 +44,7 @@ impl AnyModel {
             return Some(compute());
         };
 
-        // Most reactions leave the ghost as it is, which a much smaller table can tell.
+        // Most reactions leave the ghost unchanged. A much smaller table records that fact.
         let (ghost, reaction) = (state.ghost.number(), reaction.number());
         let alone = self.only.is_some();
         let key = (ghost, reaction, alone);
@@ -67,7 +69,8 @@ impl AnyModel {
                 broken: box_violation(broken),
             }
         };
-        // The key identifies node and event by their reaction, but all of them share `NoOp`.
+        // The cache key identifies the node and the event by their reaction. All no-ops share one
+        // reaction, so they cannot be cached.
         let reaction = action.reaction.as_ref().filter(|_| !action.is_no_op());
         Some(match (&self.cache, reaction) {
             (Some(cache), Some(reaction)) => {
@@ -81,7 +84,7 @@ impl AnyModel {
     }
 }
 
-/// What clients see of a step with these outputs, if anything.
+/// Returns the events that clients see in a step with these outputs, or `None` if there are none.
 #[inline]
 pub(crate) fn client_events<'a>(
     state: &AnyCluster,
@@ -95,6 +98,7 @@ pub(crate) fn client_events<'a>(
         _ => None,
     };
     let is_down = matches!(step, ModelStep::Crash { .. } | ModelStep::Halt { .. });
+    // A node that goes down forgets the requests that it has not answered.
     let forgot = is_down && state.ops().iter().any(|each| each.is_owed_by(node));
     let has_answers = outputs.iter().any(|output| output.answer().is_some());
 
@@ -108,7 +112,7 @@ pub(crate) fn client_events<'a>(
     })
 }
 
-/// The violation of the earlier event; for the same event, the ghost's.
+/// Returns the violation of the earlier event. For the same event, the ghost's violation wins.
 pub(crate) fn earlier_violation<V>(
     of_ghost: Option<(usize, V)>,
     of_history: Option<(usize, V)>,

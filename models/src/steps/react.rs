@@ -1,4 +1,4 @@
-//! The reactions of nodes.
+//! Computes a node's reaction to a step, and caches it if the model has a cache.
 
 use tribunal_machine::NodeId;
 
@@ -12,10 +12,11 @@ use crate::state::shared::Shared;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
-/// The most requests of one operation that can be told apart.
+/// The maximum number of requests for one operation that can be told apart.
 pub(crate) const ATTEMPTS_MAX: u8 = 64;
 
-/// To run a handler takes about as long as to visit this many states whose steps are remembered.
+/// The cost of running a handler, in states. It takes about as long as visiting this many states
+/// whose steps are cached.
 const REACTION_STATES: u64 = 5;
 
 impl AnyModel {
@@ -47,6 +48,7 @@ impl AnyModel {
             if let AnyInput::Message(message) = input {
                 let reacts = !matches!(reaction, AnyReaction::NoOp);
                 cache.record_kind(message.kind, reacts, || {
+                    // The name of the kind is the first word of the message's description.
                     let text = self.system.describe_message(message);
                     let end = text.find(|c: char| !c.is_alphanumeric() && !"-_".contains(c));
                     text[..end.unwrap_or(text.len())].to_owned()
@@ -66,6 +68,8 @@ impl AnyModel {
             Ok(raw) => raw,
             Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
         };
+        // Arrange the waiting messages in their canonical form. That may undo the only change to
+        // the node.
         if self.held != HeldMessages::AsSent
             && let Some(new) = raw.node.as_ref().filter(|it| it.held > 1)
         {
