@@ -15,9 +15,11 @@ use crate::verdict::Resource;
 /// [`Budget::allows_move`] checks the limits once for this many moves.
 const MOVES_IN_SLICE: usize = 16;
 
+/// Tracks the time and memory that a check has used, across all its threads.
 pub(crate) struct Budget<'a> {
     pub(super) limits: &'a Limits,
     started: Instant,
+    /// The memory that all searches hold together.
     bytes: AtomicUsize,
     moves: AtomicUsize,
     stop: AtomicBool,
@@ -40,7 +42,7 @@ impl<'a> Budget<'a> {
         self.exhausted.get().copied()
     }
 
-    /// The reached limit in words, if there is one.
+    /// Describes the limit that was reached, if there is one.
     pub(crate) fn reason(&self) -> Option<String> {
         Some(match self.exhausted()? {
             Resource::Time if interrupt::is_requested() => interrupt::REASON.to_owned(),
@@ -55,7 +57,8 @@ impl<'a> Budget<'a> {
         })
     }
 
-    /// Whether the accounts are within the limits. Once they are not, every check ends.
+    /// Returns whether the total usage is within the limits. Once it is not, this returns false for
+    /// every search.
     pub(crate) fn may_run(&self) -> bool {
         let may_run =
             !self.stop.load(Ordering::Relaxed) && self.allows(self.bytes.load(Ordering::Relaxed));
@@ -65,9 +68,11 @@ impl<'a> Budget<'a> {
         may_run
     }
 
-    /// Whether this size is allowed, and there is time left.
+    /// Returns whether `bytes` is below the memory limit and there is time left. Records the first
+    /// limit that is reached.
     pub(crate) fn allows(&self, bytes: usize) -> bool {
         let resource = match (self.limits.time, self.limits.memory) {
+            // An interruption counts as running out of time.
             _ if interrupt::is_requested() => Resource::Time,
             (Some(time), _) if self.started.elapsed() >= time => Resource::Time,
             (_, Some(memory)) if bytes >= memory => Resource::Memory,
@@ -77,11 +82,12 @@ impl<'a> Budget<'a> {
         false
     }
 
-    /// Whether a search with this size may make another move. The moves of all searches count
-    /// together, so that many small ones are also limited.
+    /// Returns whether a search of this size may make another move. The moves of all searches count
+    /// together, so that many small searches are also limited.
     pub(crate) fn allows_move(&self, bytes: impl FnOnce() -> usize) -> bool {
         let moves = self.moves.load(Ordering::Relaxed);
         let is_allowed = !moves.is_multiple_of(MOVES_IN_SLICE) || self.allows(bytes());
+        // A refused move is not counted, so the next call checks the limits again.
         self.moves
             .store(moves + usize::from(is_allowed), Ordering::Relaxed);
         is_allowed
@@ -92,7 +98,7 @@ impl<'a> Budget<'a> {
         self.moves.load(Ordering::Relaxed) as u64
     }
 
-    /// The limits with the time that is left.
+    /// Returns the limits, with the time that is left.
     pub(crate) fn remaining(&self) -> Limits {
         let left = |time: Duration| time.saturating_sub(self.started.elapsed());
         Limits {
@@ -101,6 +107,7 @@ impl<'a> Budget<'a> {
         }
     }
 
+    /// Opens an empty account for memory.
     pub(crate) fn share(&self) -> MemoryShare<'_> {
         MemoryShare {
             budget: self,
@@ -119,21 +126,23 @@ impl<'a> Budget<'a> {
         run(&mut Limiter::new(&mut may_run, &*object.steps, 0))
     }
 
+    /// Changes one account from `held` to `bytes`, and updates the total.
     pub(super) fn update_usage(&self, held: &mut usize, bytes: usize) {
+        // Add before subtracting, so that the total is never too low.
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.bytes.fetch_sub(*held, Ordering::Relaxed);
         *held = bytes;
     }
 }
 
-/// An account for memory, which is released when this is dropped.
+/// One user's share of the memory budget. Dropping the share releases its memory.
 pub(crate) struct MemoryShare<'a> {
     budget: &'a Budget<'a>,
     held: usize,
 }
 
 impl MemoryShare<'_> {
-    /// Changes the size to this number of bytes. Returns whether no limit is reached.
+    /// Sets the share to `bytes`. Returns true if no limit is reached.
     pub(crate) fn resize(&mut self, bytes: usize) -> bool {
         self.budget.update_usage(&mut self.held, bytes);
         self.budget.may_run()

@@ -1,4 +1,5 @@
-//! Explains why there is no order: the smallest evidence, in words and as a picture.
+//! Explains why a history has no order: finds the smallest evidence, and shows it in words and as a
+//! picture.
 //!
 //! | module | content |
 //! |---|---|

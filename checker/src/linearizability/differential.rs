@@ -1,4 +1,5 @@
-//! The engines against the definition, and against each other.
+//! Differential tests: compare the engines with the definition of linearizability, and with each
+//! other.
 //!
 //! | module | holds |
 //! |---|---|
@@ -14,8 +15,8 @@
 //! | `metamorphic` | what a change of a history does to its verdict |
 //! | `keys` | the same of histories of several keys, as they are recorded |
 //!
-//! What takes minutes is ignored by default; the crate's README has the
-//! command that runs it.
+//! Tests that take minutes are ignored by default. The crate's README has the command that runs
+//! them.
 
 pub(super) mod brute_force;
 mod engines;

@@ -1,9 +1,9 @@
-//! Decides one object's history, without a search if possible.
+//! Chooses and runs the engines that decide one object's history, without a search if possible.
 //!
 //! The engines are tried from the cheapest to the most general: zones, the specification's monitor,
-//! and then a search. A register with the writes 1, 2 and 3 never gets past zones, while one with
-//! the writes 1, 2 and 1 needs the search. An order from any engine counts only after it was
-//! replayed. If the search is stuck, windows around that place may refute the history.
+//! and then a search. Zones are enough for a register with the writes 1, 2 and 3, while the writes
+//! 1, 2 and 1 need the search. An order from any engine counts only after it was replayed. If the
+//! search is stuck, a *window*, a span of the history around that point, may refute the history.
 
 use std::sync::Arc;
 
@@ -21,23 +21,26 @@ use crate::linearizability::engines::zones::{self, ZoneResult};
 use crate::monitors::Decision;
 use crate::sort::sort_by_u64;
 
+/// The number of moves that each search makes before the next one has its turn.
 const MOVES_IN_TURN: u64 = 1 << 12;
 
-/// A search of this many calls takes a tenth of a second or more, and a counterexample repeats it
-/// three times unless it has a window.
+/// The number of calls from which a search counts as long. It takes a tenth of a second or more,
+/// and a counterexample repeats it three times unless it has a window.
 const LONG_SEARCH_CALLS: u32 = 1 << 18;
 
-/// A small part of the moves of such a search.
+/// The moves for finding a window after a long search. They are a small part of that search's
+/// moves.
 const COUNTEREXAMPLE_WINDOW_MOVES: u64 = 1 << 14;
 
+/// The state of the check of one key. A check can be paused and resumed.
 pub(crate) enum KeyChecker {
     Ready(ReadyCheck),
-    /// An order that was checked.
+    /// The calls have this order, which was verified.
     Ordered(Vec<u32>),
-    /// The calls that prove the refutation, if known, last completion at the end.
+    /// The calls have no order. Contains the calls that prove it, if known, sorted by completion.
     Refuted(Vec<u32>),
     Running(RunningCheck),
-    /// The order of its calls is a guess.
+    /// The check of a history in which the order of events with equal times is a guess.
     Tied(Box<TiedCheck>),
     /// The only allowed engine cannot decide.
     Exhausted,
@@ -45,6 +48,7 @@ pub(crate) enum KeyChecker {
 
 pub(crate) struct ReadyCheck {
     object: Arc<Object>,
+    /// The calls to decide.
     calls: Vec<Call>,
     /// The only allowed engine.
     forced: Option<Engine>,
@@ -55,9 +59,10 @@ pub(crate) struct RunningCheck {
     timeline: Arc<Timeline>,
     timeline_bytes: usize,
     search: Box<dyn DepthFirst>,
-    /// A search that can only refute, but does so earlier if outcomes are unknown.
+    /// A search that can only refute, but does so sooner if outcomes are unknown.
     relaxed: Option<Box<dyn DepthFirst>>,
-    /// `None` once the calls are known to support no windows.
+    /// The tracker of how long the searches have been stuck; `None` once the calls are known to
+    /// support no windows.
     stall: Option<Stall>,
     /// The window that has refuted the calls.
     window: Option<TimeWindow>,
@@ -91,6 +96,7 @@ impl RunningCheck {
     }
 
     fn run_exact(&mut self, mut turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
+        // The limiter must also count the memory that is held outside this search.
         let beside = self.timeline_bytes + self.bytes_of_relaxed();
         let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
         self.search.run(&mut turn, &mut limiter)
@@ -105,6 +111,7 @@ impl RunningCheck {
         let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
         let progress = relaxed.run(&mut turn, &mut limiter);
         match progress {
+            // Keep the search that refuted the calls, because it knows which call to blame.
             SearchStatus::Refuted => self.search = relaxed,
             SearchStatus::Paused => self.relaxed = Some(relaxed),
             // This search may use calls repeatedly, so its order proves nothing.
@@ -124,8 +131,8 @@ impl RunningCheck {
         self.find_window(stuck, moves, may_run)
     }
 
-    /// A window for calls that a search has refuted by itself, if that took long. The counterexample
-    /// then needs no further search of the whole history.
+    /// Finds a window for calls that a long search has already refuted. The counterexample then
+    /// needs no further search of the whole history.
     fn window_for_counterexample(&self, may_run: &mut MayRun<'_>) -> Option<TimeWindow> {
         let stuck = self.search.furthest()?;
         if stuck < LONG_SEARCH_CALLS || !supports_windows(&self.object, &self.timeline.calls) {
@@ -134,8 +141,8 @@ impl RunningCheck {
         self.find_window(stuck, COUNTEREXAMPLE_WINDOW_MOVES, may_run)
     }
 
-    /// The furthest completion of both searches. The relaxed one may reach a violation while the
-    /// exact one is lost before it.
+    /// Returns the furthest completion that either search has reached. The relaxed search may reach
+    /// a violation while the exact one is still stuck before it.
     fn stuck_call(&self) -> Option<u32> {
         let searches = self.relaxed.iter().chain([&self.search]);
         let reached = searches.filter_map(|search| search.furthest());
@@ -159,7 +166,7 @@ impl RunningCheck {
 }
 
 impl KeyChecker {
-    /// Prepares a decision of `calls`, only by the engine `forced` if there is one.
+    /// Prepares a check of `calls`. If `forced` names an engine, no other engine is used.
     pub(crate) fn new(object: &Arc<Object>, calls: Vec<Call>, forced: Option<Engine>) -> Self {
         KeyChecker::Ready(ReadyCheck {
             object: Arc::clone(object),
@@ -168,7 +175,7 @@ impl KeyChecker {
         })
     }
 
-    /// Continues for at most this many moves, while `may_run` allows the number of bytes.
+    /// Continues for at most `moves` moves, and only while `may_run` accepts the memory in use.
     pub(crate) fn decide(&mut self, moves: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         if let KeyChecker::Ready(waiting) = self {
             let Some(begun) = waiting.begin(may_run) else {
@@ -185,13 +192,13 @@ impl KeyChecker {
         }
     }
 
-    /// The same within the limits of `budget`.
+    /// Like `decide`, within the limits of `budget`.
     pub(crate) fn decide_within(&mut self, moves: u64, budget: &Budget<'_>) -> SearchStatus {
         let mut share = budget.share();
         self.decide(moves, &mut |bytes| share.resize(bytes))
     }
 
-    /// Whether more moves would decide nothing.
+    /// Returns true if more moves would decide nothing.
     pub(crate) fn is_exhausted(&self) -> bool {
         match self {
             KeyChecker::Tied(it) => it.is_exhausted(),
@@ -199,7 +206,7 @@ impl KeyChecker {
         }
     }
 
-    /// The call whose completion no order has explained so far; `None` without a search.
+    /// Returns the call whose completion no order has explained so far, or `None` without a search.
     pub(crate) fn furthest(&self) -> Option<u32> {
         match self {
             KeyChecker::Running(it) => it.search.furthest(),
@@ -207,7 +214,7 @@ impl KeyChecker {
         }
     }
 
-    /// The window that has refuted the calls, if one has.
+    /// Returns the window that refuted the calls, if there is one.
     pub(crate) fn window(&self) -> Option<TimeWindow> {
         match self {
             KeyChecker::Running(it) => it.window,
@@ -223,7 +230,7 @@ impl KeyChecker {
         }
     }
 
-    /// The calls that caused the refutation, as far as known.
+    /// Returns the calls that caused the refutation, as far as known.
     pub(crate) fn into_blame(self) -> Vec<u32> {
         match self {
             KeyChecker::Refuted(calls) => calls,
@@ -231,7 +238,7 @@ impl KeyChecker {
         }
     }
 
-    /// The order, if it was found and is correct.
+    /// Returns the order, if one was found and it passes the replay.
     pub(crate) fn order(&mut self) -> Option<Vec<u32>> {
         match self {
             KeyChecker::Ordered(order) => Some(std::mem::take(order)),
@@ -254,7 +261,7 @@ impl ReadyCheck {
         self.forced.is_none_or(|forced| forced == engine)
     }
 
-    /// Decides without a search, or prepares one; `None` if `may_run` stops.
+    /// Decides without a search, or prepares a search. Returns `None` if `may_run` stops the work.
     fn begin(&mut self, may_run: &mut MayRun<'_>) -> Option<KeyChecker> {
         if let Some(decided) = self
             .try_zones(may_run)
@@ -263,7 +270,7 @@ impl ReadyCheck {
             return Some(decided);
         }
 
-        // The limits may have been reached, or are now.
+        // The cheap engines may have stopped at a limit, or the timeline may exceed one.
         let bytes = self.bytes() + Timeline::bytes_of(&self.calls);
         if !may_run(bytes) {
             return None;
@@ -277,6 +284,7 @@ impl ReadyCheck {
         let timeline = match Timeline::new(&self.object, calls, &mut limiter) {
             Ok(timeline) => Arc::new(timeline),
             Err(calls) => {
+                // Put the calls back, so that a later attempt can start again.
                 self.calls = calls;
                 return None;
             }
@@ -322,7 +330,8 @@ impl ReadyCheck {
         }
     }
 
-    /// `None` if the order is wrong, which leaves the decision to the next engine.
+    /// Verifies an order. Returns `None` if it is wrong, which leaves the decision to the next
+    /// engine.
     fn accept_order(&self, order: Vec<u32>) -> Option<KeyChecker> {
         if !self.object.is_valid_order(&self.calls, &order) {
             return None;

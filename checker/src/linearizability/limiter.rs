@@ -1,24 +1,26 @@
-//! Checks the limits while an engine runs.
+//! Checks the limits of time and memory while an engine runs, rarely enough to be cheap.
 
-/// The limits are checked once for this many moves.
+/// The number of moves between two checks of the limits.
 const MOVES_IN_SLICE: u32 = 64;
 
-/// They are also checked when the object's states have grown by this many bytes: one move can
-/// create many states, or a large one.
+/// The growth of the object's states, in bytes, that triggers an early check. One move can create
+/// many states, or a large one.
 const GROWTH_BYTES: usize = 1 << 18;
 
-/// Receives the size of a search in bytes, and returns whether it may continue.
+/// A callback that receives the size of a search in bytes, and returns whether the search may
+/// continue.
 pub(crate) type MayRun<'a> = dyn FnMut(usize) -> bool + 'a;
 
 pub(crate) trait HeapSize {
-    /// The size of unnamed states and of steps, in bytes.
+    /// Returns the size in bytes of the states and steps that searches have added.
     fn bytes(&self) -> usize;
 }
 
+/// An engine's access to the limits. It holds `None` if there are no limits.
 pub(crate) struct Limiter<'a>(Option<ActiveLimits<'a>>);
 
 struct ActiveLimits<'a> {
-    /// Receives the size in bytes, and returns whether to continue.
+    /// The callback that receives the size in bytes, and returns whether to continue.
     may_run: &'a mut dyn FnMut(usize) -> bool,
     steps: &'a dyn HeapSize,
     /// The size of everything except the engine and the object.
@@ -34,8 +36,8 @@ impl<'a> Limiter<'a> {
         Limiter(None)
     }
 
-    /// `may_run` receives the total size in bytes: that of the engine, that of the object with
-    /// these `steps`, and `base`.
+    /// Creates a limiter. `may_run` receives the total size in bytes: that of the engine, that of
+    /// the object with these `steps`, and `base`.
     pub(crate) fn new(
         may_run: &'a mut dyn FnMut(usize) -> bool,
         steps: &'a dyn HeapSize,
@@ -54,12 +56,13 @@ impl<'a> Limiter<'a> {
     pub(crate) fn reserve(&mut self, bytes: usize) -> bool {
         if let Some(active) = &mut self.0 {
             active.base += bytes;
+            // Force a check at once.
             active.moves = 0;
         }
         self.allows(|| 0)
     }
 
-    /// Whether the engine, which has this size, may make another move.
+    /// Returns whether the engine, whose size `bytes` computes, may make another move.
     #[inline]
     pub(crate) fn allows(&mut self, bytes: impl FnOnce() -> usize) -> bool {
         match &mut self.0 {
@@ -70,7 +73,7 @@ impl<'a> Limiter<'a> {
 }
 
 impl ActiveLimits<'_> {
-    /// Whether no check is necessary yet. Counts a move if so.
+    /// Returns true, and counts a move, if no check is due yet.
     #[inline]
     fn has_moves(&mut self) -> bool {
         let is_soon = self.moves > 0 && self.steps.bytes() <= self.bytes;
@@ -106,11 +109,11 @@ mod tests {
     use crate::specification::sequence::{End, SequenceCall, SequenceReturn};
     use crate::specification::{Recorded, Stack, TimedCall};
 
-    /// So many pushes to a stack at once, and then a pop of what nobody pushed:
-    /// every order of some of them is a state.
+    /// The number of concurrent pushes to a stack, which are followed by a pop of a value that was
+    /// never pushed. Every order of every subset of them is a state.
     const PUSHES: u32 = 60;
 
-    /// Far more than can be tried.
+    /// A number of moves that is far more than the test can make.
     const MOVES: u64 = 1 << 18;
 
     fn hard() -> (Arc<Object>, Vec<Call>) {
@@ -131,8 +134,8 @@ mod tests {
         (Arc::new(object), calls)
     }
 
-    /// Runs each engine, and all together, with a limiter that asks `may_run`; each
-    /// has to end before it knows.
+    /// Runs each engine, and all together, with a limiter that calls `may_run`. Each must stop
+    /// before it decides.
     fn run(mut each: impl FnMut(&str, &mut dyn FnMut(&mut MayRun<'_>) -> SearchStatus)) {
         let timeline = |object: &Object, calls| Arc::new(Timeline::unlimited(object, calls));
         each("depth first", &mut |may_run| {
@@ -157,8 +160,8 @@ mod tests {
                 false
             });
             assert_eq!(progress, SearchStatus::Paused, "{engine}");
-            // Once in the engine that has its turn, and where turns end; all together
-            // ask where they would sort as well.
+            // The limiter is asked once in the running engine, and at the ends of turns. All
+            // engines together also ask before those that sort.
             assert!((1..=4).contains(&asked), "{engine}: asked {asked} times");
         });
     }

@@ -1,4 +1,4 @@
-//! Judges many keys at once, fairly and within limits.
+//! Checks many keys in parallel, fairly and within limits.
 //!
 //! In each round, every undecided key gets a number of moves: eight times as many as in the
 //! previous round, or twice as many if they are a model's. So an obvious violation does not wait for
@@ -20,37 +20,42 @@ use crate::linearizability::engines::windows::TimeWindow;
 
 const MOVES_IN_FIRST_ROUND: u64 = 1 << 16;
 
-/// The moves of a model are far slower. This many are still enough for a usual key.
+/// The moves in the first round for a model, whose moves are far slower. They are still enough for
+/// a usual key.
 const MODEL_MOVES_IN_FIRST_ROUND: u64 = 1 << 11;
 
-/// Every move looks at all stale reads that may be next, so a long key with many of them takes
-/// quadratic time. Most are not very stale. They first go back by this many operations, which is all
-/// of a usual key, and further only if that leaves no order.
+/// The number of operations by which a stale read may go back at first. Every move looks at all
+/// stale reads that may be next, so a long key with many of them takes quadratic time. Most reads
+/// are not very stale, and this number covers all of a usual key. The limit grows only if it leaves
+/// no order.
 const FIRST_LOOK_BACK: usize = 256;
 
-/// After a violation, the other keys of a model get this long. The verdict is clear by then, so a
-/// user should not wait for the whole time limit.
+/// The time that the other keys of a model get after a violation. The verdict is clear by then, so
+/// a user should not wait for the whole time limit.
 const REMAINING_TIME: Duration = Duration::from_secs(10);
 
+/// The check of one key, which continues from round to round.
 pub(crate) struct KeyJob<'a> {
     pub(crate) key: &'a KeyHistory,
     /// The only allowed engine.
     engine: Option<Engine>,
-    /// It exists only from the first turn to the last, so that the next key can reuse its memory.
+    /// The key's checker. It exists only from the first turn to the last, so that the next key can
+    /// reuse its memory.
     checker: Option<KeyChecker>,
     pub(crate) progress: SearchStatus,
     /// The call whose completion no order has explained so far.
     pub(crate) furthest: Option<u32>,
-    /// The calls that caused the refutation, as far as known, last completion at the end.
+    /// The calls that caused the refutation, as far as known, sorted by completion.
     pub(crate) blame: Vec<u32>,
-    /// The window that has refuted the key, if one has.
+    /// The window that refuted the key, if there is one.
     pub(crate) window: Option<TimeWindow>,
-    /// Whether the order that was found is correct.
+    /// True unless an order was found that then failed its replay.
     pub(crate) is_sound: bool,
+    /// The memory that this job has charged to the budget.
     bytes: usize,
-    /// How far stale reads go back; `None` without a limit.
+    /// The number of operations by which stale reads may go back; `None` without a limit.
     look_back: Option<usize>,
-    /// Set if the order of events with equal times is a guess.
+    /// The history's ties, if the order of events with equal times is a guess.
     ties: Option<&'a TiedHistory<'a>>,
     pub(crate) tied_result: TiedResult,
 }
@@ -93,7 +98,7 @@ impl<'a> KeyJob<'a> {
         self.blame.last().copied()
     }
 
-    /// Whether the key is undecided, and a remaining engine may decide it.
+    /// Returns whether the key is undecided, and a remaining engine may decide it.
     fn needs_turn(&self) -> bool {
         let is_exhausted = self.checker.as_ref().is_some_and(KeyChecker::is_exhausted);
         self.progress == SearchStatus::Paused && !is_exhausted
@@ -116,8 +121,9 @@ impl<'a> KeyJob<'a> {
         KeyChecker::new(&self.key.object, calls, self.engine)
     }
 
-    /// Whether a refutation may be due to shortcuts of a model's steps. Calls that began after the
-    /// furthest completion play no part in it.
+    /// Returns whether a refutation may be due to shortcuts in a model's steps, and turns those
+    /// shortcuts off. Calls that began after the furthest completion play no part in the
+    /// refutation.
     fn must_look_closer(&self) -> bool {
         if self.key.spec.model().is_none() {
             return false;
@@ -168,7 +174,8 @@ impl<'a> KeyJob<'a> {
                 self.look_back = Some(operations.saturating_mul(8));
                 self.progress = SearchStatus::Paused;
             }
-            // In the next round, a violation would wait for many more moves of difficult keys.
+            // Retry at once. In the next round, a violation would wait for many more moves of
+            // difficult keys.
             SearchStatus::Refuted if self.must_look_closer() => {
                 drop(checker);
                 self.key.object.steps.clear_cache();
@@ -202,7 +209,7 @@ pub(crate) fn run(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
     }
 }
 
-/// Goes on after a refutation, until all keys of a model are decided or a short time is up.
+/// Continues after a refutation, until all keys of a model are decided or a short time is up.
 pub(crate) fn run_remaining(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
     let deadline = Instant::now() + REMAINING_TIME;
     while Instant::now() < deadline && budget.may_run() && jobs.iter().any(KeyJob::needs_turn) {
@@ -219,6 +226,7 @@ fn run_round(jobs: &mut [KeyJob<'_>], moves: u64, budget: &Budget<'_>) {
     let next = || waiting.lock().next();
     let work = || std::iter::from_fn(next).for_each(|job| job.take_turn(moves, budget));
     std::thread::scope(|scope| {
+        // Start one thread fewer, because this thread works too.
         for _ in 1..threads {
             scope.spawn(work);
         }

@@ -1,8 +1,9 @@
 //! Decides a key of a history whose clock is so coarse that events have equal times.
 //!
-//! Such a history has its events in a guessed order. What it proves is less: one call precedes another if
-//! it ended at an earlier time than the other began, or if the same process made both. No call on another
-//! key adds to that, since a chain through it is no shorter than its times.
+//! Such a history has its events in a guessed order. The history proves less than that order: one
+//! call precedes another if it ended at an earlier time than the other began, or if the same
+//! process made both. No call on another key adds to that, since a chain through it is no shorter
+//! than its times. A *tick* is a run of events with the same time.
 //!
 //! Three checks take turns:
 //!
@@ -12,8 +13,8 @@
 //! | [`SessionSearch`] | the proved one | both |
 //! | the usual engines, if that search is stuck | the times, and the session at which it is stuck | that there is none |
 //!
-//! Unlike an order of intervals, this one is not local: each key may have an order, and all keys together
-//! none. [`joint`] decides that.
+//! Unlike an order of intervals, the proved order is not local: each key may have an order, while
+//! all keys together have none. [`joint`] decides that.
 
 pub(super) mod joint;
 
@@ -32,29 +33,33 @@ use super::limiter::{Limiter, MayRun};
 
 const MOVES_IN_TURN: u64 = 1 << 12;
 
-/// The search is stuck after so many moves without a longer order. A longer key gets one for each call, so
-/// that the third check never takes most of the time.
+/// The number of moves without a longer order after which the search counts as stuck. A longer key
+/// gets one move for each call, so that the third check never takes most of the time.
 const MOVES_UNTIL_STUCK: u64 = 1 << 14;
 
+/// A history with its ticks.
 pub(crate) struct TiedHistory<'a> {
     recording: &'a Prepared<'a>,
     ticks: Arc<Ticks>,
 }
 
-/// The first position of each time that several events have, and the last.
+/// The first and last position of each tick that has several events.
 struct Ticks(Vec<(u32, u32)>);
 
+/// The three checks of one key, which take turns.
 pub(crate) struct TiedCheck {
     object: Arc<Object>,
+    /// The calls at their guessed positions.
     guessed: Vec<Call>,
-    /// Each call lasts for all of its first and its last tick.
+    /// The calls, each widened to cover all of its first and its last tick.
     proved: Arc<SessionCalls>,
     processes: Vec<u64>,
     ticks: Arc<Ticks>,
 
-    /// `None` once it is refuted.
+    /// The check of the guessed order; `None` once that is refuted.
     guess: Option<KeyChecker>,
     search: Option<SessionSearch>,
+    /// The check of the times and one session's order, with that session's process.
     one_session: Option<(u64, KeyChecker)>,
     tried_sessions: FxHashSet<u64>,
     moves_without_gain: u64,
@@ -64,19 +69,21 @@ pub(crate) struct TiedCheck {
     order: Option<Vec<u32>>,
 }
 
-/// What a check has found besides its verdict.
+/// The findings of a check, apart from its verdict.
 #[derive(Default)]
 pub(crate) struct TiedResult {
-    /// `None` if that was not decided.
+    /// True if the guessed order is linearizable; `None` if that was not decided.
     pub(crate) is_guess_right: Option<bool>,
-    /// Of a refuted key, the process whose own order probably shows that, and how far an order comes.
+    /// For a refuted key, the process whose own order probably shows the violation, and the longest
+    /// partial order.
     pub(crate) refutation: Option<(u64, FurthestOrders)>,
-    /// Of any other key, the order of its calls.
+    /// For a valid key, the order of its calls.
     pub(crate) order: Vec<u32>,
 }
 
 impl<'a> TiedHistory<'a> {
     pub(crate) fn of(recording: &'a Prepared<'a>) -> Self {
+        // Only the events of clients form ticks, so mark them first.
         let ends = recording.pairs.iter().map(|it| (it.invoked, it.completed));
         let count = ends.clone().map(|(begin, end)| end.unwrap_or(begin) + 1);
         let mut is_of_client = vec![false; count.max().unwrap_or(0) as usize];
@@ -96,11 +103,12 @@ impl<'a> TiedHistory<'a> {
 }
 
 impl Ticks {
-    /// Takes the position and the time of each event, in their order.
+    /// Finds the ticks. `events` has the position and the time of each event, in order.
     fn of(events: impl Iterator<Item = (u32, u64)>) -> Ticks {
         let mut ticks: Vec<(u32, u32)> = Vec::new();
         let mut previous = None;
         for (place, time) in events {
+            // Skip an event whose time differs from the previous event's.
             let Some((before, _)) = previous.replace((place, time)).filter(|it| it.1 == time)
             else {
                 continue;
@@ -113,6 +121,7 @@ impl Ticks {
         Ticks(ticks)
     }
 
+    /// Returns the first and last position of the tick that contains `place`.
     fn around(&self, place: u32) -> (u32, u32) {
         let tick = self
             .0
@@ -129,7 +138,8 @@ impl Ticks {
         }
     }
 
-    /// Takes the calls in the order of their guessed invocations, and the process of each.
+    /// Widens each call to its ticks, and links it to its predecessor in its session. `guessed` is
+    /// in order of invocation, and `processes` has the process of each call.
     fn proved_calls(&self, guessed: &[Call], processes: &[u64]) -> SessionCalls {
         let mut last_calls = FxHashMap::default();
         let mut previous = Vec::with_capacity(guessed.len());
@@ -144,7 +154,8 @@ impl Ticks {
         SessionCalls { calls, previous }
     }
 
-    /// Where each call has probably ended, if its process has spread its calls evenly over their tick.
+    /// Estimates where each call ended, assuming that each process spread its calls evenly over
+    /// their tick.
     fn likely_positions(&self, proved: &SessionCalls) -> Vec<u32> {
         let SessionCalls { calls, previous } = proved;
         let in_same_tick = |call: usize| {
@@ -152,7 +163,8 @@ impl Ticks {
             (before.completed == calls[call].completed).then_some(previous[call] as usize)
         };
 
-        // The number of each call among those of its process and its tick, and the count of these.
+        // For each call, find its rank among the calls of its process that end in its tick, and the
+        // count of those calls.
         let mut numbers = vec![(1, 1); calls.len()];
         for call in 0..calls.len() {
             if let Some(before) = in_same_tick(call) {
@@ -209,7 +221,7 @@ impl TiedCheck {
             let turn = moves.min(MOVES_IN_TURN);
             moves -= turn;
 
-            // The search waits for as long as the guess gets on.
+            // The search waits for as long as the check of the guess makes progress.
             let reached = self.guess.as_ref().and_then(KeyChecker::furthest);
             if self.run_guess(turn, may_run) {
                 return SearchStatus::Explained;
@@ -229,12 +241,12 @@ impl TiedCheck {
         SearchStatus::Paused
     }
 
-    /// Whether no check is left that could decide.
+    /// Returns true if no remaining check could decide.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.guess.is_none() && self.search.as_ref().is_some_and(|it| it.is_given_up)
     }
 
-    /// The order, if it was found and is correct.
+    /// Returns the order, if one was found and it passes the replay.
     pub(crate) fn order(&mut self) -> Option<Vec<u32>> {
         self.order.take().filter(|order| {
             self.proved.keeps_sessions(order)
@@ -249,7 +261,7 @@ impl TiedCheck {
         }
     }
 
-    /// Returns whether it has found an order.
+    /// Gives the check of the guessed order a turn. Returns whether it found an order.
     fn run_guess(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> bool {
         let Some(mut guess) = self.guess.take() else {
             return false;
@@ -301,7 +313,7 @@ impl TiedCheck {
         status
     }
 
-    /// Returns whether it has refuted the calls.
+    /// Gives the check of one session a turn. Returns whether it refuted the calls.
     fn run_one_session(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> bool {
         let next = self.one_session.take().or_else(|| self.choose_session());
         let Some((process, mut checker)) = next else {
@@ -311,6 +323,8 @@ impl TiedCheck {
         match self.run_engines(1, &mut checker, turn, may_run) {
             SearchStatus::Paused => self.one_session = Some((process, checker)),
             SearchStatus::Explained => {
+                // This order ignores the other sessions, so it proves nothing. But it can guide a
+                // search that cannot look ahead.
                 let is_blind = self.search.as_ref().is_some_and(|it| !it.looks_ahead());
                 if let Some(order) = checker.order().filter(|_| is_blind) {
                     self.follow(&order);
@@ -325,7 +339,8 @@ impl TiedCheck {
         false
     }
 
-    /// If the search is stuck, the check for the session of the call that stands in its way.
+    /// If the search is stuck, starts a check for the session of the call that blocks it. Each
+    /// session is tried once.
     fn choose_session(&mut self) -> Option<(u64, KeyChecker)> {
         let is_stuck = self.moves_without_gain >= MOVES_UNTIL_STUCK.max(self.guessed.len() as u64);
         let blamed = self.search.as_ref().filter(|_| is_stuck)?.deepest.blamed?;
@@ -334,7 +349,8 @@ impl TiedCheck {
             return None;
         }
 
-        // Its calls keep their guessed positions, which all others overlap within a tick.
+        // That session's calls keep their guessed positions. All other calls stay widened to their
+        // ticks.
         let mut calls = self.proved.calls.clone();
         for (number, call) in calls.iter_mut().enumerate() {
             if self.processes[number] == process {
@@ -344,8 +360,8 @@ impl TiedCheck {
         Some((process, KeyChecker::new(&self.object, calls, None)))
     }
 
-    /// Begins the search again, along an order that other sessions may contradict. That order knows what
-    /// comes later, such as which element a queue will return first.
+    /// Restarts the search along an order that other sessions may contradict. That order reflects
+    /// later events, such as which element a queue will return first.
     fn follow(&mut self, order: &[u32]) {
         let mut ranks = vec![u32::MAX; self.guessed.len()];
         for (rank, call) in (0..).zip(order) {
@@ -355,6 +371,7 @@ impl TiedCheck {
         self.moves_without_gain = 0;
     }
 
+    /// Runs `checker` for a turn, and records its memory in `bytes_of_engines[which]`.
     fn run_engines(
         &mut self,
         which: usize,

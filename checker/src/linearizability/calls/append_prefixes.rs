@@ -1,8 +1,9 @@
-//! Prefixes of values, for keys with appends.
+//! Tracks the prefixes of recorded values, so that the search can ignore the results of appends
+//! that no read can see.
 //!
-//! A key with `[1]` may later have `[1,2]`, which a read returns. So it matters that the key had
-//! `[1]`, but not that it had `[2]`, unless a read returns a value that begins with it. The
-//! prefixes of a list have symbols already. Those of a text are numbered by their lengths.
+//! A key that holds `[1]` may later hold `[1,2]`, which a read returns. So the state `[1]` matters.
+//! The state `[2]` does not, unless a read returns a value that begins with it. The prefixes of a
+//! list already have symbols. The prefixes of a string are numbered by their lengths.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -10,24 +11,28 @@ use tribunal_histories::Value;
 use super::object::{PrefixStates, StateId, UNNAMED};
 use crate::interner::{Interner, Symbol};
 
+/// The prefixes of a key's values, which are either all lists or all strings.
 pub(super) enum Prefixes {
     Lists,
     Texts(TextPrefixes),
 }
 
 pub(super) struct TextPrefixes {
-    /// In alphabetical order, so that a text is followed by those that begin with it.
+    /// The strings, each with the first state number of its prefixes. They are sorted, so a string
+    /// is followed by those that begin with it.
     pub(super) prefixes: PrefixStates,
-    /// For each of them, the position after the last one that begins with it.
+    /// For each string, the position after the last string that begins with it.
     ends: Vec<usize>,
-    /// The position of each. Nil is equivalent to the empty text.
+    /// The position of each string, by its state. Nil is equivalent to the empty string.
     positions: FxHashMap<StateId, usize>,
-    /// Each with its longest prefix among them. Longer texts come before their prefixes.
+    /// Each string with its longest proper prefix among the strings. Longer strings come before
+    /// their prefixes.
     fronts: Vec<(Symbol, Symbol)>,
 }
 
 impl Prefixes {
-    /// The result of appending `last` to `state`, if a recorded value begins with it.
+    /// Returns the result of appending `last` to `state`, if a recorded value begins with that
+    /// result.
     pub(super) fn append(&self, table: &Interner, state: StateId, last: Symbol) -> Option<StateId> {
         match self {
             Prefixes::Lists => table
@@ -37,9 +42,10 @@ impl Prefixes {
         }
     }
 
-    /// If a value matters up to some moment, so do its prefixes.
+    /// Raises each entry of `lasts` to those of its extensions: if a value matters up to some
+    /// event, so do its prefixes.
     pub(super) fn propagate(&self, table: &Interner, lasts: &mut Vec<u32>) {
-        // The prefixes of a list have lower numbers, but those of a text need not.
+        // The prefixes of a list have lower numbers than the list, but those of a string need not.
         if matches!(self, Prefixes::Texts(_)) && !lasts.is_empty() {
             lasts.resize(lasts.len().max(table.len()), 0);
         }
@@ -58,15 +64,17 @@ impl Prefixes {
 }
 
 impl TextPrefixes {
-    /// `None` if the texts have more prefixes than there are states.
+    /// Indexes all strings in `table`. Returns `None` if they have more prefixes than there are
+    /// state numbers.
     pub(super) fn new(table: &mut Interner) -> Option<Self> {
         name_forks(table);
         let texts = sorted_texts(table);
 
-        // The texts that begin with one text are a range, and these ranges nest like brackets.
+        // The strings that begin with a given string form a range, and these ranges nest like
+        // brackets.
         let mut ends = vec![0; texts.len()];
         let mut fronts = Vec::new();
-        // The positions of the previous text and of its prefixes.
+        // A stack with the positions of the previous string and of its prefixes.
         let mut open: Vec<usize> = Vec::new();
         for end in 0..=texts.len() {
             let has_ended = |first: &mut usize| {
@@ -91,8 +99,9 @@ impl TextPrefixes {
         })
     }
 
-    /// The value of a state, with the position of the first text that begins with it.
+    /// Returns the position of the first string that begins with a state's value, and that value.
     pub(super) fn text<'a>(&self, table: &'a Interner, state: StateId) -> Option<(usize, &'a str)> {
+        // A state is either a numbered prefix, or the symbol of a whole string.
         let Some(position) = self.prefixes.position(state) else {
             let position = *self.positions.get(&state)?;
             let text = table.text(Symbol::numbered(state));
@@ -105,9 +114,11 @@ impl TextPrefixes {
 
     fn append(&self, table: &Interner, state: StateId, piece: &str) -> Option<StateId> {
         let (position, front) = self.text(table, state)?;
+        // Among the strings that begin with `front`, find the first that continues with `piece`.
         let rest = |text| &table.text(Symbol::numbered(text)).unwrap_or_default()[front.len()..];
         let texts = &self.prefixes.0[position..self.ends[position]];
         let &(first, text) = texts.get(texts.partition_point(|&(_, text)| rest(text) < piece))?;
+        // A whole string keeps its symbol. A proper prefix is numbered by its length.
         Some(match rest(text).strip_prefix(piece)? {
             "" => text,
             _ => first + (front.len() + piece.len()) as StateId,
@@ -115,8 +126,8 @@ impl TextPrefixes {
     }
 }
 
-/// Gives a symbol to the empty text, and to each prefix at which two texts part. Then all texts
-/// with a prefix begin with the first of them.
+/// Interns the empty string, and each prefix at which two strings diverge. Afterwards, all strings
+/// with a given prefix begin with the first of them.
 fn name_forks(table: &mut Interner) {
     let texts = sorted_texts(table);
     let pairs = texts.windows(2);
@@ -126,7 +137,8 @@ fn name_forks(table: &mut Interner) {
     }
 }
 
-/// Reserves a state for each byte of each text; `None` if there are not enough.
+/// Reserves a state number for each byte of each string. Returns `None` if there are not enough
+/// numbers.
 fn number_prefixes(texts: &[(&str, Symbol)]) -> Option<PrefixStates> {
     let mut prefixes = Vec::new();
     let mut next = PrefixStates::FIRST;

@@ -1,4 +1,5 @@
-//! The interface to read the operations on one key of any object.
+//! The interface for decoding the operations on one key, whatever its object. A decoder sorts
+//! operations into *classes*: numbered groups of calls with the same arguments and response.
 
 use std::sync::Arc;
 
@@ -7,7 +8,8 @@ use tribunal_histories::Value;
 use super::object::Object;
 use crate::specification::RawCall;
 
-/// An operation that the object does not have, with the expected input.
+/// The error for an operation that the object does not support. Each variant describes the expected
+/// input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DecodeError {
     InCall(String),
@@ -16,6 +18,7 @@ pub(crate) enum DecodeError {
 
 pub(crate) type Decoded<T> = Result<T, DecodeError>;
 
+/// The outcome of an operation, as the history recorded it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RawAnswer<'a> {
     Ok(&'a Value),
@@ -23,28 +26,32 @@ pub(crate) enum RawAnswer<'a> {
     Unknown,
 }
 
+/// The class that a decoder assigns to an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OpClass {
-    /// A call of this class, with an answer.
+    /// A call of this class, with a response.
     Answered(u32),
-    /// A call of this class without an answer, only with an ending.
+    /// A call of this class without a response. Only the type of its completion says whether it
+    /// took effect.
     Unanswered(u32),
+    /// An operation that neither affects the object nor reveals anything.
     Nothing,
 }
 
 /// Assigns classes to the operations on one key.
 pub(crate) trait OpDecoder {
-    /// The class of an operation.
+    /// Returns the class of an operation.
     ///
     /// # Errors
     ///
-    /// The expected input.
+    /// If the object has no such operation. The error describes the expected input.
     fn classify(&mut self, raw: RawCall<'_>, answer: RawAnswer<'_>) -> Decoded<OpClass>;
-    /// The part of the object that each class concerns.
+    /// Returns, for each class, the part of the object that it concerns.
     fn parts(&self) -> &[Option<Value>] {
         &[]
     }
-    /// A part as a separate object, with the numbers of these classes there, if there are parts.
+    /// Returns one part as a separate object, with the numbers that `classes` have in it. Returns
+    /// `None` if the object has no parts.
     fn project(&self, _part: &Value, _classes: &[u32]) -> Option<(Arc<Object>, Vec<u32>)> {
         None
     }

@@ -1,4 +1,4 @@
-//! Checks calls that are not from a history.
+//! Checks calls that a program has built in memory, without a recorded history.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::verdict::Limit;
 /// The result of [`check_calls`]. Calls are identified by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// A linearization, with all completed calls, and the others that must have taken effect. The
-    /// checker has verified it by a replay.
+    /// A linearization, with all completed calls, and the other calls that must have taken effect.
+    /// The checker has verified it by a replay.
     Found(Vec<usize>),
     /// The calls are not linearizable. Contains the call that no order explains, if there is a
     /// single one.
@@ -26,7 +26,8 @@ pub enum Order {
 /// Checks that calls on one object are linearizable: searches for an order that `spec` allows, and
 /// in which no call comes before another that had completed when it was invoked.
 ///
-/// The times may be from one clock, or numbers of events. Ends at the same time overlap.
+/// The times may come from one clock, or be numbers of events. If one call completes at the time at
+/// which another is invoked, they overlap.
 pub fn check_calls<S: Specification>(spec: &S, calls: &[TimedCallOf<S>], limits: &Limits) -> Order {
     let budget = Budget::new(limits);
     let (object, numbered) = Object::of_calls(spec.clone(), calls);
@@ -38,6 +39,7 @@ pub fn check_calls<S: Specification>(spec: &S, calls: &[TimedCallOf<S>], limits:
         SearchStatus::Explained => judge.order(),
         SearchStatus::Paused => None,
     };
+    // A search that succeeded has no order if its replay failed. The verdict is then unknown too.
     match order {
         Some(order) => Order::Found(order.into_iter().map(place).collect()),
         None => Order::Unknown(Limit {

@@ -1,8 +1,9 @@
 //! Converts a history to calls of single objects.
 //!
 //! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
-//! are left out, and calls and values become numbers. Keys are independent, so they are judged
-//! separately, like the parts of an object that has some.
+//! are left out, and calls and values become numbers. Calls with the same arguments and response
+//! share a number, their *class*. Keys are independent, so they are checked separately. So are the
+//! parts of an object, if it has parts.
 //!
 //! | outcome of `write 1` | call |
 //! |---|---|
@@ -27,34 +28,37 @@ use crate::specification::{RawCall, Recorded};
 
 const NONE: u32 = u32::MAX;
 
+/// The operations on one key, or on one part of its object.
 pub(crate) struct KeyHistory {
     pub(crate) spec: Spec,
     pub(crate) key: Option<Value>,
-    /// The part of the object, if parts are judged separately.
+    /// The part of the object, if parts are checked separately.
     pub(crate) part: Option<Value>,
     pub(crate) object: Arc<Object>,
-    /// In the order of invocation.
+    /// The operations, in order of invocation.
     pub(crate) operations: Vec<KeyOp>,
 }
 
-/// An operation on the key. Its ends are positions among all events.
+/// An operation on one key. `invoked` and `completed` are positions among all events.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyOp {
     /// The position among the operations of the whole history.
     pub(crate) operation: u32,
-    /// [`NONE`] if it reveals nothing about the object, and does not affect it.
+    /// The operation's class, or [`NONE`] if it reveals nothing about the object and does not
+    /// affect it.
     class: u32,
     pub(crate) invoked: u32,
-    /// [`NEVER`] if it has not completed.
+    /// The completion event, or [`NEVER`] if there is none.
     pub(crate) completed: u32,
     status: OpStatus,
-    /// Whether an earlier state may answer it. Then `invoked` is the beginning of the key.
+    /// True if the operation may return an earlier state. `invoked` is then moved to the key's
+    /// first event.
     pub(crate) is_stale: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OpStatus {
-    /// With an answer, or the confirmation that the call took effect.
+    /// The call has a response, or a confirmation that it took effect.
     Answered,
     Failed,
     Unknown,
@@ -67,7 +71,8 @@ impl KeyOp {
 }
 
 impl KeyHistory {
-    /// The calls up to the event `until`, with their operations. Later completions do not count.
+    /// Returns the calls up to the event `until`, and the number of each call's operation. Later
+    /// completions are ignored.
     pub(crate) fn calls(&self, until: u32) -> (Vec<Call>, Vec<u32>) {
         let begun = self.operations.iter().take_while(|it| it.invoked <= until);
         let mut calls = Vec::with_capacity(self.operations.len());
@@ -86,8 +91,9 @@ impl KeyHistory {
         operations.filter_map(|op| self.call(op, NEVER - 1))
     }
 
-    /// Like [`Self::all_calls`], but a stale read goes back by at most so many other operations. An
-    /// order of these calls is one of the key, too. `None` if they would be the same calls.
+    /// Like [`Self::all_calls`], but a stale read may go back by at most `operations` other
+    /// operations. A valid order of these calls is also valid for the key. Returns `None` if the
+    /// limit would change nothing.
     pub(crate) fn calls_looking_back(&self, operations: usize) -> Option<Vec<Call>> {
         let others = self.operations.iter().filter(|op| !op.is_stale);
         let invocations: Vec<u32> = others.map(|op| op.invoked).collect();
@@ -97,6 +103,7 @@ impl KeyHistory {
 
         let limited = |op: &KeyOp| {
             let mut call = self.call(op, NEVER - 1)?;
+            // Count back from the last operation that began before the read completed.
             let begun = invocations.partition_point(|invoked| *invoked < op.completed);
             if op.is_stale && !call.is_unknown() && begun > operations {
                 call.invoked = invocations[begun - operations];
@@ -106,7 +113,8 @@ impl KeyHistory {
         Some(self.operations.iter().filter_map(limited).collect())
     }
 
-    /// The call for an operation in the prefix up to the event `until`, if it is one.
+    /// Returns the call that `op` is in the prefix up to the event `until`. Returns `None` if `op`
+    /// has no class, or has failed by then.
     fn call(&self, op: &KeyOp, until: u32) -> Option<Call> {
         let has_completed = op.completed != NEVER && op.completed <= until;
         if op.class == NONE || has_completed && op.status == OpStatus::Failed {
@@ -117,6 +125,7 @@ impl KeyHistory {
         let (class, completed) = if is_answered {
             (op.class, op.completed)
         } else {
+            // The outcome is unknown in this prefix, so use the class without a response.
             (self.object.classes[op.class as usize].unknown, NEVER)
         };
         Some(Call {
@@ -142,8 +151,8 @@ pub(crate) fn split_keys(
     collect_keys(history, pairs, spec, &new_reader, &BTreeSet::new())
 }
 
-/// Like [`split_keys`], with a reader for each key. The operations at the positions `current` must
-/// be right, even if others of their kind may be stale or wrong.
+/// Like [`split_keys`], but `new_reader` creates the reader for each key. The operations at the
+/// positions in `current` must be correct, even if others of their kind may be stale or wrong.
 pub(crate) fn collect_keys<'a>(
     history: &'a History,
     pairs: &[Pair],
@@ -187,7 +196,8 @@ pub(crate) fn collect_keys<'a>(
     Ok(keys.into_parts())
 }
 
-/// Like [`split_keys`]. `None` in place of an error: only a whole history knows its lines.
+/// Like [`split_keys`], for a packed history. Returns `None` instead of an error, because only the
+/// unpacked history knows its lines.
 pub(crate) fn split_packed_keys(
     history: &PackedHistory,
     spec: Spec,
@@ -249,7 +259,8 @@ pub(crate) struct KeyReader<'a> {
 }
 
 impl<'a> KeyReader<'a> {
-    /// The error contains the allowed initial values, if the header has another one.
+    /// Creates a reader. If the header's initial value is not allowed, the error describes the
+    /// allowed values.
     pub(crate) fn new(
         spec: Spec,
         key: Option<&'a Value>,
@@ -277,7 +288,7 @@ impl<'a> KeyReader<'a> {
         }
     }
 
-    /// Adds the next operation, with its number and the positions of its ends.
+    /// Adds the next operation, with its number and the positions of its invocation and completion.
     pub(crate) fn push(
         &mut self,
         operation: u32,
@@ -307,14 +318,14 @@ impl<'a> KeyReader<'a> {
         Ok(())
     }
 
-    /// Forbids the last operation to be stale.
+    /// Requires the last operation to return the current state, and not a stale one.
     fn require_current(&mut self) {
         if let Some(last) = self.operations.last_mut() {
             last.is_stale = false;
         }
     }
 
-    /// Leaves out the last operation, whose name is `f`, if it only has to be right eventually.
+    /// Leaves out the last operation, whose name is `f`, if it only has to be correct eventually.
     pub(crate) fn ignore_if_eventual(&mut self, f: &str) {
         if self.spec.is_eventual(f)
             && let Some(last) = self.operations.last_mut()
@@ -323,7 +334,7 @@ impl<'a> KeyReader<'a> {
         }
     }
 
-    /// The whole key, or its parts if every call concerns a single one.
+    /// Returns the whole key, or its parts if every call concerns a single part.
     pub(crate) fn into_parts(self) -> Vec<KeyHistory> {
         let (decoder, mut operations) = (self.decoder, self.operations);
         backdate_stale_reads(&mut operations);
@@ -340,7 +351,7 @@ impl<'a> KeyReader<'a> {
             operations,
         };
 
-        // One call on the whole object keeps it together.
+        // A single call on the whole object prevents the split.
         let with_class = || operations.iter().filter(|op| op.class != NONE);
         if with_class().next().is_none() || !with_class().all(|op| part(op).is_some()) {
             return vec![history(None, decoder.finish(), operations)];
@@ -360,7 +371,7 @@ impl<'a> KeyReader<'a> {
     }
 }
 
-/// The operations of each part, in the order of the first occurrence of the parts.
+/// Groups operations by part, in the order in which the parts first occur.
 fn group_by_part<'a>(
     operations: impl Iterator<Item = (&'a Value, KeyOp)>,
 ) -> Vec<(&'a Value, Vec<KeyOp>)> {
@@ -376,10 +387,11 @@ fn group_by_part<'a>(
     groups
 }
 
-/// Lets each stale read begin with its key, so that every earlier state can answer it.
+/// Moves the invocation of each stale read to the key's first event, so that the read may return
+/// any earlier state.
 ///
-/// All these reads overlap. But of those with the same answer, only the first to complete needs a
-/// place in the order: the others can follow it at once.
+/// All these reads then overlap. Among reads with the same response, only the first to complete
+/// needs a position in the order, because the others can follow it at once.
 fn backdate_stale_reads(operations: &mut [KeyOp]) {
     let is_answered_stale = |op: &KeyOp| op.is_stale && op.status == OpStatus::Answered;
     let mut first_ends: FxHashMap<u32, u32> = FxHashMap::default();
@@ -403,11 +415,11 @@ fn backdate_stale_reads(operations: &mut [KeyOp]) {
 }
 
 impl Spec {
-    /// The checker's name for `f`.
+    /// Returns the checker's name for the operation `f`.
     ///
     /// # Errors
     ///
-    /// The allowed names.
+    /// If the specification has no such operation. The error lists the allowed names.
     pub(crate) fn canonical_name(self, f: &str) -> Result<&'static str, String> {
         self.function(f).ok_or_else(|| {
             let all = self.functions().join(", ");

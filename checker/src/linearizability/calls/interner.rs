@@ -1,6 +1,7 @@
-//! Assigns numbers to the calls and states of any specification.
+//! Assigns numbers to the calls and states of any specification. Calls with the same arguments and
+//! response share a number, their *class*.
 //!
-//! This is compiled for each kind of object, so it contains only code that needs the types.
+//! This file is compiled for each kind of object, so it contains only code that needs the types.
 //! [`untyped`] and [`HashIndex`] contain the rest.
 
 mod untyped;
@@ -28,38 +29,41 @@ use crate::specification::{Effect, Specification, TimedCallOf};
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct ClassKey<C, R> {
     pub(crate) call: C,
-    /// `None` if the answer is unknown.
+    /// The response, or `None` if it is unknown.
     pub(crate) returned: Option<R>,
-    /// Whether it certainly took effect.
+    /// True if the call certainly took effect.
     pub(crate) completes: bool,
 }
 
 pub(crate) type ClassKeyOf<S> = ClassKey<<S as Specification>::Call, <S as Specification>::Return>;
 
-/// A call, with its answer if it is known.
+/// A call, with its response if that is known.
 pub(crate) type CallRef<'a, S> = (
     &'a <S as Specification>::Call,
     Option<&'a <S as Specification>::Return>,
 );
 
+/// Collects the classes of one object's calls, and then becomes an `Object`.
 pub(crate) struct CallInterner<S: Specification> {
     classes: Vec<CallClass>,
     numbers: HashIndex,
     steps: SpecSteps<S>,
 }
 
+/// Runs a specification on numbered states and classes, and caches the steps.
 struct SpecSteps<S: Specification> {
     spec: S,
     keys: Vec<ClassKeyOf<S>>,
     states: Mutex<StateTable<S::State>>,
-    /// The states that calls name.
+    /// The size of the state table before any search, when it has only the initial state and the
+    /// states that calls mention.
     baseline: InternerSize,
     /// The size of all states and steps in bytes.
     bytes: AtomicUsize,
     hooks: SpecHooks<S>,
 }
 
-/// Functions for a specification, in addition to its steps.
+/// The functions that a specification provides in addition to its steps.
 #[derive(Clone)]
 pub(crate) struct SpecHooks<S: Specification> {
     pub(crate) show: fn(&S, &S::State) -> Value,
@@ -100,6 +104,7 @@ impl<S: Specification> CallInterner<S> {
             cache: FxHashMap::default(),
             heap: 0,
         };
+        // The initial state comes first, so its number is 0.
         states.intern(&spec, &spec.initial());
         CallInterner {
             classes: Vec::new(),
@@ -119,7 +124,7 @@ impl<S: Specification> CallInterner<S> {
         &self.steps.spec
     }
 
-    /// An object of `spec` with only these classes, and their numbers there.
+    /// Returns an object of `spec` with only these classes, and their numbers in it.
     pub(crate) fn subset(&self, spec: S, classes: &[u32]) -> (Object, Vec<u32>) {
         let named = &self.steps;
         named.subset(spec, classes, &|_, returned| returned.clone())
@@ -136,7 +141,8 @@ impl<S: Specification> CallInterner<S> {
             return class;
         }
 
-        // In a prefix, the call may still be open, so it needs a class without its answer too.
+        // In a prefix of the history, the call may still be open, so it also needs a class without
+        // its response.
         let unknown = if key.completes {
             self.intern(ClassKey {
                 call: key.call.clone(),
@@ -144,6 +150,7 @@ impl<S: Specification> CallInterner<S> {
                 completes: false,
             })
         } else {
+            // A call with unknown outcome is its own such class.
             self.classes.len() as u32
         };
 
@@ -190,6 +197,7 @@ impl<T: Clone + Eq + Hash> StateTable<T> {
         }
         // Cloning removes the spare capacity that a step may have left.
         let state = Arc::new(state.clone());
+        // An `Arc` stores two reference counts next to its value.
         let counts = 2 * size_of::<usize>();
         self.heap += heap_size::allocated(counts + size_of::<T>()) + spec.heap(&state);
         self.list.push(state);
@@ -210,7 +218,7 @@ impl<T: Clone + Eq + Hash> StateTable<T> {
         }
     }
 
-    /// Keeps only the states that calls name, and no steps.
+    /// Forgets all cached steps, and all states that were added after the snapshot `known`.
     fn truncate(&mut self, known: InternerSize) {
         self.cache = FxHashMap::default();
         self.numbers.truncate(known.count);
@@ -220,7 +228,7 @@ impl<T: Clone + Eq + Hash> StateTable<T> {
     }
 }
 
-/// Access without a lock, because the reference is exclusive.
+/// Borrows the contents of a mutex without locking, which the exclusive reference allows.
 fn unlocked<T>(states: &mut Mutex<T>) -> &mut T {
     states.get_mut().unwrap_or_else(PoisonError::into_inner)
 }
@@ -239,7 +247,7 @@ impl<S: Specification> SpecSteps<S> {
         (self.hooks.monitored)(&self.spec)
     }
 
-    /// Like [`CallInterner::subset`], with the answer that `answer` makes of that of each class.
+    /// Like [`CallInterner::subset`], but `answer` rewrites the response of each class.
     fn subset(
         &self,
         spec: S,
@@ -258,13 +266,14 @@ impl<S: Specification> SpecSteps<S> {
         (interner.into_object(), classes)
     }
 
-    /// The declared effect of a call.
+    /// Returns the effect that the specification declares for a call, with its states interned.
     fn effect(&mut self, key: &ClassKeyOf<S>) -> Effect<StateId> {
         let returned = key.returned.as_ref();
         let effect = self.spec.effect(&key.call, returned);
         let states = unlocked(&mut self.states);
         match effect.map(|state| states.intern(&self.spec, &state)) {
-            // In another state, the call changes nothing, but must still be in the order.
+            // Without a response, the call may have found another state and changed nothing, but
+            // must still be in the order.
             Effect::Change { .. } if key.completes && returned.is_none() => Effect::Other,
             effect => effect,
         }
@@ -293,6 +302,7 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
     }
 
     fn replay(&self, state: StateId, classes: &mut dyn Iterator<Item = u32>) -> Option<StateId> {
+        // Intern only the final state, so that a long replay does not fill the table.
         let mut states = self.states();
         let held = states.get(state).clone();
         let mut calls = classes.map(|class| self.call(class));
@@ -374,7 +384,8 @@ mod tests {
     use crate::specification::sequence::{End, SequenceCall};
     use crate::specification::{Recorded, Stack, TimedCall};
 
-    /// A stack to which one of three values is pushed, and the classes of that.
+    /// Builds a stack with calls that push one of three values, and returns it with the classes of
+    /// those calls.
     fn stack() -> (Object, Vec<u32>) {
         let stack = Stack::holding(&Value::Null).expect("an empty stack");
         let push = |value: i64| TimedCall {
@@ -398,12 +409,12 @@ mod tests {
         };
         let most = 1000;
         let state = deepest(most);
-        // Stacks of 1 to 1000 values, and a tenth for what is kept of each.
+        // The states are stacks of 1 to 1000 values. Allow a tenth more for bookkeeping.
         let values = most * (most + 1) / 2 * size_of::<Value>();
         let bytes = object.steps.bytes();
         assert!((values..values * 11 / 10).contains(&bytes), "{bytes}");
         let shown = object.steps.show(state);
-        // Steps that were taken before make no more of it.
+        // Repeating cached steps takes no more memory.
         assert_eq!((deepest(most), object.steps.bytes()), (state, bytes));
         object.steps.clear_cache();
         assert_eq!(object.steps.bytes(), 0);

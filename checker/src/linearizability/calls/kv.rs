@@ -1,7 +1,8 @@
 //! The steps of a register, or of one key of a store.
 //!
-//! [`super::interner`] does the same for any specification. But most histories are of registers,
-//! whose values are their states here, so that an append copies nothing.
+//! [`super::interner`] does the same for any specification. But most histories are of registers, so
+//! this file specialises: a register's state is the symbol of its value, and an append copies
+//! nothing.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -13,21 +14,24 @@ use crate::interner::{Interner, InternerSize, Symbol};
 use crate::linearizability::limiter::HeapSize;
 use crate::specification::{Effect, Kv, KvCall, RegisterCall, RegisterReturn, Specification};
 
-/// A call, with its answer if it is known.
+/// A call, with its response if that is known.
 pub(crate) type KvExchange = (KvCall, Option<RegisterReturn<Symbol>>);
 
-/// The steps of a key. A state has the number of its symbol.
+/// The steps of one key. The number of a state is that of its symbol.
 struct KvSteps {
     kv: Kv,
     calls: Vec<KvExchange>,
     appends: bool,
     prefixes: Option<Prefixes>,
+    /// The size of the symbol table before any search.
     baseline: InternerSize,
-    /// Their additional size now, which is checked before every move.
+    /// The bytes that the symbol table has grown beyond `baseline`. The limits check this before
+    /// every move.
     grown: AtomicUsize,
 }
 
-/// The object with these classes, each with the number of the same call with an unknown answer.
+/// Builds the object with these classes. Each comes with the number of the class that has the same
+/// call and an unknown response.
 pub(super) fn object_of(
     initial: Symbol,
     mut symbols: Interner,
@@ -53,6 +57,7 @@ pub(super) fn object_of(
 
     let class = |&((call, returned), unknown): &(KvExchange, u32)| CallClass {
         effect: match call {
+            // If the prefixes are known, no append can be refused.
             KvCall::Append(_) if steps.prefixes.is_some() => Effect::Total,
             _ => steps
                 .kv
@@ -69,7 +74,8 @@ pub(super) fn object_of(
     }
 }
 
-/// The prefixes of values, if no append can be refused: all values are lists, or all are texts.
+/// Returns the prefixes of the key's values, if no append can be refused: all values are lists, or
+/// all are strings.
 fn prefixes_of(initial: Symbol, symbols: &mut Interner, asked: &[KvExchange]) -> Option<Prefixes> {
     let (mut are_lists, mut are_texts) = (true, true);
     let first = KvCall::Register(RegisterCall::Write(initial));
@@ -114,8 +120,8 @@ impl HeapSize for KvSteps {
 }
 
 impl DynSteps for KvSteps {
-    /// If the prefixes of values are known, every state that can lead to an answer has a number. So
-    /// an append to any other state leaves another such state.
+    /// If the prefixes of values are known, every state that can lead to a response has a number.
+    /// All other states are merged into `UNNAMED`, and an append to that state leaves it there.
     fn step(&self, state: StateId, class: u32) -> Option<StateId> {
         let (KvCall::Append(last), Some(extended)) = (self.calls[class as usize].0, &self.prefixes)
         else {
@@ -125,7 +131,8 @@ impl DynSteps for KvSteps {
             return Some(UNNAMED);
         }
         let next = extended.append(&self.kv.symbols(), state, last);
-        // The answers of calls do not contain later names.
+        // No response contains a symbol that was added after the baseline, so such a state counts
+        // as unnamed.
         let next = next.filter(|&it| {
             it >= PrefixStates::FIRST || self.baseline.includes(Symbol::numbered(it))
         });
@@ -142,7 +149,7 @@ impl DynSteps for KvSteps {
         Some(next.number())
     }
 
-    /// Appends to a text in place: a symbol for each step would take quadratic space.
+    /// Appends to a string in place, because a symbol for each step would take quadratic space.
     fn replay(&self, state: StateId, classes: &mut dyn Iterator<Item = u32>) -> Option<StateId> {
         let mut held = state;
         let mut growing: Option<String> = None;
@@ -155,7 +162,8 @@ impl DynSteps for KvSteps {
                 continue;
             }
 
-            // Any call but a write looks at the text, so it needs its symbol, if there is one.
+            // Any call except a write reads the string, so it needs the string's symbol, if there
+            // is one.
             let is_seen = !matches!(
                 self.calls[class as usize],
                 (
@@ -168,7 +176,7 @@ impl DynSteps for KvSteps {
                 held = named.map_or(UNNAMED, Symbol::number);
             }
 
-            // The text is kept as long as no symbol stands for it.
+            // Keep the string as long as no symbol stands for it.
             held = self.step_exactly(held, class)?;
             growing = growing.filter(|_| held == UNNAMED);
         }
@@ -183,7 +191,7 @@ impl DynSteps for KvSteps {
         }
     }
 
-    /// Its value differs from all symbols, which matters only to appends.
+    /// The unnamed state differs from all symbols, and only an append needs to know more about it.
     fn supports_unnamed(&self) -> bool {
         !self.appends
     }

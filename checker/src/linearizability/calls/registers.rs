@@ -1,4 +1,4 @@
-//! Reads the operations on a register, or on one key of a store.
+//! Decodes the operations on a register, or on one key of a store.
 
 use std::sync::Arc;
 
@@ -38,6 +38,7 @@ impl RegisterParser {
             "write" => RegisterCall::Write(self.intern(argument)),
             "delete" => RegisterCall::Write(self.intern(&Value::Null)),
             "append" => return Ok(KvCall::Append(self.intern(argument))),
+            // The only remaining operation is `cas`.
             _ => {
                 let (from, to) = old_and_new(argument)?;
                 let (from, to) = (self.intern(from), self.intern(to));
@@ -46,7 +47,8 @@ impl RegisterParser {
         }))
     }
 
-    /// Nil means the initial value, unless the history defines it as no information.
+    /// Interns a value. Nil means the initial value, unless the history defines nil as no
+    /// information.
     fn intern(&mut self, value: &Value) -> Symbol {
         match (value, self.nil) {
             (Value::Null, Nil::Initial) => self.initial,
@@ -54,25 +56,29 @@ impl RegisterParser {
         }
     }
 
-    /// The answer of a delete that tells how many keys it removed: 1, or else 0 or false.
+    /// Parses the response of a delete that reports how many keys it removed: 1, or else 0 or
+    /// false.
     fn parse_removed(&self, raw: RawCall<'_>, answer: &Value) -> Option<RegisterReturn<Symbol>> {
         if raw.f != "delete" || answer == raw.argument {
             return None;
         }
+        // 1 means that the key held something other than nil; 0 means that it held nil.
         let returned = match answer {
             Value::Int(1) => RegisterReturn::Mismatch,
             Value::Int(0) | Value::Bool(false) => RegisterReturn::Value(Symbol::NULL),
             _ => return None,
         };
 
-        // A delete brings the initial value back. Only null shows that the key is gone.
+        // A delete restores the initial value. Unless that value is nil, the state cannot show
+        // whether the key exists, so ignore the count.
         if self.initial != Symbol::NULL {
             return Some(RegisterReturn::Done);
         }
         Some(returned)
     }
 
-    /// The call of an operation, and its answer if it has one; `None` for a read without information.
+    /// Returns the call of an operation, with its response if it has one. Returns `None` for a read
+    /// that reveals nothing.
     pub(crate) fn parse(
         &mut self,
         raw: RawCall<'_>,
@@ -99,9 +105,10 @@ impl RegisterParser {
     }
 }
 
+/// Sorts the operations on one key into classes, which have the same call and response.
 pub(super) struct KvDecoder {
     parser: RegisterParser,
-    /// Each class, with the number of the same call with an unknown answer.
+    /// Each class, with the number of the class that has the same call and an unknown response.
     classes: Vec<(KvExchange, u32)>,
     numbers: FxHashMap<KvExchange, u32>,
 }

@@ -1,8 +1,8 @@
 //! Checks the evidence of a refutation independently, by trying all orders.
 //!
-//! This is only the definition: it uses the calls, and the specification's result for one call in
-//! one state. It shares no code and no optimizations with the engines, so that it cannot repeat
-//! their mistakes. Therefore, it supports only a few calls.
+//! This file implements only the definition: it uses the calls, and the specification's result for
+//! one call in one state. It shares no code and no optimisations with the engines, so that it
+//! cannot repeat their mistakes. The price is that it supports only a few calls.
 //!
 //! For example, the evidence is `write 1`, `write 2` and `read -> 1` in a row. It holds if all
 //! three are needed. If `write 2` is optional, the other two are an order, and the evidence fails.
@@ -12,32 +12,36 @@ use rustc_hash::FxHashSet;
 use crate::linearizability::calls::object::{Call, Object, StateId};
 use crate::linearizability::limiter::Limiter;
 
-/// One bit for each call.
+/// The maximum number of calls. A set of calls is a `u128`, with one bit for each.
 pub(crate) const CALLS_MAX: usize = 128;
-/// The maximum number of tries to place a call.
+/// The maximum number of attempts to place a call.
 const TRIES_MAX: u64 = 1 << 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EvidenceCall {
     pub(crate) call: Call,
-    /// Whether every order must contain it. Other calls are optional.
+    /// True if every order must contain the call. Other calls are optional.
     pub(crate) needed: bool,
 }
 
+/// The result of the independent check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Recheck {
-    /// There is no order.
+    /// The evidence holds: its calls have no order.
     Holds,
+    /// The evidence is wrong: its calls have an order.
     Fails,
     /// There are too many calls or orders to try them all.
     TooLarge,
-    /// The same, but a count is out of bounds, for which all calls were considered.
+    /// Like `TooLarge`, but a count is out of bounds, and that check considered all calls.
     OutOfBounds,
+    /// The check reached a limit of time or memory.
     LimitMet,
 }
 
-/// Whether these calls have no order from any of the states `starts`. An order contains all needed
-/// calls and any optional ones, and no call comes after one that was invoked after its completion.
+/// Checks that these calls have no order from any of the states `starts`. An order contains all
+/// needed calls and any optional ones, and no call comes after one that was invoked after its
+/// completion.
 pub(crate) fn recheck(
     object: &Object,
     calls: &[EvidenceCall],
@@ -68,6 +72,7 @@ pub(crate) fn recheck(
         match search.has_order(0, start) {
             Some(false) => {}
             Some(true) => return Recheck::Fails,
+            // If attempts are left, it was the limiter that stopped the search.
             None if search.left > 0 => return Recheck::LimitMet,
             None => return Recheck::TooLarge,
         }
@@ -75,17 +80,17 @@ pub(crate) fn recheck(
     Recheck::Holds
 }
 
-/// A set with one bit for each of the calls.
+/// Returns the calls that satisfy `is_member`, as a bit set.
 fn subset(calls: &[EvidenceCall], is_member: impl Fn(&EvidenceCall) -> bool) -> u128 {
     let members = (0..).zip(calls).filter(|(_, call)| is_member(call));
     members.fold(0, |set, (place, _)| set | 1 << place)
 }
 
-/// The calls that must come before and after another.
+/// The calls that must come before and after a given call, as bit sets.
 struct CallBounds {
-    /// The needed calls that completed before its invocation.
+    /// The needed calls that completed before the call's invocation.
     before: u128,
-    /// The calls that were invoked after its completion.
+    /// The calls that were invoked after the call's completion.
     after: u128,
 }
 
@@ -97,11 +102,13 @@ struct BruteForce<'a, 'b> {
     needed: u128,
     /// The visited sets of placed calls, with the resulting states.
     seen: FxHashSet<(u128, StateId)>,
+    /// The number of attempts that remain.
     left: u64,
 }
 
 impl BruteForce<'_, '_> {
-    /// Whether the calls that are not `placed` can follow `state`; `None` if the limit was reached.
+    /// Returns whether the calls that are not `placed` can follow `state`, or `None` if a limit was
+    /// reached.
     fn has_order(&mut self, placed: u128, state: StateId) -> Option<bool> {
         if self.needed & !placed == 0 {
             return Some(true);
@@ -112,6 +119,8 @@ impl BruteForce<'_, '_> {
 
         for (place, next) in self.calls.iter().enumerate() {
             let CallBounds { before, after } = self.bounds[place];
+            // Skip a call that is placed already, that still waits for a needed call, or that a
+            // later call has overtaken.
             if placed >> place & 1 == 1 || before & !placed != 0 || after & placed != 0 {
                 continue;
             }
@@ -164,7 +173,7 @@ mod tests {
     fn what_has_an_order_fails() {
         let (object, mut calls) = writes_and_a_read(2, 1);
         assert_eq!(recheck_all(&object, &calls, &[0]), Recheck::Fails);
-        // After the other write it has none.
+        // After the other write has moved, there is no order.
         calls[1].call.invoked = 201;
         calls[1].call.completed = 201;
         calls[2].call.invoked = 202;

@@ -1,11 +1,11 @@
-//! Objects that count: two answers are enough for evidence.
+//! Finds evidence for objects that count. Two responses, and the calls between them, are enough.
 //!
-//! Either they contradict each other, such as two values of one version. Or the second is out of
-//! bounds after the first, given the calls between them that must have changed the number. The
-//! bounds are those of [`crate::monitors::bounds`], which finds the violating call. Here, they
-//! follow from their definition for a single pair, by visiting all other calls. Calls that move the
-//! number in the wrong direction make no difference, so of the calls that may have taken effect,
-//! only the others are included.
+//! Either the two responses contradict each other, such as two values of one version. Or the second
+//! is out of bounds after the first, given the calls between them that must have changed the
+//! number. The bounds are those of [`crate::monitors::bounds`], which finds the violating call.
+//! This file computes them from their definition for a single pair, by visiting all other calls.
+//! The evidence includes an optional call only if it could move the number towards the value that
+//! was seen.
 //!
 //! For example, `read -> 5`, `add 2` and `read -> 6` come in a row. After the first two, the number
 //! is at least 7, so these three are the evidence. An `add -1` that overlaps them would lower the
@@ -21,10 +21,10 @@ use crate::sort::{sort_by_u64, sort_with};
 use crate::specification::TimedCall;
 use crate::specification::counter::{AddResult, Counter, CounterCall, CounterReturn};
 
-/// The number of possible partners of the violating call that are tried, latest first.
+/// The number of earlier calls that are tried as the violating call's partner, latest first.
 const PAIRS_MAX: usize = 64;
 
-/// The last of the `blamed` calls, with another one that contradicts it or that bounds it.
+/// Finds evidence made of the last `blamed` call, and another call that contradicts or bounds it.
 pub(crate) fn evidence_of_two(
     object: &Object,
     calls: &[Call],
@@ -34,7 +34,8 @@ pub(crate) fn evidence_of_two(
     find_conflict(object, calls, blamed).or_else(|| out_of_bounds(object, calls, blamed, budget))
 }
 
-/// Both orders of the two calls are impossible by the specification, so no other check is necessary.
+/// Finds a blamed call that contradicts the last one. The specification rules out both orders of
+/// the two calls, so no other check is necessary.
 fn find_conflict(object: &Object, calls: &[Call], blamed: &[u32]) -> Option<KeyEvidence> {
     let class = |call: u32| {
         let call = &calls[call as usize];
@@ -54,6 +55,7 @@ fn find_conflict(object: &Object, calls: &[Call], blamed: &[u32]) -> Option<KeyE
     })
 }
 
+/// Finds a call after which the count of the last blamed call is out of bounds.
 fn out_of_bounds(
     object: &Object,
     calls: &[Call],
@@ -86,11 +88,12 @@ fn out_of_bounds(
 /// A call that moves the number between the two calls of a pair.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Shift {
-    /// Multiplied by the sign of the bound, so that every bound is a lower one.
+    /// The call's delta, multiplied by the sign of the bound, so that every bound is a lower bound.
     adds: i128,
     call: u32,
 }
 
+/// Searches for a call that proves that the count seen by the call `last` is out of bounds.
 struct BoundCheck<'a> {
     initial: i128,
     calls: &'a [Call],
@@ -99,8 +102,8 @@ struct BoundCheck<'a> {
 }
 
 impl BoundCheck<'_> {
-    /// The latest call that proves that the last one is out of bounds: one of the `blamed` calls,
-    /// one of some others, or the initial value.
+    /// Finds the latest call that proves that `last` is out of bounds. Tries the `blamed` calls and
+    /// the latest completed calls, and finally the initial value.
     fn latest_pair(&self, blamed: &[u32], budget: &Budget<'_>) -> Option<KeyEvidence> {
         let last = self.calls[self.last as usize];
         let begun = self.calls.partition_point(|it| it.invoked < last.invoked);
@@ -108,6 +111,7 @@ impl BoundCheck<'_> {
             self.value_after(call).is_some() && self.calls[call as usize].completed < last.invoked
         });
         let mut firsts: Vec<u32> = before.collect();
+        // Negating a key sorts in descending order, so the latest calls come first.
         sort_by_u64(&mut firsts, |&call| {
             (!self.calls[call as usize].completed).into()
         });
@@ -115,21 +119,26 @@ impl BoundCheck<'_> {
         firsts.extend(blamed.iter().filter(|&&it| self.value_after(it).is_some()));
         sort_by_u64(&mut firsts, |&call| (!call).into());
 
+        // `None` stands for the initial value.
         let firsts = firsts.into_iter().map(Some).chain([None]);
         let mut firsts = firsts.take_while(|_| budget.may_run());
         let try_pair = |first, sign| self.try_pair(first, sign, budget);
+        // The sign 1 tests a lower bound, and -1 an upper bound.
         firsts.find_map(|first| try_pair(first, 1).or_else(|| try_pair(first, -1)))
     }
 
+    /// Returns the count after a call, if the call completed and its response reveals the count.
     fn value_after(&self, call: u32) -> Option<i128> {
         let known = !self.calls[call as usize].is_unknown();
         self.counted[call as usize].leaves.filter(|_| known)
     }
 
-    /// The two calls with the relevant ones between them, if the last one is out of bounds. Without
-    /// `first`, the initial value sets the bound. `sign` is that of the bound.
+    /// Returns the pair and the relevant calls between them, if `last` is out of bounds. Without
+    /// `first`, the initial value sets the bound. `sign` is 1 for a lower bound, and -1 for an
+    /// upper bound.
     fn try_pair(&self, first: Option<u32>, sign: i128, budget: &Budget<'_>) -> Option<KeyEvidence> {
         let last = self.calls[self.last as usize];
+        // Subtract the call's own delta to get the count that it found.
         let found = sign * (self.value_after(self.last)? - self.counted[self.last as usize].adds);
         if first.is_some_and(|first| self.calls[first as usize].completed >= last.invoked) {
             return None;
@@ -145,7 +154,7 @@ impl BoundCheck<'_> {
             return None;
         }
 
-        // The smallest raises are left out, as long as the bound is still violated without them.
+        // Leave out the smallest raises, as long as the bound is still violated without them.
         let (mut raises, lowers): (Vec<_>, Vec<_>) =
             self.shifts(first, sign).partition(|shift| shift.adds > 0);
         sort_with(&mut raises, Ord::cmp);
@@ -169,7 +178,8 @@ impl BoundCheck<'_> {
         })
     }
 
-    /// The calls between the pair that certainly raise the number, and those that may lower it.
+    /// Returns the calls between the pair that certainly raise the number, and those that may lower
+    /// it.
     fn shifts(&self, first: Option<u32>, sign: i128) -> impl Iterator<Item = Shift> {
         let last = self.calls[self.last as usize];
         let first_call = first.map(|first| self.calls[first as usize]);
@@ -187,7 +197,8 @@ impl BoundCheck<'_> {
         })
     }
 
-    /// Tries all orders of a plain counter that begins with the answer of the first call.
+    /// Checks the evidence by trying all orders on a plain counter, which starts at the count after
+    /// `first`.
     fn recheck(
         &self,
         first: Option<u32>,
@@ -218,7 +229,8 @@ impl BoundCheck<'_> {
         }
     }
 
-    /// The effect of a call on a plain counter; `None` if it adds too much.
+    /// Converts a call to an add on a plain counter. Returns `None` if its delta does not fit in an
+    /// `i64`.
     fn to_counter(&self, call: u32) -> Option<TimedCall<CounterCall, CounterReturn>> {
         let timed = self.calls[call as usize];
         let Operation { adds, leaves } = self.counted[call as usize];

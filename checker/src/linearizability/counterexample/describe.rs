@@ -1,4 +1,4 @@
-//! Describes objects, calls and states in words.
+//! Describes the objects, calls and states of a counterexample in words.
 
 use tribunal_histories::Value;
 
@@ -7,7 +7,7 @@ use crate::model::describe::shown_state_text;
 use crate::spec::Spec;
 use crate::{ClientNames, brief};
 
-/// The name of a kind of object, without an article.
+/// Returns the name of a kind of object, without an article.
 fn noun(spec: Spec) -> &'static str {
     match spec {
         _ if spec.is_register() => "register",
@@ -24,7 +24,7 @@ fn noun(spec: Spec) -> &'static str {
     }
 }
 
-/// A key, shortened if it would fill the line.
+/// Formats a key, and shortens it if it would fill the line.
 fn short_key(key: &Value) -> String {
     const CHARACTERS_MAX: usize = 60;
     let text = key.to_string();
@@ -35,7 +35,8 @@ fn short_key(key: &Value) -> String {
 }
 
 impl Witness {
-    /// The object without an order: `the queue`, `key 4 (a counter)`, `element 3 of the set`.
+    /// Names the object that has no order: `the queue`, `key 4 (a counter)`,
+    /// `element 3 of the set`.
     pub(crate) fn object_name(&self) -> String {
         let noun = noun(self.spec);
         let whole = match self.key.as_ref().map(short_key) {
@@ -56,7 +57,7 @@ impl Witness {
         }
     }
 
-    /// The claim of a client: `process 3's dequeue of the queue answered 7`.
+    /// Describes the result that a client saw: `process 3's dequeue of the queue returned 7`.
     pub(crate) fn claim(&self, operation: &WitnessOp, names: ClientNames<'_>) -> String {
         let object = self.object_name();
         let client = names.label(operation.process);
@@ -72,7 +73,8 @@ impl Witness {
         format!("{client}'s {asked} of {object} {answered}")
     }
 
-    /// The call, such as `enqueue 3`, without the part that the object's name contains already.
+    /// Describes a call, such as `enqueue 3`. Leaves out an argument that the object's name already
+    /// contains.
     fn describe_call(&self, operation: &WitnessOp) -> String {
         let WitnessOp { f, value, seen, .. } = operation;
         let is_implied =
@@ -84,7 +86,7 @@ impl Witness {
         }
     }
 
-    /// The label of an operation: `write 3`, `read 1`, `dequeue -> 3`.
+    /// Returns the label of an operation: `write 3`, `read 1`, `dequeue -> 3`.
     pub(crate) fn label(&self, operation: &WitnessOp) -> String {
         let WitnessOp { f, value, seen, .. } = operation;
         let answer = seen.as_ref().map(|answer| &answer.0);
@@ -110,8 +112,8 @@ impl Witness {
         }
     }
 
-    /// The label in a picture that has a list of its operations below it. The calls of a model are
-    /// too long for twelve of them in a row.
+    /// Returns the label for a picture that lists its operations below it. The calls of a model are
+    /// too long to fit twelve in a row, so they get only their names.
     pub(crate) fn short_label(&self, operation: &WitnessOp) -> String {
         match self.spec.model() {
             Some(_) => operation.f.clone(),
@@ -119,7 +121,7 @@ impl Witness {
         }
     }
 
-    /// The state as a predicate: `holds 3`, `is free`.
+    /// Describes a state as a predicate: `holds 3`, `is free`.
     pub(crate) fn describe_state(&self, state: &Value, names: ClientNames<'_>) -> String {
         if self.spec.model().is_some() {
             return shown_state_text(state);
@@ -130,8 +132,9 @@ impl Witness {
         }
     }
 
-    /// The results of the longest partial orders, as the end of a sentence.
+    /// Describes the states after the longest partial orders, as the end of a sentence.
     pub(crate) fn describe_ends(&self, names: ClientNames<'_>) -> String {
+        // Use adjectives only if every state has one.
         let how: Option<Vec<String>> = self
             .states
             .iter()
@@ -148,7 +151,7 @@ impl Witness {
         format!("; the longest partial {phrase} {}", words.join(" or "))
     }
 
-    /// An adjective for a state, if it is clearer than the value.
+    /// Returns an adjective for a state, if it is clearer than the value.
     fn adjective(&self, state: &Value, names: ClientNames<'_>) -> Option<String> {
         if let Some(adjective) = lock_adjective(self.spec, state, names) {
             return Some(adjective);
@@ -183,7 +186,7 @@ impl Witness {
     }
 }
 
-/// The state of a lock: `free`, `held by process 3`. `None` for other objects.
+/// Describes the state of a lock: `free`, `held by process 3`. Returns `None` for other objects.
 fn lock_adjective(spec: Spec, state: &Value, names: ClientNames<'_>) -> Option<String> {
     let by = |holder: &Value| format!("held by {}", holder_label(holder, names));
     Some(match (spec, state) {
@@ -208,7 +211,7 @@ fn lock_adjective(spec: Spec, state: &Value, names: ClientNames<'_>) -> Option<S
     })
 }
 
-/// The label of the process that holds a lock, from the lock's state.
+/// Returns the label of the process that a lock's state names as its holder.
 fn holder_label(holder: &Value, names: ClientNames<'_>) -> String {
     match holder {
         Value::Int(number) if let Ok(process) = u64::try_from(*number) => names.label(process),
@@ -239,7 +242,7 @@ fn claim_of_register(operation: &WitnessOp, client: &str, key: &str) -> String {
 }
 
 impl Spec {
-    /// Whether the answer of an operation contains more than success.
+    /// Returns whether an operation's response says more than that it succeeded.
     pub(crate) fn returns_data(self, f: &str, argument: &Value, answer: &Value) -> bool {
         if self.model().is_some() {
             return true;
@@ -247,6 +250,7 @@ impl Spec {
 
         let looks = is_lookup(f, answer);
         if self.is_register() {
+            // A delete may report how many keys it removed, and a cas may report a mismatch.
             let is_count = matches!(answer, Value::Int(0 | 1) | Value::Bool(false));
             let counts_keys = f == "delete" && is_count && answer != argument;
             return looks || counts_keys || f == "cas" && *answer == Value::Bool(false);
@@ -268,7 +272,7 @@ impl Spec {
     }
 }
 
-/// Whether an operation reads the object, or is a transaction that does.
+/// Returns whether an operation reads the object, or is a transaction that does.
 fn is_lookup(f: &str, answer: &Value) -> bool {
     let reads = |micro: &Value| match micro {
         Value::List(parts) => matches!(parts.first(), Some(Value::Text(f)) if f.starts_with('r')),

@@ -1,11 +1,12 @@
-//! Containers: the calls on a few elements are enough for evidence.
+//! Finds evidence for containers. The calls on a few elements are enough.
 //!
 //! If the history of a queue, a stack, a deque or a priority queue has an order, so have the calls
-//! on any subset of its elements: leave out all others. Then a call that may have removed any
-//! element may have done nothing, and a call that found the container empty still does, or can be
-//! left out. So if the calls on some elements have no order, the whole history has none.
+//! on any subset of its elements, here called a *part*: leave out all other calls. Then a call that
+//! may have removed any element may have done nothing, and a call that found the container empty
+//! still does, or can be left out. So if the calls on some elements have no order, the whole
+//! history has none.
 //!
-//! The same is true for a set or a log if reads return its whole content: with fewer elements, a
+//! A set or a log has the same property if reads return its whole content: with fewer elements, a
 //! read returns only these. (Bouajjani, Emmi, Enea and Hamza, "On Reducing Linearizability to State
 //! Reachability", ICALP 2015, call this closed under projection.)
 //!
@@ -23,35 +24,39 @@ use crate::linearizability::calls::object::{Call, ElementIndex, Object, Usage};
 use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 
-/// The maximum number of configurations for one question, and for one part.
+/// The allowance of work for one `find`, `bisect` or `shrink`, counted in configurations of a
+/// search.
 const CONFIGURATIONS_MAX: u64 = 1 << 18;
+/// The work that is charged for a part that stays undecided.
 const CONFIGURATIONS_EACH: u64 = 1 << 14;
-/// Visiting this many calls takes as long as one configuration.
+/// The number of calls that take as long to visit as one configuration.
 const CALLS_PER_MOVE: u64 = 64;
-/// The maximum number of moves for the calls on a part.
+/// The maximum number of moves in the search of one part.
 const MOVES_EACH: u64 = 1 << 16;
-/// The maximum number of elements among which sufficient ones are searched.
+/// The maximum number of elements in a part that `find` tries.
 const ELEMENTS_MAX: usize = 64;
 
-/// The elements of an object, with a budget.
+/// Searches for a few elements whose calls have no order.
 pub(crate) struct ElementSearch<'a> {
     object: &'a Arc<Object>,
     budget: &'a Budget<'a>,
     index: ElementIndex,
+    /// The remaining allowance of work, in configurations.
     left: u64,
 }
 
+/// A part: a subset of the container's elements.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ElementSet {
     elements: FxHashSet<u32>,
-    /// Whether calls that found no element are included.
+    /// True if calls that found no element are included.
     with_empty: bool,
 }
 
-/// The calls on some elements, with only these in their answers.
+/// The calls on some elements, with only those elements in their responses.
 pub(crate) struct SubObject {
     pub(crate) object: Arc<Object>,
-    /// Empty unless answers list all elements.
+    /// The elements, if responses list all elements; otherwise empty.
     pub(crate) elements: Vec<Value>,
     pub(crate) calls: Vec<Call>,
     /// The number of each call in the whole object.
@@ -61,7 +66,7 @@ pub(crate) struct SubObject {
 }
 
 impl<'a> ElementSearch<'a> {
-    /// `None` if the elements of the object cannot be left out one by one.
+    /// Returns `None` if the elements of the object cannot be left out one by one.
     pub(crate) fn new(object: &'a Arc<Object>, budget: &'a Budget<'a>) -> Option<Self> {
         let held = budget.with_limiter(object, |limiter| object.steps.elements(limiter))?;
         Some(ElementSearch {
@@ -72,7 +77,8 @@ impl<'a> ElementSearch<'a> {
         })
     }
 
-    /// Elements whose calls have no order: those of the `blamed` calls, or of earlier ones.
+    /// Finds elements whose calls have no order. Starts with the elements of the `blamed` calls,
+    /// and adds those of earlier calls.
     pub(crate) fn find(&mut self, calls: &[Call], blamed: &[u32]) -> Option<ElementSet> {
         let mut part = ElementSet {
             elements: self.blamed_elements(calls, blamed),
@@ -84,7 +90,7 @@ impl<'a> ElementSearch<'a> {
 
         self.left = CONFIGURATIONS_MAX;
         loop {
-            // Calls that found no element are only included if the others are not enough.
+            // Include the calls that found no element only if the others are not enough.
             for with_empty in [false, true] {
                 part.with_empty = with_empty;
                 if with_empty && self.index.lists_all {
@@ -95,7 +101,7 @@ impl<'a> ElementSearch<'a> {
                 }
             }
 
-            // The part doubles with the elements of the latest calls before the blamed ones.
+            // Double the part with the elements of the latest calls before the blamed ones.
             let wanted = 2 * part.elements.len().max(1);
             let had = part.elements.len();
             while part.elements.len() < wanted
@@ -109,7 +115,8 @@ impl<'a> ElementSearch<'a> {
         }
     }
 
-    /// The first of these prefixes in which `part` has no order. It has none in the last one.
+    /// Returns the index of the first prefix in which `part` has no order. `ends` has the last
+    /// event of each prefix, and the last prefix is known to be refuted.
     pub(crate) fn bisect(&mut self, key: &KeyHistory, part: &ElementSet, ends: &[u32]) -> usize {
         self.left = CONFIGURATIONS_MAX;
         let ends = &ends[..ends.len().saturating_sub(1)];
@@ -147,7 +154,8 @@ impl<'a> ElementSearch<'a> {
         }
     }
 
-    /// The elements that these calls concern, or that are wrong in their lists.
+    /// Returns the elements that the `blamed` calls concern, or that are wrong in the lists they
+    /// returned.
     fn blamed_elements(&self, calls: &[Call], blamed: &[u32]) -> FxHashSet<u32> {
         let blamed = || blamed.iter().map(|&call| &calls[call as usize]);
         let mut elements: FxHashSet<u32> = blamed().filter_map(|call| self.element(call)).collect();
@@ -161,10 +169,11 @@ impl<'a> ElementSearch<'a> {
         for (call, listed) in lists() {
             let begun = calls.iter().take_while(|it| it.invoked <= call.completed);
             let mut put: FxHashSet<u32> = begun.filter_map(|it| self.element(it)).collect();
-            // An element that is listed twice, or was never added.
+            // Blame an element that is listed twice, or was never added.
             elements.extend(listed.iter().find(|element| !put.remove(element)));
 
-            // An element that only another list has, or the first place where the two differ.
+            // Blame an element that only another list has, and the first position at which the two
+            // lists differ.
             let these: FxHashSet<u32> = listed.iter().copied().collect();
             for (_, others) in lists() {
                 elements.extend(others.iter().find(|element| !these.contains(element)));
@@ -176,7 +185,7 @@ impl<'a> ElementSearch<'a> {
         elements
     }
 
-    /// The calls that concern a part, by invocation.
+    /// Returns the calls that concern a part, in order of invocation.
     fn calls_of(&self, calls: &[Call], part: &ElementSet) -> Vec<u32> {
         let is_of = |(_, call): &(u32, &Call)| match self.usage(call) {
             Usage::Element(element) => part.elements.contains(element),
@@ -188,7 +197,7 @@ impl<'a> ElementSearch<'a> {
         of.map(|(number, _)| number).collect()
     }
 
-    /// Whether the calls on a part have no order; `None` if the limit was reached.
+    /// Returns whether the calls on a part have no order, or `None` if a limit was reached.
     fn is_refuted(&mut self, calls: &[Call], part: &ElementSet) -> Option<bool> {
         let cost = calls.len() as u64 / CALLS_PER_MOVE;
         self.left = self.left.saturating_sub(cost);
@@ -200,7 +209,7 @@ impl<'a> ElementSearch<'a> {
         self.decide(&mut judge).is_refuted()
     }
 
-    /// The calls on a part, as an object with only its elements.
+    /// Returns the calls on a part, as an object with only that part's elements.
     fn project(&self, calls: &[Call], part: &ElementSet) -> Option<SubObject> {
         let these = self.calls_of(calls, part);
         let mut elements: Vec<u32> = part.elements.iter().copied().collect();

@@ -5,8 +5,8 @@
 //! 1. A window. Everything before some moment is forgotten: the object may have any state then, and
 //!    open calls may take effect later or not. The search for this moment begins at the end of the
 //!    history, in steps that double. If the needed calls begin later than the window, the search
-//!    continues between them and the end. If calls do not reveal the state, it is the whole history.
-//!    If a window has refuted the history, the search begins with that one.
+//!    continues between them and the end. If calls do not reveal the state, the window is the whole
+//!    history. If a window has already refuted the history, the search begins with that window.
 //! 2. The fewest operations. One call after another, at first in halves, is allowed not to take
 //!    effect (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002).
 //!    Nothing is ever forbidden again, so one pass at each size is enough. The calls without which
@@ -16,8 +16,8 @@
 //! For example, a long history ends with `write 2`, a failed cas from 5, and `read -> 1` in a row.
 //! These three are a window: they have no order, whatever came before. The cas is not needed.
 //!
-//! For containers, [`super::elements`] selects the relevant calls. If the evidence against an object
-//! that counts is large, two answers are enough ([`super::counters`]).
+//! For containers, [`super::elements`] selects the relevant calls. If the evidence against an
+//! object that counts is large, two responses are enough ([`super::counters`]).
 
 use std::sync::Arc;
 
@@ -35,28 +35,31 @@ use crate::linearizability::engines::windows::TimeWindow;
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
-/// The maximum number of configurations, in total and for one sub-history.
+/// The maximum number of configurations that all searches for one piece of evidence may visit.
 const CONFIGURATIONS_MAX: u64 = 1 << 19;
+/// The maximum number of configurations for one sub-history.
 const CONFIGURATIONS_EACH: u64 = 1 << 14;
-/// The maximum without a window, where each configuration is larger and less useful.
+/// The maximum number of configurations without a window, where each is larger and less useful.
 const CONFIGURATIONS_WHOLE: u64 = 1 << 16;
-/// The maximum for a model, which is asked several times in each configuration.
+/// The maximum number of configurations for a model, which is queried several times in each.
 const CONFIGURATIONS_OF_MODEL: u64 = 1 << 13;
-/// Evidence with at most this many needed calls is small enough.
+/// The number of needed calls up to which evidence counts as small enough.
 const SMALL_ENOUGH: usize = 12;
-/// Preparing this many calls takes as long as one configuration.
+/// The number of calls that take as long to prepare as one configuration.
 const CALLS_PER_MOVE: u64 = 8;
 
+/// A few calls on one key that have no order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyEvidence {
-    /// The calls without which there is an order, by invocation.
+    /// The calls that must take effect for the refutation to hold, in order of invocation.
     pub(crate) needed: Vec<u32>,
-    /// The calls that may take effect or not: the needed ones have no order with any of these.
+    /// The calls that may or may not take effect. No choice of them gives the needed calls an
+    /// order.
     pub(crate) optional: Vec<u32>,
-    /// If not empty, the needed calls have no order even for these elements alone.
+    /// The elements to which the evidence is restricted; empty if it is not restricted.
     pub(crate) elements: Vec<Value>,
     pub(crate) start: StartState,
-    /// Whether every later window certainly has an order, and each needed call is necessary.
+    /// True if every later window certainly has an order, and each needed call is necessary.
     pub(crate) smallest: bool,
     pub(crate) rechecked: Recheck,
 }
@@ -79,8 +82,9 @@ impl KeyEvidence {
     }
 }
 
-/// The evidence for calls without an order. `enough` are some of them that have none by themselves,
-/// if these are known. `blame` are the calls that caused the refutation, as far as known.
+/// Finds the evidence for calls that have no order. `enough` is a subset of the calls that has no
+/// order by itself, if one is known. `blame` has the calls that caused the refutation, as far as
+/// known.
 pub(crate) fn find_evidence(
     object: &Arc<Object>,
     timeline: &Timeline,
@@ -95,7 +99,7 @@ pub(crate) fn find_evidence(
         return evidence_of_all(object, timeline, blame, budget);
     };
 
-    // The evidence is found among these calls, and then gets the numbers of the whole history.
+    // Find the evidence in the subset, and then give its calls their numbers in the whole history.
     let (object, calls) = (&subset.object, subset.calls);
     let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, calls, limiter).ok();
     let Some(timeline) = budget.with_limiter(object, prepare) else {
@@ -107,7 +111,8 @@ pub(crate) fn find_evidence(
     found
 }
 
-/// The evidence for calls that `window` refutes. The calls outside the window play no part in it.
+/// Finds the evidence for calls that `window` refutes. The calls outside the window play no part in
+/// it.
 pub(crate) fn find_evidence_in_window(
     object: &Arc<Object>,
     calls: &[Call],
@@ -142,7 +147,7 @@ fn evidence_of_all(
         return found;
     }
 
-    // A pair of answers may be smaller, or hold where this evidence could not be checked.
+    // A pair of responses may be smaller, or may hold where this evidence could not be checked.
     let refutes = |it: &KeyEvidence| matches!(it.rechecked, Recheck::Holds | Recheck::OutOfBounds);
     let is_better = |other: &KeyEvidence| {
         let is_smaller = other.needed.len() < found.needed.len();
@@ -152,17 +157,19 @@ fn evidence_of_all(
     two.filter(is_better).unwrap_or(found)
 }
 
+/// Shrinks a refuted history to a late window, and to the few calls in it that are needed.
 struct EvidenceShrinker<'a> {
     object: &'a Arc<Object>,
     timeline: &'a Timeline,
     selector: CallSelector<'a>,
     budget: &'a Budget<'a>,
+    /// The number of configurations that may still be visited.
     left: u64,
     start: StartState,
     /// The moment at which the window begins.
     from: u32,
     needed: Vec<u32>,
-    /// Whether no question was left open.
+    /// True if no sub-history was left undecided.
     is_minimal: bool,
 }
 
@@ -181,7 +188,8 @@ impl<'a> EvidenceShrinker<'a> {
         }
     }
 
-    /// The timeline is a window, whose `needed` calls are known to have no order from any state.
+    /// Shrinks a timeline that is itself a window. Its `needed` calls are known to have no order
+    /// from any state.
     fn run_in_window(&mut self, needed: Vec<u32>) -> KeyEvidence {
         self.start = StartState::Anywhere;
         self.needed = needed;
@@ -190,7 +198,8 @@ impl<'a> EvidenceShrinker<'a> {
         self.evidence(true)
     }
 
-    /// `blame` are the calls that caused the refutation, as far as known.
+    /// Finds the evidence in the whole timeline. `blame` has the calls that caused the refutation,
+    /// as far as known.
     fn run(&mut self, blame: &[u32]) -> KeyEvidence {
         if may_start_anywhere(self.object, &self.timeline.calls)
             && let Some((from, until)) = self.find_window()
@@ -206,6 +215,7 @@ impl<'a> EvidenceShrinker<'a> {
         if self.object.steps.is_model() {
             self.left = self.left.min(CONFIGURATIONS_OF_MODEL);
         }
+        // Start from few calls if possible: the blamed ones, or else the last to complete.
         let few = match self.is_refuted(blame) {
             Some(true) => Some(blame.to_vec()),
             Some(false) | None => self.last_that_refute(),
@@ -213,16 +223,17 @@ impl<'a> EvidenceShrinker<'a> {
         self.needed = few.unwrap_or_else(|| self.begun_from(0));
         let holds = self.is_refuted(&self.needed.clone()) != Some(false);
 
-        // Reads are dropped first, because this never adds configurations.
+        // Drop reads first, because that never adds configurations.
         let (reads, others) = self.needed.iter().partition(|&&call| self.is_read(call));
         self.drop_calls(reads);
         self.drop_calls(others);
         self.evidence(holds)
     }
 
-    /// The needed calls, checked independently if they have no order (`holds`).
+    /// Builds the evidence from the needed calls. If they have no order (`holds`), checks that
+    /// independently.
     fn evidence(&mut self, holds: bool) -> KeyEvidence {
-        // Too many calls to check or to show.
+        // Give up if the budget is spent, and there are too many calls to check or to show.
         if self.needed.len() > CALLS_MAX && !self.budget.may_run() {
             return KeyEvidence::NONE;
         }
@@ -252,7 +263,8 @@ impl<'a> EvidenceShrinker<'a> {
         }
     }
 
-    /// The last known moment without an order after it, and the first known one with an order.
+    /// Searches backwards for a window without an order. Returns its first moment, and the nearest
+    /// later moment whose window was not refuted.
     fn find_window(&mut self) -> Option<(u32, u32)> {
         let all = self.timeline.moments.len() as u32;
         let mut until = all;
@@ -271,7 +283,8 @@ impl<'a> EvidenceShrinker<'a> {
         }
     }
 
-    /// The last calls to complete, doubling their number until they have no order.
+    /// Finds a refuted set among the calls that completed last, doubling their number at each
+    /// attempt.
     fn last_that_refute(&mut self) -> Option<Vec<u32>> {
         let mut calls = self.begun_from(0);
         sort_by_u64(&mut calls, |&call| {
@@ -280,6 +293,7 @@ impl<'a> EvidenceShrinker<'a> {
 
         let given = self.left;
         let mut count = 1;
+        // Keep half of the allowance for the shrinking that follows.
         while count < calls.len() && count <= CALLS_MAX && self.left > given / 2 {
             let mut last = calls[..count].to_vec();
             last.sort_unstable();
@@ -291,8 +305,8 @@ impl<'a> EvidenceShrinker<'a> {
         None
     }
 
-    /// Searches for the latest window that begins before `until`. If none begins after the first
-    /// needed call, one test shows it.
+    /// Searches for the latest window that begins before `until`. The first test shows whether any
+    /// window begins after the first needed call.
     fn narrow_window(&mut self, until: u32) {
         let Some(&first) = self.needed.first() else {
             return;
@@ -300,7 +314,7 @@ impl<'a> EvidenceShrinker<'a> {
         let after = self.timeline.moments[self.from as usize..].iter();
         let first = self.from + after.take_while(|&&it| it != Moment::Begin(first)).count() as u32;
 
-        // From `low` on there is no order, and from `high` on there is one.
+        // Bisect. The window from `low` has no order, and the window from `high` has one.
         let (mut low, mut high) = (first, until);
         let mut middle = first + 1;
         while low + 1 < high {
@@ -317,16 +331,18 @@ impl<'a> EvidenceShrinker<'a> {
         if low > first {
             self.shrink(low);
         } else {
-            // Earlier calls leave an unknown state.
+            // Start at the first needed call. Earlier calls only leave an unknown state.
             self.from = first;
         }
     }
 
+    /// Returns whether the calls from the moment `from` on have no order, whatever the state was
+    /// then.
     fn is_window(&mut self, from: u32) -> Option<bool> {
         self.check_part(&self.begun_from(from), from, StartState::Anywhere)
     }
 
-    /// The calls that begin and complete after this moment.
+    /// Returns the completed calls that begin at or after the moment `from`.
     fn begun_from(&self, from: u32) -> Vec<u32> {
         let moments = self.timeline.moments[from as usize..].iter();
         let begun = moments.filter_map(|&moment| match moment {
@@ -343,11 +359,12 @@ impl<'a> EvidenceShrinker<'a> {
         self.drop_calls(self.needed.clone());
     }
 
-    /// Drops as many of these calls as possible while the others have no order.
+    /// Drops as many of these calls as possible, while the remaining calls still have no order.
     fn drop_calls(&mut self, mut calls: Vec<u32>) {
         let mut size = calls.len().div_ceil(2);
         // Only the last pass, which drops single calls, shows that each call is necessary.
         let mut sure = true;
+        // Try to drop chunks of `size` calls, and halve the size after each pass.
         while size > 0 {
             sure = true;
             let mut at = 0;
@@ -382,7 +399,8 @@ impl<'a> EvidenceShrinker<'a> {
         self.object.effect(self.timeline.class(call)).is_read_only()
     }
 
-    /// Whether these of the needed calls have no order.
+    /// Returns whether this subset of the needed calls has no order, or `None` if that stays
+    /// undecided.
     fn is_refuted(&mut self, needed: &[u32]) -> Option<bool> {
         if needed.is_empty() {
             return Some(false);
@@ -397,6 +415,8 @@ impl<'a> EvidenceShrinker<'a> {
         self.left == 0
     }
 
+    /// Searches one sub-history for an order, and charges the work to `left`. Returns true if there
+    /// is none.
     fn check_part(&mut self, needed: &[u32], from: u32, start: StartState) -> Option<bool> {
         if self.is_exhausted() {
             return None;
@@ -420,7 +440,7 @@ impl<'a> EvidenceShrinker<'a> {
     }
 }
 
-/// The evidence without other limits than its own.
+/// Finds the evidence without any limit on time or memory.
 #[cfg(test)]
 pub(crate) fn of_calls(object: &Arc<Object>, calls: Vec<Call>) -> KeyEvidence {
     let limits = crate::linearizability::Limits::default();

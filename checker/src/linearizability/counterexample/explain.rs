@@ -1,4 +1,5 @@
-//! Explains why a key is not linearizable, and how far the orders of its first bad prefix come.
+//! Builds the `Witness` of a key that is not linearizable: its first refuted prefix, the longest
+//! partial orders of that prefix, and the few operations that prove the violation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,21 +31,24 @@ use crate::linearizability::scheduler::KeyJob;
 use crate::sort::sort_by_u64;
 use crate::spec::Spec;
 
+/// The number of steps shown at the end of a partial order.
 const STEPS_SHOWN: usize = 12;
+/// The maximum number of pending operations shown as possible next steps.
 const NEXT_SHOWN: usize = 8;
-/// The maximum size of evidence that is shown.
+/// The maximum numbers of needed and of optional calls in evidence that is shown.
 const NEEDED_SHOWN: usize = 64;
 const OPTIONAL_SHOWN: usize = 512;
 
 const KEYS_SHOWN: usize = 10;
 
-/// The evidence for a key of a model takes up to a second.
+/// The maximum number of keys shown for a model. The evidence for each takes up to a second.
 const MODEL_KEYS_SHOWN: usize = 3;
 
-/// The smallest evidence among this many calls of a model is always found.
+/// The number of calls of a model among which the smallest evidence is always found.
 const FEW_CALLS: u32 = 16;
 
-/// The evidence for the `refuted` keys, or for some of many. The shortest prefix comes first.
+/// Builds the counterexamples of the `refuted` keys, or of some of them if there are many. The
+/// shortest prefix comes first.
 pub(crate) fn witnesses<'a>(
     recording: &Prepared<'_>,
     mut refuted: Vec<&KeyJob<'a>>,
@@ -54,6 +58,8 @@ pub(crate) fn witnesses<'a>(
         return witnesses_of_model(recording, refuted, budget);
     }
 
+    // Finding a key's first refuted prefix is expensive, so start with the keys whose blamed call
+    // completes earliest.
     sort_by_u64(&mut refuted, |job| {
         job.key.event_reached(job.blamed_call(), true).into()
     });
@@ -78,8 +84,9 @@ pub(crate) fn witnesses<'a>(
     all.into_iter().map(witness).collect()
 }
 
-/// Nothing is known about the effects of a model's calls, so a proof must cover every subset of the
-/// other calls on its key. That is only possible if they are few, so short keys come first.
+/// Builds the counterexamples for a model. Nothing is known about the effects of a model's calls,
+/// so a proof must cover every subset of the other calls on its key. That is only possible if they
+/// are few, so short keys come first.
 fn witnesses_of_model(
     recording: &Prepared<'_>,
     mut refuted: Vec<&KeyJob<'_>>,
@@ -87,6 +94,7 @@ fn witnesses_of_model(
 ) -> Vec<Witness> {
     refuted.sort_by_cached_key(|job| {
         let event = job.key.event_reached(job.blamed_call(), true);
+        // All keys that fail within `FEW_CALLS` are equally easy, so the event decides among them.
         (job.blamed_call().max(Some(FEW_CALLS)), event)
     });
     refuted.truncate(MODEL_KEYS_SHOWN);
@@ -98,15 +106,15 @@ fn witnesses_of_model(
     refuted.into_iter().map(witness).collect()
 }
 
-/// The witness of a key whose order of calls was a guess. No prefix of that guess proves anything, so it only
-/// says how far an order comes.
+/// Builds the counterexample of a key whose order of events was guessed. No prefix of that guess
+/// proves anything, so the counterexample shows only the longest partial orders.
 pub(crate) fn witness_of_tied(
     recording: &Prepared<'_>,
     key: &KeyHistory,
     mut furthest: FurthestOrders,
 ) -> Witness {
     let (calls, op_ids) = key.calls(NEVER - 1);
-    // The object has forgotten the states of the search by now.
+    // Recompute the final states, because the object has forgotten the states of the search.
     let orders = furthest.orders.iter();
     furthest.states = Vec::from_iter(orders.filter_map(|it| key.object.state_after(&calls, it)));
 
@@ -130,8 +138,8 @@ pub(crate) fn witness_of_tied(
 }
 
 impl KeyHistory {
-    /// The event at which a search could not explain the completion of `call`. The first event, if
-    /// the search cannot be trusted.
+    /// Returns the completion event of `call`, which a search could not explain. Returns the first
+    /// event if there is no call, or the search is not `trusted`.
     pub(crate) fn event_reached(&self, call: Option<u32>, trusted: bool) -> u32 {
         let call = call.filter(|_| trusted);
         let call = call.and_then(|call| self.all_calls().nth(call as usize));
@@ -139,8 +147,8 @@ impl KeyHistory {
     }
 }
 
-/// How far orders of these calls come, and the evidence against them; `None` if a limit was
-/// reached. `last` completes last.
+/// Finds the longest partial orders of these calls, and the evidence against them. Returns `None`
+/// if a limit was reached. `last` is the call that completes last.
 fn analyze_prefix(
     key: &KeyHistory,
     calls: &[Call],
@@ -160,7 +168,7 @@ fn analyze_prefix(
         .enough
         .and_then(|(mut elements, part)| elements.shrink(calls, part));
 
-    // Only a finished search knows how far an order comes.
+    // Only a finished search knows which calls to blame.
     let mut judge = KeyChecker::new(object, calls.to_vec(), None);
     if judge.decide_within(moves.to_refute, budget) != SearchStatus::Refuted {
         judge = KeyChecker::Refuted(Vec::new());
@@ -173,7 +181,7 @@ fn analyze_prefix(
 
     let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, calls.to_vec(), limiter).ok();
     let timeline = Arc::new(budget.with_limiter(object, prepare)?);
-    // The next steps count the object's states themselves.
+    // Reserve only the timeline's memory. The next steps count the object's states themselves.
     let mut share = budget.share();
     share.resize(timeline.bytes());
 
@@ -183,7 +191,8 @@ fn analyze_prefix(
     Some((furthest, evidence))
 }
 
-/// The same for calls that `window` refutes. A search of all their orders would not finish.
+/// Like `analyze_prefix`, for calls that `window` refutes. A search of all their orders would not
+/// finish.
 fn analyze_window(
     key: &KeyHistory,
     calls: &[Call],
@@ -199,13 +208,14 @@ fn analyze_window(
     (furthest.unwrap_or(FurthestOrders::empty(blamed)), evidence)
 }
 
+/// The analysis of one refuted prefix, from which its `Witness` is built.
 struct Refutation<'a> {
     recording: &'a Prepared<'a>,
     key: &'a KeyHistory,
     object: &'a Object,
     /// The event that ends the refuted prefix.
     until: u32,
-    /// Whether it is certain that no shorter prefix is refuted.
+    /// True if it is certain that no shorter prefix is refuted.
     is_shortest: bool,
     calls: Vec<Call>,
     /// The operation of each call.
@@ -225,7 +235,7 @@ impl<'a> Refutation<'a> {
             until, is_shortest, ..
         } = first;
         let (calls, op_ids) = key.calls(until);
-        // Without a search, the refuted call is the one that ends the shortest prefix.
+        // Without a search, blame the call that ends the shortest prefix.
         let ends_it = |call: &Call| call.completed == until;
         let last = calls.iter().position(ends_it).map(|call| call as u32);
         let (furthest, evidence) = analyze_prefix(key, &calls, last, first, budget)
@@ -292,12 +302,13 @@ impl<'a> Refutation<'a> {
             orders,
         };
 
+        // The default sentence is built from the other fields, so it comes last.
         witness.explanation = witness.explanation_with_names(ClientNames::NONE);
         witness
     }
 
-    /// The call that no order explains. If the prefix is longer than necessary, its last call
-    /// reveals nothing, unless an order reaches it or the evidence needs it.
+    /// Returns the call that no order explains. If the prefix may be longer than necessary, its
+    /// last call proves nothing, unless an order reaches that call or the evidence needs it.
     fn refuted_call(&self) -> Option<u32> {
         self.furthest.refuted.filter(|call| {
             self.is_shortest
@@ -306,7 +317,8 @@ impl<'a> Refutation<'a> {
         })
     }
 
-    /// Whether the evidence passed its independent check, or the reason why it had none.
+    /// Returns whether the evidence passed its independent check, or the reason why it was not
+    /// checked.
     fn recheck_result(&self) -> Result<bool, &'static str> {
         match self.evidence.rechecked {
             Recheck::Holds => Ok(true),
@@ -319,7 +331,7 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    /// Shows the needed or the optional calls. The needed ones mean nothing without the optional
+    /// Shows the needed or the optional calls. The needed calls mean nothing without the optional
     /// ones, so both lists are empty if either is too long.
     fn show_evidence(&self, calls: &[u32]) -> Vec<WitnessOp> {
         let KeyEvidence {
@@ -334,7 +346,7 @@ impl<'a> Refutation<'a> {
         shown.map(|shown| shown.keep_elements(&elements)).collect()
     }
 
-    /// The operations that are open at the end of the prefix.
+    /// Returns the operations that are open at the end of the prefix.
     fn open_operations(&self) -> Vec<WitnessOp> {
         let open = self.op_ids.iter().filter(|&&operation| {
             let pair = self.recording.pairs[operation as usize];
@@ -353,7 +365,8 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    /// The object's own words for why the furthest orders cannot continue with `call`.
+    /// Returns the object's own explanation of why the longest partial orders cannot continue with
+    /// `call`.
     fn own_sentence(&self, call: u32) -> Option<String> {
         let mut operations = self.key.operations.iter();
         let refuted = operations.find(|it| it.operation == self.op_ids[call as usize])?;
@@ -369,9 +382,11 @@ impl<'a> Refutation<'a> {
         })
     }
 
-    /// The time for which a read was repeated. `None` unless it had to be right eventually.
+    /// Returns the time for which a read was repeated. Returns `None` unless the read only had to
+    /// be correct eventually.
     fn time_waited(&self, read: &KeyOp) -> Option<Duration> {
-        // Only the history of a model is certain to have all its events.
+        // Only the history of a model is certain to have all its events, because it is never
+        // packed.
         self.key.spec.model()?;
         let invocation_of = |op: &KeyOp| {
             let pair = self.recording.pairs[op.operation as usize];
@@ -403,7 +418,7 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    /// The end of an order, and the operations that do not fit.
+    /// Describes the end of a partial order, and the operations that do not fit.
     fn order(&self, order: &[u32]) -> Order {
         let reached = self.furthest.refuted.map(|call| self.completed(call));
         let reached = reached.unwrap_or(self.until);
@@ -432,7 +447,7 @@ impl<'a> Refutation<'a> {
             });
         }
 
-        // These pending calls could have changed the final state.
+        // List the pending calls that could have changed the final state.
         let changes = |call: &&u32| {
             let invoked = self.calls[**call as usize].invoked;
             let next = self.object.step_as_specified(self.class(**call), state);
@@ -451,7 +466,7 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    /// The operations that complete in the prefix.
+    /// Returns the operations that complete in the prefix.
     fn completed_ops(&self) -> impl Iterator<Item = &KeyOp> {
         let operations = self.key.operations.iter();
         operations.filter(|it| it.completed != NEVER && it.completed <= self.until)
@@ -480,6 +495,7 @@ impl<'a> Refutation<'a> {
     fn show_operation(&self, operation: u32) -> WitnessOp {
         let pair = self.recording.pairs[operation as usize];
         let it = self.recording.operation(pair);
+        // An operation that completes after the prefix is shown as open, without its response.
         let in_prefix = pair.completed.is_some_and(|at| at <= self.until);
         let completed = it.completed.filter(|_| in_prefix);
 
@@ -528,12 +544,14 @@ impl<'a> Refutation<'a> {
         shown.collect()
     }
 
-    /// The only state in which the refuted operation is possible.
+    /// Returns the only state in which the refuted operation is possible, if there is just one.
     fn needed_state(&self) -> Option<StateId> {
         let call = self.furthest.refuted?;
         self.object.effect(self.class(call)).needs()
     }
 
+    /// Returns true if the refuted operation needs a register value that is not the initial one,
+    /// and that no call can have written.
     fn never_written(&self) -> bool {
         let spec = self.key.spec;
         if !spec.is_register() && spec != Spec::MultiRegister {
@@ -545,8 +563,8 @@ impl<'a> Refutation<'a> {
         })
     }
 
-    /// The element in the refuted operation's answer, if it was never put into the container. For a
-    /// versioned register, the value that it returned.
+    /// Returns the element in the refuted operation's response, if it was never put into the
+    /// container. For a versioned register, the element is the value that was returned.
     fn never_put(&self) -> Option<Value> {
         let refuted = self.op_ids[self.furthest.refuted? as usize];
         let WitnessAnswer(answer) = self.show_operation(refuted).seen?;
@@ -564,7 +582,7 @@ impl<'a> Refutation<'a> {
         (element != Value::Null && !is_put).then_some(element)
     }
 
-    /// Whether an operation adds this element, or may.
+    /// Returns whether an operation adds, or may add, this element.
     fn may_add(&self, operation: u32, element: &Value) -> bool {
         let invoked = self.recording.pairs[operation as usize].invoked;
         let argument = &*self.recording.value_at(invoked);
@@ -574,7 +592,7 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    /// The failed operation that would have added `never_put`, or written the refuted value.
+    /// Finds the failed operation that would have added `never_put`, or written the refuted value.
     fn failed_writer(&self, never_put: Option<&Value>) -> Option<WitnessOp> {
         let wanted = self.needed_state();
         let wrote = |done: &KeyOp| match (never_put, wanted.zip(done.class())) {
@@ -586,7 +604,8 @@ impl<'a> Refutation<'a> {
         failed.map(|done| self.show_operation(done.operation))
     }
 
-    /// Whether a call can leave `wanted`, as far as this is known without the state before it.
+    /// Returns whether a call can leave the state `wanted`, as far as that is known without the
+    /// state before the call.
     fn may_leave(&self, class: u32, wanted: StateId) -> bool {
         let effect = self.object.effect(class);
         match effect.leaves() {
@@ -596,7 +615,7 @@ impl<'a> Refutation<'a> {
     }
 }
 
-/// Whether a value is `wanted`, or a list that contains it.
+/// Returns whether `value` is `wanted`, or a list that contains it at any depth.
 fn contains_value(value: &Value, wanted: &Value) -> bool {
     let contains = |part| contains_value(part, wanted);
     value == wanted || matches!(value, Value::List(all) if all.iter().any(contains))

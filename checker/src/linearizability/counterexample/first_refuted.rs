@@ -1,18 +1,19 @@
-//! The first prefix of a key's history without an order.
+//! Finds the first prefix of a key's history that has no order.
 //!
 //! Every prefix of a linearizable history is linearizable (calls that complete later are open in
 //! it), so there is a shortest prefix without an order. The search of the whole history shows where
 //! to look: no order explains one completion, and the prefix before it is correct. Usually, the
-//! prefix up to that completion has no order. Only if an operation fails later, and is still open
-//! in the prefix, the shortest one is longer.
+//! prefix up to that completion has no order. The shortest prefix is longer only if an operation is
+//! still open at that completion, and fails later.
 //!
 //! For example, `write 1` begins, a read returns 1, and then the write fails. No order of the whole
 //! history explains the read. But the prefix up to the read has one, since the write is still open
 //! there. So the first refuted prefix ends with the failure.
 //!
 //! For containers, a search of each prefix would be expensive. [`super::elements`] finds a few
-//! elements without an order. The first prefix in which these have none is usually the shortest.
-//! A window that has refuted the whole history is used in the same way.
+//! elements whose calls have no order. The first prefix in which these have none is usually the
+//! shortest. A *window*, a span of time whose calls have no order from any state, is used in the
+//! same way.
 
 use super::elements::{ElementSearch, ElementSet};
 use crate::linearizability::budget::Budget;
@@ -23,26 +24,29 @@ use crate::linearizability::engines::windows::TimeWindow;
 use crate::linearizability::scheduler::KeyJob;
 use crate::spec::Spec;
 
-/// The moves for a window in one prefix: a few hundredths of a second. If they are too few, a
-/// slightly longer prefix is reported.
+/// The number of moves for checking a window in one prefix: a few hundredths of a second. If they
+/// are too few, a slightly longer prefix is reported.
 const WINDOW_MOVES: u64 = 1 << 15;
 
-/// After a window, a search only confirms that no shorter prefix is refuted. If that is easy, it takes
-/// about one move for each call. A hard search may last for a tenth of a second longer.
+/// The moves per call for the search that follows a window, and only confirms that no shorter
+/// prefix is refuted. An easy search takes about one move for each call.
 const CONFIRMING_MOVES_PER_CALL: u64 = 4;
+/// The extra moves for a hard confirming search: about a tenth of a second.
 const CONFIRMING_MOVES_EXTRA: u64 = 1 << 17;
 
+/// The numbers of moves that the searches for a counterexample may make.
 pub(crate) struct MoveLimits {
-    /// If a prefix is not refuted after this many, it counts as correct.
+    /// The limit for refuting a prefix. A prefix that is not refuted by then counts as correct.
     pub(crate) to_refute: u64,
-    /// For all orders that are shown, if only an easier search refutes the prefix.
+    /// The limit for finding all orders that are shown, if only an easier search refutes the
+    /// prefix.
     pub(crate) to_show: u64,
-    /// For one of these orders.
+    /// The limit for finding one of those orders.
     pub(crate) to_show_one: u64,
 }
 
-/// The maximum effort to explain a refutation of this many calls. For containers, every move
-/// creates a state with all elements, and for models it is a request to another program.
+/// Returns the maximum effort to explain a refutation of this many calls. For containers, every
+/// move creates a state with all elements. For models, every move is a request to another program.
 pub(crate) fn moves_for(spec: Spec, calls: usize) -> MoveLimits {
     const MANY: u64 = 1 << 14;
     let few = (1 << 20) / calls.max(1 << 6) as u64;
@@ -60,17 +64,17 @@ pub(crate) fn moves_for(spec: Spec, calls: usize) -> MoveLimits {
 
 /// The first refuted prefix, as far as it is known.
 pub(crate) struct RefutedPrefix<'a> {
-    /// The event that ends it.
+    /// The event that ends the prefix.
     pub(crate) until: u32,
-    /// Whether it is certain that no shorter prefix has no order.
+    /// True if every shorter prefix is known to have an order.
     pub(crate) is_shortest: bool,
-    /// The elements that are enough to refute it.
+    /// A few elements that are enough to refute the prefix.
     pub(crate) enough: Option<(ElementSearch<'a>, ElementSet)>,
-    /// A window that is enough to refute it.
+    /// A window that is enough to refute the prefix.
     pub(crate) window: Option<TimeWindow>,
 }
 
-/// The first refuted prefix. It does not end before the furthest completion of the `job`.
+/// Finds the first refuted prefix. It cannot end before the furthest completion that `job` reached.
 pub(crate) fn first_refuted<'a>(
     key: &'a KeyHistory,
     job: &KeyJob<'_>,
@@ -88,6 +92,7 @@ pub(crate) fn first_refuted<'a>(
     }
     let mut moves = moves_for(key.spec, key.operations.len()).to_refute;
 
+    // If a window refuted the history, it shows where to look, and one search confirms the prefix.
     if let Some(window) = job.window {
         let first = first_refuted_by(window, key, &places, budget);
         moves = CONFIRMING_MOVES_PER_CALL * key.operations.len() as u64 + CONFIRMING_MOVES_EXTRA;
@@ -100,6 +105,7 @@ pub(crate) fn first_refuted<'a>(
                 window: Some(window),
             };
         }
+        // An earlier prefix is refuted for another reason.
         places.truncate(first);
     }
 
@@ -119,7 +125,7 @@ pub(crate) fn first_refuted<'a>(
                 window: None,
             };
         }
-        // Other elements are refuted earlier.
+        // Other elements refute an earlier prefix.
         places.truncate(first);
     }
 
@@ -131,15 +137,16 @@ pub(crate) fn first_refuted<'a>(
     prefix
 }
 
-/// The first of the prefixes that end at `places` in which `window` has no order. It has none in
-/// the last one.
+/// Returns the index of the first prefix in which `window` has no order. The prefixes end at
+/// `places`, and the last one is known to be refuted.
 fn first_refuted_by(
     window: TimeWindow,
     key: &KeyHistory,
     places: &[u32],
     budget: &Budget<'_>,
 ) -> usize {
-    // Prefixes differ for the window only until the operations across its end have completed.
+    // The window changes between prefixes only until the operations that span its end have
+    // completed.
     let begun = key
         .operations
         .iter()
@@ -159,7 +166,7 @@ fn first_refuted_by(
         is_refuted == Some(true)
     };
 
-    // The very first prefix is the most likely one.
+    // Try the shortest prefix first, because it is the most likely one.
     let until = if is_refuted_at(window.last) {
         window.last
     } else {
@@ -168,7 +175,8 @@ fn first_refuted_by(
     places.partition_point(|&place| place < until)
 }
 
-/// Like [`refutes`], for the last of these places; false if there is none.
+/// Like [`refutes`], for the prefix that ends at the last of `places`. Returns false if `places` is
+/// empty.
 fn refutes_last(key: &KeyHistory, places: &[u32], moves: u64, budget: &Budget<'_>) -> Option<bool> {
     match places.last() {
         Some(&place) => refutes(key, place, moves, budget),
@@ -176,7 +184,7 @@ fn refutes_last(key: &KeyHistory, places: &[u32], moves: u64, budget: &Budget<'_
     }
 }
 
-/// The positions of the key's completions from the event `from` on, in ascending order.
+/// Returns the positions of the key's completions from the event `from` on, in ascending order.
 fn completions_from(key: &KeyHistory, from: u32) -> Vec<u32> {
     let completed = key.operations.iter().map(|operation| operation.completed);
     let later = completed.filter(|&place| place != NEVER && place >= from);
@@ -185,7 +193,8 @@ fn completions_from(key: &KeyHistory, from: u32) -> Vec<u32> {
     places
 }
 
-/// Elements that refute the prefix up to the event `until`, beginning with those of its last call.
+/// Finds elements that refute the prefix up to the event `until`, starting with those of its last
+/// call.
 fn refuting_elements(
     elements: &mut ElementSearch<'_>,
     key: &KeyHistory,
@@ -196,7 +205,7 @@ fn refuting_elements(
     elements.find(&calls, last.map(|call| call as u32).as_slice())
 }
 
-/// The way to the next prefix to check. The step doubles until the result changes, because the
+/// The step to the next prefix to check. The step doubles until the result changes, because the
 /// first refuted prefix is usually close to the blamed call.
 #[derive(Clone, Copy)]
 enum Stride {
@@ -218,7 +227,8 @@ impl Stride {
     }
 }
 
-/// The first refuted prefix of those that end at these places. The last one is known to be refuted.
+/// Finds the first refuted prefix among those that end at `places`. The last one is known to be
+/// refuted.
 fn shortest_refuted<'a>(
     key: &KeyHistory,
     job: &KeyJob<'_>,
@@ -247,6 +257,7 @@ fn shortest_refuted<'a>(
         } else {
             low = next + 1;
         }
+        // An undecided prefix was treated as correct, so the result may not be the shortest.
         is_shortest &= is_refuted.is_some();
         stride = stride.after(is_refuted == Some(true));
     }
@@ -259,7 +270,8 @@ fn shortest_refuted<'a>(
     }
 }
 
-/// Whether the prefix up to the event `at` is refuted; `None` if this needs more moves.
+/// Returns whether the prefix up to the event `at` is refuted, or `None` if that takes more than
+/// `moves`.
 pub(crate) fn refutes(key: &KeyHistory, at: u32, moves: u64, budget: &Budget<'_>) -> Option<bool> {
     if !budget.may_run() {
         return None;

@@ -1,8 +1,8 @@
-//! The longest partial orders of a refuted history.
+//! Finds the longest partial orders of a refuted history, for its counterexample.
 //!
-//! For example, `write 1` and `write 2` overlap, and a later read returns 3. Two orders come as far
-//! as the read: one ends with 1, and the other with 2. A witness shows one order for each such
-//! state.
+//! For example, `write 1` and `write 2` overlap, and a later read returns 3. Two orders get as far
+//! as the read: one ends with 1, and the other with 2. A counterexample shows one order for each
+//! such state.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use crate::linearizability::engines::timeline::Timeline;
 
 const ORDERS_SHOWN: usize = 8;
 
-/// A search that has reached the refuted call goes on for this many moves. That is enough to reorder
-/// the last few calls, which decide the state.
+/// The number of moves for which a search continues after it has reached the refuted call. That is
+/// enough to reorder the last few calls, which decide the state.
 const MOVES_IN_TURN: u64 = 1 << 12;
 
 #[derive(Clone)]
@@ -40,7 +40,8 @@ impl FurthestOrders {
     }
 }
 
-/// The furthest orders of these refuted calls within `moves`. They probably end at `blamed`.
+/// Finds the longest partial orders of refuted calls, within `moves`. `blamed` is the call at which
+/// they probably end.
 pub(crate) fn find_furthest(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
@@ -53,7 +54,7 @@ pub(crate) fn find_furthest(
     }
 
     // A search keeps the orders only at the call that it watches, so a wrong guess costs a second
-    // one.
+    // search.
     let search_watching = |call| {
         let mut search = depth_first(object, timeline, call);
         let mut left = moves.to_show;
@@ -68,7 +69,7 @@ pub(crate) fn find_furthest(
         return distinct_orders(object, timeline, &mut *search);
     }
 
-    // The search did not finish. There is an order if the last call is open instead.
+    // The search did not finish. Look for an order in which the blamed call is still open.
     let mut order =
         blamed.and_then(|call| order_without(object, timeline, call, moves.to_show_one, budget));
     if order.is_none() && search.furthest() == blamed {
@@ -82,7 +83,7 @@ pub(crate) fn find_furthest(
     }
 }
 
-/// Some orders up to the completion of `blamed`, which is known to be as far as any order comes.
+/// Finds some orders up to the completion of `blamed`, which no order is known to get past. Returns
 /// `None` if none is found within `moves`.
 pub(crate) fn orders_up_to(
     object: &Arc<Object>,
@@ -91,7 +92,8 @@ pub(crate) fn orders_up_to(
     moves: u64,
     budget: &Budget<'_>,
 ) -> Option<FurthestOrders> {
-    // The search takes up to a move for each call, so they are probably too few for a longer history.
+    // The search takes up to one move for each call, so `moves` is probably too few for a longer
+    // history.
     if calls.len() as u64 > moves {
         return None;
     }
@@ -104,6 +106,7 @@ pub(crate) fn orders_up_to(
 
         let mut search = depth_first(object, &timeline, blamed);
         for _ in 0..moves / MOVES_IN_TURN {
+            // Test before running, so that the search gets one more turn after it has arrived.
             let has_arrived = search.furthest() == blamed;
             search.run(&mut MOVES_IN_TURN.clone(), limiter);
             if has_arrived {
@@ -114,7 +117,7 @@ pub(crate) fn orders_up_to(
     })
 }
 
-/// The furthest orders that a search has found, one for each state that they leave.
+/// Collects the longest partial orders that a search has found, one for each final state.
 fn distinct_orders(
     object: &Object,
     timeline: &Timeline,
@@ -143,7 +146,7 @@ fn end_state(object: &Object, timeline: &Timeline, order: &[u32]) -> StateId {
     state.unwrap_or(object.initial)
 }
 
-/// An order of the calls up to the completion of `call`, which is treated as open.
+/// Finds an order of the calls up to the completion of `call`, which is treated as open.
 fn order_without(
     object: &Arc<Object>,
     timeline: &Timeline,
@@ -175,12 +178,12 @@ fn order_without(
     }
 }
 
-/// Replaces a state without a name by the states that the orders leave.
+/// Replaces `UNNAMED` in `states` with the exact states that the orders leave.
 fn resolve_unnamed(object: &Object, states: &mut Vec<StateId>, all: impl Iterator<Item = StateId>) {
     states.retain(|&state| state != UNNAMED);
     let shown = |state: StateId| object.steps.show(state);
     for left in all {
-        // Appends can give two names to the same value.
+        // Compare values, because appends can give two numbers to the same value.
         let is_listed = states.iter().any(|&known| shown(known) == shown(left));
         if !is_listed && states.len() < ORDERS_SHOWN {
             states.push(left);

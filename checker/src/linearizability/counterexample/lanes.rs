@@ -1,4 +1,4 @@
-//! Draws the evidence: a lane for each process, with time from left to right.
+//! Draws a counterexample as text: a lane for each process, with time from left to right.
 //!
 //! ```text
 //!   process 1   [write 1 #1]
@@ -6,9 +6,10 @@
 //!   process 3               [read 1 !---------]
 //! ```
 //!
-//! A bar is an operation from its invocation to its completion. If it does not end in the prefix,
-//! the bar has no right end. The numbers are the positions in the furthest order, and `!` marks the
-//! operation that has none. Only operations at the end of that order are drawn.
+//! A bar is an operation from its invocation to its completion. If the operation does not end in
+//! the prefix, the bar has no right end. The numbers are the positions in the longest partial
+//! order, and `!` marks the operation that has none. Only operations at the end of that order are
+//! drawn.
 //!
 //! The operations that have no order by themselves are drawn in the same way, with a `?` for those
 //! that may or may not have taken effect. Below the lanes are the faults at that time:
@@ -23,11 +24,13 @@ use super::witness::{Fault, Witness, WitnessOp, WitnessStatus};
 use crate::ClientNames;
 use crate::sort::sort_by_u64;
 
-/// The width of the column of operations. That of a model grows, but leaves room for the states.
+/// The width of the column of operations.
 const CALL_WIDTH: usize = 32;
+/// The maximum width of that column for a model, whose labels are long. It leaves room for the
+/// states.
 const MODEL_CALL_WIDTH_MAX: usize = 64;
 
-/// Draws the end of the furthest order.
+/// Draws the end of the longest partial order.
 pub(crate) fn draw_order(witness: &Witness, names: ClientNames<'_>) -> String {
     let drawn = draw_lanes(&order_bars(witness), &witness.faults, names);
     if witness.orders.is_empty() {
@@ -41,7 +44,8 @@ pub(crate) fn draw_order(witness: &Witness, names: ClientNames<'_>) -> String {
     )
 }
 
-/// Draws the operations that have no order by themselves, and the optional ones on request.
+/// Draws the operations that have no order by themselves, and the optional ones if `with_optional`
+/// is true.
 pub(crate) fn draw_evidence(
     witness: &Witness,
     with_optional: bool,
@@ -62,7 +66,7 @@ fn draw_lanes(bars: &[LaneBar<'_>], faults: &[Fault], names: ClientNames<'_>) ->
     let columns = layout_columns(bars);
     let mut all: Vec<&LaneBar<'_>> = bars.iter().collect();
     sort_by_u64(&mut all, |bar| bar.operation.invoked);
-    // The lanes, in the order in which they begin.
+    // List the lanes in the order in which they begin.
     let mut processes: Vec<u64> = Vec::new();
     for bar in &all {
         if !processes.contains(&bar.operation.process) {
@@ -78,6 +82,7 @@ fn draw_lanes(bars: &[LaneBar<'_>], faults: &[Fault], names: ClientNames<'_>) ->
     let widths = labels.iter().map(|label| label.chars().count());
     let width = widths.max().unwrap_or(0);
 
+    // Open bars extend a little past the last event.
     let end = columns.last().map_or(0, |(_, last)| last + 4);
     let mut text = String::new();
     for (process, label) in processes.into_iter().zip(labels) {
@@ -95,7 +100,8 @@ fn draw_lanes(bars: &[LaneBar<'_>], faults: &[Fault], names: ClientNames<'_>) ->
     text
 }
 
-/// The first and last columns of the last few faults that overlap with the picture.
+/// Returns the first and last columns, and the label, of the last few faults that overlap the
+/// picture.
 fn fault_bands<'a>(
     faults: &'a [Fault],
     columns: &EventColumns,
@@ -108,6 +114,8 @@ fn fault_bands<'a>(
     };
     let begins = columns.first().map_or(0, |&(event, _)| event);
     let band = |fault: &'a Fault| {
+        // A fault that is a single event ends where it begins. Skip faults that ended before the
+        // picture.
         let last = fault.is_moment.then_some(fault.first).or(fault.last);
         if last.is_some_and(|last| last < begins) {
             return None;
@@ -120,7 +128,7 @@ fn fault_bands<'a>(
     bands.split_off(bands.len().saturating_sub(FAULTS_MAX))
 }
 
-/// The furthest order in words, step by step.
+/// Lists the end of the longest partial order in words, step by step.
 fn describe_steps(witness: &Witness, names: ClientNames<'_>) -> String {
     let did =
         |shown: &WitnessOp| format!("{} {}", names.label(shown.process), witness.label(shown));
@@ -165,6 +173,7 @@ fn order_bars(witness: &Witness) -> Vec<LaneBar<'_>> {
     let open = witness.open.iter().map(|shown| (shown, String::new()));
     let failed = witness.failed_writer.iter();
     let failed = failed.map(|shown| (shown, " failed".to_owned()));
+    // An operation may be in several lists. The first list decides its mark.
     for (operation, mark) in refuted.chain(failed).chain(placed).chain(open) {
         let is_same = |bar: &LaneBar<'_>| bar.operation.invoked == operation.invoked;
         if !bars.iter().any(is_same) {
@@ -175,7 +184,7 @@ fn order_bars(witness: &Witness) -> Vec<LaneBar<'_>> {
     bars
 }
 
-/// The column of each event, by time.
+/// The column of each event, sorted by event.
 type EventColumns = Vec<(u64, usize)>;
 
 fn column_of(columns: &EventColumns, event: u64) -> usize {
@@ -183,7 +192,7 @@ fn column_of(columns: &EventColumns, event: u64) -> usize {
     columns[at].1
 }
 
-/// Makes the columns wide enough for the labels.
+/// Assigns a column to each event, leaving enough room for the labels.
 fn layout_columns(bars: &[LaneBar<'_>]) -> EventColumns {
     let mut events: Vec<(u64, Option<&LaneBar<'_>>)> = Vec::new();
     for bar in bars {
@@ -195,6 +204,7 @@ fn layout_columns(bars: &[LaneBar<'_>]) -> EventColumns {
     let mut columns = EventColumns::new();
     let mut next = 0;
     for (event, completes) in events {
+        // A completion must lie far enough to the right for its bar's label to fit.
         let fits = completes.map_or(0, |bar| {
             column_of(&columns, bar.operation.invoked) + bar.label.chars().count() + 1
         });
@@ -206,7 +216,8 @@ fn layout_columns(bars: &[LaneBar<'_>]) -> EventColumns {
 }
 
 impl LaneBar<'_> {
-    /// The end of the bar. An operation with unknown outcome may take effect later, so it has none.
+    /// Returns the event at which the bar ends. An operation with unknown outcome may take effect
+    /// later, so its bar has no end.
     fn completed(&self) -> Option<u64> {
         let ending = self.operation.ending;
         let known = matches!(ending, WitnessStatus::Ok | WitnessStatus::Fail);

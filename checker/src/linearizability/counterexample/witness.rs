@@ -1,4 +1,4 @@
-//! The evidence that a history is not linearizable, as data and in words.
+//! The counterexample that shows that a history is not linearizable, as data and in words.
 
 use std::fmt;
 
@@ -11,9 +11,10 @@ use crate::spec::Spec;
 use crate::{ClientNames, brief};
 
 /// The reason why one key is not linearizable: the shortest prefix of the history without an order,
-/// and how far an order of its operations comes.
+/// and the longest partial orders of its operations.
 ///
-/// To check it independently: no order of the operations on `key` up to `prefix.last` exists.
+/// To verify it independently, check that the operations on `key` up to `prefix.last` have no
+/// order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
     /// The refutation in one sentence.
@@ -21,7 +22,7 @@ pub struct Witness {
     /// The key; `None` if the history has only one object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
-    /// The part of the key, if parts are judged separately: an element of a set, or a register.
+    /// The part of the key, if parts are checked separately: an element of a set, or a register.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part: Option<Value>,
     /// The specification of the object.
@@ -31,13 +32,13 @@ pub struct Witness {
     pub prefix: Prefix,
     /// The part of the prefix that contains the evidence.
     pub window: Window,
-    /// The operations without which there would be an order, by invocation. Empty if there are too
-    /// many of these or of the optional ones, or if a limit was reached.
+    /// The operations without which there would be an order, in order of invocation. Empty if these
+    /// or the optional operations are too many, or if a limit was reached.
     pub needed: Vec<WitnessOp>,
-    /// The operations that may have taken effect: the needed ones have no order with any of these.
-    /// All other operations make no difference.
+    /// The operations that may have taken effect. No choice of them gives the needed operations an
+    /// order. All other operations make no difference.
     pub optional: Vec<WitnessOp>,
-    /// If not empty, the needed operations have no order even for these elements alone. Other
+    /// The elements to which the evidence is restricted; empty if it is not restricted. Other
     /// elements in the results of reads are omitted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub elements: Vec<Value>,
@@ -45,30 +46,32 @@ pub struct Witness {
     /// evidence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rechecked: Option<bool>,
-    /// The reason why there was no such check.
+    /// The reason why the evidence was not checked independently.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_rechecked: Option<String>,
     /// The operation that no order explains.
     pub refuted: Option<WitnessOp>,
-    /// True if that operation returned a value that was never written, or put into the container.
+    /// True if the refuted operation returned a value that was never written, or never put into the
+    /// container.
     pub never_written: bool,
-    /// The failed operation that would have written this value.
+    /// The failed operation that would have written the value that the refuted operation returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_writer: Option<WitnessOp>,
-    /// The values of the key after the furthest orders, at most eight.
+    /// The values of the key after the longest partial orders, at most eight.
     pub states: Vec<Value>,
     /// The open operations at the end of the prefix.
     pub open: Vec<WitnessOp>,
     /// The faults that began in the prefix, if the history contains them.
     #[serde(skip)]
     pub faults: Vec<Fault>,
-    /// The number of operations in the furthest order before `steps`; 0 if no such order is known.
+    /// The number of operations before `steps` in the longest partial order; 0 if no such order is
+    /// known.
     pub skipped: usize,
     /// The value of the key before `steps`.
     pub before: Value,
-    /// The end of the furthest order.
+    /// The end of the longest partial order.
     pub steps: Vec<Step>,
-    /// The orders that come as far, beginning with that one. They leave different values.
+    /// The longest partial orders, starting with the one in `steps`. Each leaves a different value.
     pub orders: Vec<Order>,
 }
 
@@ -77,9 +80,9 @@ pub struct Witness {
 pub struct Fault {
     /// The kind and the target: `partition isolate-leader n1`.
     pub label: String,
-    /// The index of the event that began it.
+    /// The index of the event that began the fault.
     pub first: u64,
-    /// The index of the event that ended it, if there is one.
+    /// The index of the event that ended the fault, if there is one.
     pub last: Option<u64>,
     /// True if the fault is a single event without a known end.
     pub is_moment: bool,
@@ -88,9 +91,9 @@ pub struct Fault {
 /// The range of events that contains the evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Window {
-    /// The index of its first event.
+    /// The index of the window's first event.
     pub first: u64,
-    /// The index of its last event.
+    /// The index of the window's last event.
     pub last: u64,
     /// True if every later window certainly has an order, and each needed operation is necessary.
     pub smallest: bool,
@@ -98,10 +101,10 @@ pub struct Window {
     pub from_any_state: bool,
 }
 
-/// A longest partial linearization: one of the orders that come furthest.
+/// A longest partial linearization: an order that explains as much of the history as any order can.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Order {
-    /// The number of its operations before `steps`.
+    /// The number of the order's operations before `steps`.
     pub skipped: usize,
     /// The value of the key before `steps`.
     pub before: Value,
@@ -121,9 +124,9 @@ pub struct Order {
 /// A prefix of a history that is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Prefix {
-    /// The index of its last event.
+    /// The index of the prefix's last event.
     pub last: u64,
-    /// The number of operations on the key that complete in it.
+    /// The number of operations on the key that complete in the prefix.
     pub completed: usize,
     /// True if every shorter prefix is known to be linearizable.
     pub shortest: bool,
@@ -134,7 +137,7 @@ pub struct Prefix {
 pub struct Step {
     /// The operation.
     pub operation: WitnessOp,
-    /// The value of the key after it.
+    /// The value of the key after the operation.
     pub state: Value,
 }
 
@@ -150,12 +153,12 @@ pub struct WitnessOp {
     /// The outcome, as of the end of the prefix.
     #[serde(rename = "type")]
     pub ending: WitnessStatus,
-    /// The answer, if it contains more than success.
+    /// The response, if it says more than that the operation succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seen: Option<WitnessAnswer>,
-    /// The index of the event that began it.
+    /// The index of the operation's invocation event.
     pub invoked: u64,
-    /// The index of the event that ended it, if this is in the prefix.
+    /// The index of the operation's completion event, if that is in the prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub completed: Option<u64>,
     /// The node that received the request.
@@ -196,7 +199,8 @@ pub enum WitnessStatus {
 }
 
 impl Witness {
-    /// The sentence of [`Witness::explanation`], with the names of clients for process numbers.
+    /// Returns the sentence of [`Witness::explanation`], with client names instead of process
+    /// numbers.
     pub fn explanation_with_names(&self, names: ClientNames<'_>) -> String {
         // The sentence of a model names no client.
         if self.spec.model().is_some() && !self.explanation.is_empty() {
@@ -220,7 +224,7 @@ impl Witness {
         }
     }
 
-    /// The operations that have no order by themselves, if they are few.
+    /// Draws the operations that have no order by themselves, if they are few.
     fn write_evidence(&self, f: &mut fmt::Formatter<'_>, names: ClientNames<'_>) -> fmt::Result {
         const DRAWN_MAX: usize = 12;
         if self.needed.is_empty()
@@ -265,7 +269,7 @@ impl Witness {
         self.drawn_with_names(ClientNames::NONE)
     }
 
-    /// Like [`Witness::drawn`], with the names of clients for process numbers.
+    /// Like [`Witness::drawn`], with client names instead of process numbers.
     pub fn drawn_with_names(&self, names: ClientNames<'_>) -> impl fmt::Display {
         fmt::from_fn(move |f| {
             let (last, completed) = (self.prefix.last, self.prefix.completed);

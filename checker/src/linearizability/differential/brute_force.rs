@@ -1,6 +1,6 @@
-//! The definition: some of the calls of unknown outcome take effect, all that
-//! completed do, and some order of these respects the order of completions and
-//! invocations. It prunes nothing that the engines prune.
+//! Decides linearizability by its definition, as the reference for the engines. All completed calls
+//! take effect, and so do some calls of unknown outcome. Some order of these calls must respect
+//! real time. This search uses none of the engines' pruning.
 
 use rustc_hash::FxHashSet;
 
@@ -8,12 +8,13 @@ use super::generate::{Random, TestRegister, guessed};
 use crate::linearizability::calls::object::Object;
 use crate::specification::{Specification, TimedCallOf};
 
-/// Whether the calls can be ordered, by trying all orders.
+/// Returns whether the calls have an order, by trying all orders.
 pub(crate) fn brute_force<S: Specification>(specification: &S, calls: &[TimedCallOf<S>]) -> bool {
     let state = specification.initial();
     rest(specification, calls, 0, &state, &mut FxHashSet::default())
 }
 
+/// Returns whether the calls outside the bit set `placed` can follow `state`.
 fn rest<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
@@ -29,6 +30,7 @@ fn rest<S: Specification>(
         return false;
     }
     let completes = |place: usize| calls[place].completed.as_ref().map(|(at, _)| *at);
+    // A call may come next only if no unplaced call completed before its invocation.
     let first = left().filter_map(completes).min().unwrap_or(u32::MAX);
     left()
         .filter(|&place| calls[place].invoked <= first)
@@ -40,7 +42,8 @@ fn rest<S: Specification>(
         })
 }
 
-/// Whether this order is one: word for word, without any of the above.
+/// Returns whether `order` is a linearization, by the literal definition. Shares no code with
+/// `brute_force`.
 fn holds<S: Specification>(specification: &S, calls: &[TimedCallOf<S>], order: &[usize]) -> bool {
     let is_whole =
         (0..calls.len()).all(|place| order.contains(&place) || calls[place].completed.is_none());
@@ -59,7 +62,7 @@ fn holds<S: Specification>(specification: &S, calls: &[TimedCallOf<S>], order: &
     is_whole && is_in_time && end.is_some()
 }
 
-/// All orders of some of so many calls.
+/// Returns every order of every subset of `calls` calls.
 fn orders(calls: usize) -> Vec<Vec<usize>> {
     let mut all = vec![Vec::new()];
     let mut next = 0;
@@ -79,7 +82,7 @@ fn brute_force_and_replay_are_the_definition() {
     for _ in 0..2_000 {
         let (count, processes) = (1 + random.below(4), 1 + random.below(4));
         let mut calls = guessed(&mut random, count as usize, processes, 2);
-        // Now and then two ends are in one place.
+        // Halve the times, so that some events coincide.
         for call in &mut calls {
             call.invoked /= 2;
             call.completed = call.completed.map(|(at, returned)| (at / 2, returned));

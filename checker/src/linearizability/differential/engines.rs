@@ -1,4 +1,4 @@
-//! What each engine says of a history, and whether they agree.
+//! Runs every engine on a history, and checks that they agree.
 
 use std::cell::OnceCell;
 use std::fmt::Write;
@@ -16,19 +16,19 @@ use crate::linearizability::engines::zones::{self, ZoneResult};
 use crate::small::is_linearizable_small;
 use crate::specification::{Specification, TimedCallOf};
 
-/// Enough for any history that brute force can judge.
+/// A number of moves that is enough for any history that brute force can decide.
 const ENOUGH: u64 = 1_000_000;
 
-/// What an engine says of a history.
+/// One engine's verdict on a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EngineVerdict {
-    /// It found an order, which holds.
+    /// The engine found an order, and the order is valid.
     Valid,
-    /// It found that there is none.
+    /// The engine found that there is no order.
     Invalid,
-    /// It does not know, or never would.
+    /// The engine did not decide, or cannot decide this history.
     Nothing,
-    /// It found an order that is none.
+    /// The engine found an order that is not valid.
     Wrong,
 }
 
@@ -42,12 +42,12 @@ impl EngineVerdict {
     }
 }
 
-/// A history that all engines are to judge.
+/// A history, prepared for all engines.
 struct EngineCase {
     object: Arc<Object>,
     calls: Vec<Call>,
     timeline: Arc<Timeline>,
-    /// How many moves each may make.
+    /// The number of moves that each engine may make.
     moves: u64,
 }
 
@@ -87,7 +87,7 @@ impl EngineCase {
         }
     }
 
-    /// What those say that know only some histories.
+    /// Returns the verdicts of the engines that can decide only some histories.
     fn one_sided(&self) -> [(&'static str, EngineVerdict); 2] {
         [("zones", self.zones()), ("relaxed", self.relaxed())]
     }
@@ -100,7 +100,7 @@ impl EngineCase {
         }
     }
 
-    /// What a user is told, by all engines or by one alone.
+    /// Returns the verdict that a user would get, from all engines or from only one.
     fn judge(&self, engine: Option<Engine>) -> EngineVerdict {
         let mut judge = KeyChecker::new(&self.object, self.calls.clone(), engine);
         match judge.decide(self.moves, &mut |_| true) {
@@ -112,7 +112,8 @@ impl EngineCase {
     }
 }
 
-/// What those say that must know whether there is an order if nothing hinders them.
+/// Returns the verdicts of the complete engines, which must decide every history if they have
+/// enough moves.
 fn deciding<S: Specification>(
     case: &EngineCase,
     specification: &S,
@@ -129,8 +130,7 @@ fn deciding<S: Specification>(
     ]
 }
 
-/// What is wrong with what is found, if the history is valid or not as
-/// `expected`.
+/// Describes the first verdict that contradicts `expected`, or whose order is not valid.
 fn contradiction(found: &[(&'static str, EngineVerdict)], expected: bool) -> Option<String> {
     let wrong = |&&(_, finding): &&(&str, EngineVerdict)| {
         let verdict = finding.verdict();
@@ -143,13 +143,13 @@ fn contradiction(found: &[(&'static str, EngineVerdict)], expected: bool) -> Opt
     ))
 }
 
-/// Asserts that every engine says what is expected of a history which they can
-/// all judge: what brute force says, which this returns.
+/// Asserts that every engine agrees with brute force on a history that all of them can decide.
+/// Returns the verdict.
 pub(super) fn assert_judged_right<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
 ) -> bool {
-    // Of all the calls: they are judged first.
+    // Keep the first verdict. It is for the whole history; later ones come from shrinking.
     let valid = OnceCell::new();
     assert_right(calls, |calls| {
         let expected = brute_force(specification, calls);
@@ -168,8 +168,8 @@ pub(super) fn assert_judged_right<S: Specification>(
     valid.into_inner().expect("the calls were judged")
 }
 
-/// Asserts that the engines which decide within so many moves agree, also when
-/// each is asked for by itself; what they say, if anything.
+/// Asserts that the engines that decide within `moves` agree, also when each is selected by itself.
+/// Returns their verdict, if any.
 pub(super) fn agreed<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
@@ -194,8 +194,8 @@ pub(super) fn agreed<S: Specification>(
     verdict(&said(calls))
 }
 
-/// Asserts that nothing is wrong; with what is, the calls are left out that it
-/// does not need.
+/// Asserts that `wrong` finds no problem. If it finds one, shrinks the calls to those that the
+/// problem needs, and panics.
 fn assert_right<C: Clone + std::fmt::Debug>(calls: &[C], wrong: impl Fn(&[C]) -> Option<String>) {
     let Some(mut what) = wrong(calls) else {
         return;

@@ -1,12 +1,11 @@
-//! Every small history there is, of one register.
+//! Checks the engines on every small history of one register.
 //!
-//! A history is a *skeleton*, which says in which order calls begin and end and
-//! which never end, and for each call what is asked and answered. Calls are
-//! numbered as they begin; which process makes which does not matter, so the
-//! number of processes bounds how many are open at a time that will complete.
-//! (A process whose call is of unknown outcome goes on as another one.) The
-//! values that are not held at first are interchangeable: of two histories that
-//! differ in their names alone one is judged.
+//! A history consists of a *skeleton*, and the argument and response of each call. The skeleton
+//! says in which order calls begin and end, and which never end. Calls are numbered as they begin.
+//! The process of a call does not matter, so the number of processes only bounds how many calls
+//! that will complete are open at a time. (A process whose call has an unknown outcome continues as
+//! another process.) All values except the initial one are interchangeable, so histories that
+//! differ only in the names of values are checked once.
 
 use super::super::evidence_tests::assert_sound;
 use super::engines::assert_judged_right;
@@ -14,19 +13,19 @@ use super::generate::{TestCall, TestRegister};
 use super::parallel::{VerdictTally, in_parallel};
 use crate::specification::{RegisterCall, RegisterReturn};
 
-/// Of histories of so many calls the evidence is looked at as well.
+/// The number of calls up to which the test also checks a refutation's evidence.
 const EVIDENCE_CALLS_MAX: usize = 3;
 
-/// The values there are, and one more.
+/// All values that the histories use, and one more.
 const STATES: [u16; 4] = [0, 1, 2, 3];
 
-/// When a call begins, and when it completes if it does.
+/// The invocation time of a call, and its completion time if it has one.
 type CallSpan = (u32, Option<u32>);
 
-/// What is asked, and what is answered if that is known.
+/// A call, and its response if that is known.
 type CallAndAnswer = (RegisterCall<u16>, Option<RegisterReturn<u16>>);
 
-/// The skeletons of so many calls by so many processes.
+/// Returns all skeletons of `operations` calls by `processes` processes.
 fn skeletons(operations: usize, processes: usize) -> Vec<Vec<CallSpan>> {
     fn go_on(
         left: usize,
@@ -40,6 +39,7 @@ fn skeletons(operations: usize, processes: usize) -> Vec<Vec<CallSpan>> {
             all.push(calls.clone());
             return;
         }
+        // The next event begins a call that never completes, or one that will complete.
         if left > 0 {
             calls.push((place, None));
             go_on(left - 1, processes, place + 1, calls, open, all);
@@ -50,6 +50,7 @@ fn skeletons(operations: usize, processes: usize) -> Vec<Vec<CallSpan>> {
             }
             calls.pop();
         }
+        // Or the next event completes an open call.
         for index in 0..open.len() {
             let call = open.remove(index);
             calls[call].1 = Some(place);
@@ -70,16 +71,16 @@ fn skeletons(operations: usize, processes: usize) -> Vec<Vec<CallSpan>> {
     all
 }
 
-/// What can be asked and answered.
+/// The possible calls, with their responses.
 struct Alphabet {
-    /// Of calls that complete.
+    /// The choices for a call that completes.
     known: Vec<CallAndAnswer>,
-    /// Of calls of unknown outcome.
+    /// The choices for a call of unknown outcome.
     unknown: Vec<CallAndAnswer>,
 }
 
 impl Alphabet {
-    /// All there is on the values 0, which is held at first, to `last`.
+    /// Lists all calls on the values from 0, the initial value, to `last`.
     fn of_values(last: u16) -> Self {
         use RegisterCall::{Cas, Read, Write};
         use RegisterReturn::{Done, Mismatch, Value};
@@ -103,7 +104,7 @@ impl Alphabet {
     }
 }
 
-/// Whether values are named in the order in which they come up: 1 before 2.
+/// Returns whether values are numbered in the order in which they first appear: 1 before 2.
 fn is_named_in_order(calls: &[TestCall]) -> bool {
     let mut last = 0;
     calls.iter().all(|call| {
@@ -121,7 +122,7 @@ fn is_named_in_order(calls: &[TestCall]) -> bool {
     })
 }
 
-/// Judges one in `part` of all histories of so many calls by so many processes.
+/// Checks one in `part` of all histories of `operations` calls by `processes` processes.
 fn judge_all(
     operations: usize,
     processes: usize,
@@ -135,7 +136,7 @@ fn judge_all(
             skeleton: &skeletons[skeleton],
             alphabet,
             part,
-            // Others of each skeleton.
+            // Start at a different offset for each skeleton.
             until_next: skeleton % part,
             tally: &mut tally,
         };
@@ -144,18 +145,18 @@ fn judge_all(
     })
 }
 
-/// The histories of one skeleton, of which one in `part` is judged.
+/// Generates the histories of one skeleton, and checks one in `part` of them.
 struct SkeletonFiller<'a> {
     skeleton: &'a [CallSpan],
     alphabet: &'a Alphabet,
     part: usize,
-    /// How many are not judged before the next.
+    /// The number of histories to skip before the next one is checked.
     until_next: usize,
     tally: &'a mut VerdictTally,
 }
 
 impl SkeletonFiller<'_> {
-    /// Judges those that begin with `calls`.
+    /// Checks the histories that begin with `calls`.
     fn fill(&mut self, calls: &mut Vec<TestCall>) {
         let Some(interval) = self.skeleton.get(calls.len()) else {
             match self.until_next.checked_sub(1) {
@@ -190,8 +191,8 @@ impl SkeletonFiller<'_> {
     }
 }
 
-/// Asserts how many histories there are, and how many of them are valid; about, if one
-/// in `part` was judged.
+/// Asserts the numbers of all histories and of valid ones. If only one in `part` was checked, the
+/// numbers are approximate.
 fn assert_count(tally: VerdictTally, part: usize, histories: usize, valid: usize) {
     if part == 1 {
         assert_eq!(tally, VerdictTally { histories, valid });
@@ -212,7 +213,7 @@ fn skeletons_are_counted_right() {
         let whole = |calls: &&Vec<CallSpan>| calls.iter().all(|call| call.1.is_some());
         assert_eq!(all.iter().filter(whole).count(), count);
     }
-    // Four at a time can end in 24 orders.
+    // Four concurrent calls can end in 24 orders.
     assert_eq!(skeletons(4, 4).len() - skeletons(4, 3).len(), 24);
 }
 

@@ -1,21 +1,21 @@
-//! Random histories: right ones, guessed ones, and those that are spoiled.
+//! Generates random histories: correct ones, ones with guessed responses, and corrupted ones.
 
 use crate::specification::{
     RegisterCall, RegisterReturn, Specification, TimedCall, TimedCallOf, register,
 };
 
-/// The registers here.
+/// The register that these tests use.
 pub(crate) type TestRegister = register::Register<u16>;
 
-/// A call of one.
+/// A call on a `TestRegister`.
 pub(crate) type TestCall = TimedCallOf<TestRegister>;
 
-/// Random numbers that are the same in every run.
+/// A xorshift generator, whose numbers are the same in every run.
 pub(crate) struct Random(u64);
 
 impl Random {
     pub(crate) fn new(seed: u64) -> Self {
-        // Neighbouring seeds are to have nothing in common.
+        // Scramble the seed, so that neighbouring seeds give unrelated numbers.
         Random((seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
@@ -31,8 +31,8 @@ impl Random {
     }
 }
 
-/// A history of one register with answers drawn at random, so that about half
-/// are linearizable if it is short.
+/// Generates a history of one register with random responses. About half of the short ones are
+/// linearizable.
 pub(crate) fn guessed(
     random: &mut Random,
     count: usize,
@@ -55,6 +55,7 @@ pub(crate) fn guessed(
                 });
             }
             None => {}
+            // Five calls in six complete. The others keep an unknown outcome.
             Some(call) if random.below(6) > 0 => {
                 let returned = any_return(random, &calls[call].call, values);
                 calls[call].completed = Some((place, returned));
@@ -65,7 +66,7 @@ pub(crate) fn guessed(
     calls
 }
 
-/// A call on so many values.
+/// Generates a random call on `values` values.
 pub(crate) fn any_call(random: &mut Random, values: u64) -> RegisterCall<u16> {
     let mut value = || random.below(values) as u16;
     let (from, to) = (value(), value());
@@ -84,7 +85,7 @@ fn any_return(random: &mut Random, call: &RegisterCall<u16>, values: u64) -> Reg
     }
 }
 
-/// Whether there are cas, and whether they succeed.
+/// Says whether a history has cas operations, and whether they succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WithCas {
     No,
@@ -92,8 +93,8 @@ pub(crate) enum WithCas {
     HalfFail,
 }
 
-/// A history in which no value is written twice; reads see what may have been
-/// written before they end, mostly.
+/// Generates a history in which no value is written twice. Most reads return a value that may have
+/// been written before they end.
 pub(crate) fn guessed_distinct(
     random: &mut Random,
     count: usize,
@@ -122,6 +123,8 @@ pub(crate) fn guessed_distinct(
             *returned = match call.call {
                 RegisterCall::Read => {
                     let latest = u64::from(written);
+                    // Return one of the last three values, and one time in eight the value after
+                    // that.
                     let seen = latest.saturating_sub(random.below(3)) + random.below(8) / 7;
                     RegisterReturn::Value(seen as u16)
                 }
@@ -135,17 +138,17 @@ pub(crate) fn guessed_distinct(
     calls
 }
 
-/// How many calls, and how they overlap.
+/// The size and the concurrency of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HistoryShape {
     pub(crate) operations: usize,
     pub(crate) processes: u64,
-    /// One in so many calls is of unknown outcome; none if 0.
+    /// The odds of an unknown outcome: one call in this many, or none if 0.
     pub(crate) unknown_one_in: u64,
 }
 
-/// A history that happened: each call took effect at one moment between its
-/// ends, or later if its outcome is not known, or never.
+/// Generates a linearizable history by simulating the object. Each call takes effect between its
+/// invocation and its completion. A call of unknown outcome may take effect later, or never.
 pub(crate) fn happened<S: Specification>(
     random: &mut Random,
     shape: HistoryShape,
@@ -161,12 +164,13 @@ pub(crate) fn happened<S: Specification>(
     let mut calls: Vec<TimedCallOf<S>> = Vec::new();
     let mut clients: Vec<Client<S::Return>> = Vec::new();
     clients.resize_with(shape.processes as usize, || Client::Idle);
+    // `late` has the calls whose client gave up before they took effect.
     let mut late: Vec<usize> = Vec::new();
     let mut state = specification.initial();
     let mut place = 0;
     let is_idle = |client: &Client<S::Return>| matches!(client, Client::Idle);
     while calls.len() < shape.operations || !clients.iter().all(is_idle) {
-        // Now and then two ends are in one place, and overlap.
+        // Sometimes two events share a position, so their calls overlap.
         place += u32::from(!random.one_in(4));
         if !late.is_empty() && random.one_in(8) {
             let call = late.swap_remove(random.below(late.len() as u64) as usize);
@@ -175,7 +179,8 @@ pub(crate) fn happened<S: Specification>(
                 .unwrap_or(state);
         }
         let client = &mut clients[random.below(shape.processes) as usize];
-        // It is looked at twice: before it takes effect, and after.
+        // A call has two chances to crash, before and after it takes effect, so each has half the
+        // probability.
         let crashes = shape.unknown_one_in > 0 && random.one_in(2 * shape.unknown_one_in);
         *client = match std::mem::replace(client, Client::Idle) {
             Client::Idle if calls.len() < shape.operations => {
@@ -207,7 +212,7 @@ pub(crate) fn happened<S: Specification>(
     calls
 }
 
-/// What a register that holds `state` answers.
+/// Returns the response of a register that holds `state`.
 pub(crate) fn answer(state: &u16, call: &RegisterCall<u16>) -> RegisterReturn<u16> {
     match call {
         RegisterCall::Read => RegisterReturn::Value(*state),
@@ -216,8 +221,8 @@ pub(crate) fn answer(state: &u16, call: &RegisterCall<u16>) -> RegisterReturn<u1
     }
 }
 
-/// A history of a register that happened, on so many values; each is written
-/// once if that is 0.
+/// Generates a linearizable history of a register on `values` values. If `values` is 0, each value
+/// is written only once.
 pub(crate) fn right(random: &mut Random, shape: HistoryShape, values: u64) -> Vec<TestCall> {
     let mut written = 0;
     let ask = |random: &mut Random| match values {
@@ -235,8 +240,8 @@ pub(crate) fn right(random: &mut Random, shape: HistoryShape, values: u64) -> Ve
     happened(random, shape, &TestRegister { initial: 0 }, ask, answer)
 }
 
-/// Does one thing to a history that may make it wrong: to an answer, an end, or
-/// a call.
+/// Makes one random change that may invalidate a history: changes a response, moves an event, or
+/// removes a call.
 pub(crate) fn spoil<C: Clone, R: Clone + PartialEq>(
     random: &mut Random,
     calls: &mut Vec<TimedCall<C, R>>,
@@ -251,7 +256,7 @@ pub(crate) fn spoil<C: Clone, R: Clone + PartialEq>(
     let any = |random: &mut Random, len: usize| random.below(len as u64) as usize;
     let place = any(random, calls.len());
     match random.below(6) {
-        // Two reads swap their answers, or one has that of the other.
+        // Two reads swap their responses, or one copies the other's.
         kind @ 0..3 if reads.len() > 1 => {
             let one = reads[any(random, reads.len())];
             let other = reads[any(random, reads.len())];
@@ -271,7 +276,7 @@ pub(crate) fn spoil<C: Clone, R: Clone + PartialEq>(
         0..4 => {
             calls.remove(place);
         }
-        // An end moves, inwards or outwards.
+        // An invocation moves earlier or later. In the next arm, a completion does.
         4 => {
             let call = &mut calls[place];
             let until = call.completed.as_ref().map_or(u32::MAX, |(at, _)| *at);
@@ -290,7 +295,7 @@ pub(crate) fn spoil<C: Clone, R: Clone + PartialEq>(
     }
 }
 
-/// Gives a read of a register another answer.
+/// Gives a random read of a register a random response.
 pub(crate) fn corrupt(random: &mut Random, calls: &mut [TestCall], values: u64) {
     let mut reads: Vec<&mut TestCall> = calls
         .iter_mut()

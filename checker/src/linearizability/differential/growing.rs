@@ -1,14 +1,14 @@
-//! A list that is written as a whole, or grows: the one specification here
-//! whose calls are possible everywhere and replace nothing.
+//! A test specification of a list that is overwritten or appended to. It is the only one in these
+//! tests with calls that are possible in every state and do not replace the state.
 
 use super::generate::{HistoryShape, Random, guessed, happened};
 use crate::specification::{Effect, Specification, TimedCall, TimedCallOf};
 
-/// A list that is written as a whole, or grows.
+/// A list that is overwritten or appended to.
 #[derive(Clone, Debug)]
 pub(crate) struct GrowingList;
 
-/// Writes leave a list of one; what is read is the whole.
+/// A call on the list. A write leaves a list of one element, and a read returns the whole list.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum GrowCall {
     Read,
@@ -52,13 +52,14 @@ fn any_call(random: &mut Random) -> GrowCall {
     }
 }
 
-/// Calls of which most reads see a list that may have been there.
+/// Generates random calls, in which most reads return a list that may have existed.
 pub(crate) fn guessed_growing(
     random: &mut Random,
     count: usize,
     processes: u64,
 ) -> Vec<TimedCallOf<GrowingList>> {
     let mut held: Vec<u8> = Vec::new();
+    // `shadows` has the states of one possible execution, from which responses are picked.
     let mut shadows: Vec<Vec<u8>> = vec![held.clone()];
     let calls = guessed(random, count, processes, 2);
     let growing = calls.into_iter().map(|call| {
@@ -79,7 +80,7 @@ pub(crate) fn guessed_growing(
     growing.collect()
 }
 
-/// A history that happened.
+/// Generates a linearizable history.
 pub(crate) fn right_growing(
     random: &mut Random,
     shape: HistoryShape,

@@ -1,5 +1,5 @@
-//! What a change does to the verdict on a history of several keys, as it is
-//! recorded: keys are judged apart.
+//! Metamorphic tests on recorded histories of several keys. They check that keys are independent:
+//! renaming, merging or splitting them does not change the verdict.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::verdict::Verdict;
 
 const HISTORIES: usize = 600;
 
-/// A history of so many keys in which some reads are not what was seen.
+/// Generates a history of `keys` keys, in which some reads have random values.
 fn any_history(random: &mut Random, keys: u32) -> History {
     let mut shape = Shape::small(Object::CasRegister);
     shape.keys = keys;
@@ -45,7 +45,8 @@ fn is_valid(history: &History) -> bool {
     }
 }
 
-/// Asserts something of many histories; it says whether one is valid.
+/// Runs `assert_of` with many seeds, and asserts that both verdicts occur. `assert_of` returns
+/// whether its history was valid.
 fn assert_of_many(part: usize, assert_of: impl Fn(&mut Random) -> bool + Sync) {
     let tally = in_parallel(HISTORIES / part, |seed| {
         let mut tally = VerdictTally::default();
@@ -55,7 +56,7 @@ fn assert_of_many(part: usize, assert_of: impl Fn(&mut Random) -> bool + Sync) {
     tally.assert_mixed("several keys");
 }
 
-/// The history of these events, numbered anew.
+/// Builds a history from these events, with new indices and times.
 fn of_events(like: &History, mut events: Vec<Event>) -> History {
     for (index, event) in (0..).zip(&mut events) {
         event.index = index;
@@ -64,7 +65,7 @@ fn of_events(like: &History, mut events: Vec<Event>) -> History {
     History::new(like.header.clone(), events)
 }
 
-/// The same by other clients, on keys of other names.
+/// Returns the events of a history, with clients and keys renamed.
 fn renamed(history: &History, by: u64) -> Vec<Event> {
     let events = history.events.iter().cloned().map(|mut event| {
         if let Process::Client(client) = &mut event.process {
@@ -93,7 +94,7 @@ fn two_histories_of_different_keys_are_valid_if_both_are(part: usize) {
         let (one, other) = (any_history(random, 1), any_history(random, 2));
         let both = is_valid(&one) && is_valid(&other);
         let (first, second) = (renamed(&one, 1), renamed(&other, 2));
-        // One after the other, or both at once.
+        // Combine the histories one after the other, and then interleaved.
         let after = [first.as_slice(), &second].concat();
         assert_eq!(is_valid(&of_events(&one, after)), both);
         let (mut first, mut second) = (first.into_iter(), second.into_iter());

@@ -1,5 +1,5 @@
-//! Random histories that brute force cannot judge: the engines among
-//! themselves. Each has so many moves, and those that decide must agree.
+//! Compares the engines with each other, on random histories that are too large for brute force.
+//! Each engine has a fixed number of moves, and those that decide must agree.
 
 use super::engines::agreed;
 use super::generate::{HistoryShape, Random, TestCall, TestRegister, corrupt, right, spoil};
@@ -7,14 +7,14 @@ use super::growing::{GrowCall, GrowingList, right_growing};
 use super::parallel::{VerdictTally, in_parallel};
 use crate::specification::RegisterCall;
 
-/// So many in CI.
+/// The number of histories in CI.
 const HISTORIES: usize = 1_000;
 
-/// How many moves each engine has.
+/// The number of moves that each engine has.
 const MOVES: u64 = 4_000;
 
 fn any_shape(random: &mut Random) -> HistoryShape {
-    // Short ones are as frequent as long ones.
+    // Short histories are as frequent as long ones.
     let most = [20, 60, 150, 300][random.below(4) as usize];
     HistoryShape {
         operations: 10 + random.below(most - 9) as usize,
@@ -30,7 +30,8 @@ fn spoil_register(random: &mut Random, calls: &mut Vec<TestCall>, values: u64) {
     }
 }
 
-/// One register's history, right in one of two cases; what is said of it.
+/// Checks one register's history, which is left correct half of the time. Returns the engines'
+/// verdict, if any.
 fn judge_register(random: &mut Random) -> Option<bool> {
     let shape = any_shape(random);
     let values = [0, 2, 3, 5, 40][random.below(5) as usize];
@@ -48,7 +49,7 @@ fn judge_register(random: &mut Random) -> Option<bool> {
 
 fn judge_growing(random: &mut Random) -> Option<bool> {
     let mut shape = any_shape(random);
-    // What appends leave says how many there were: little is open.
+    // The result of appends shows how many there were, so keep few calls open.
     shape.processes = 2 + shape.processes / 3;
     let mut calls = right_growing(random, shape);
     let is_right = random.one_in(2);
@@ -62,7 +63,7 @@ fn judge_growing(random: &mut Random) -> Option<bool> {
     said
 }
 
-/// Judges so many of a kind; most must be decided, or little is tested.
+/// Checks `histories` histories of one kind. Most must be decided, or the test proves little.
 fn judge_all(seed: u64, histories: usize, judge_one: fn(&mut Random) -> Option<bool>) {
     let tally = in_parallel(histories, |history| {
         let mut random = Random::new((seed << 40) + history as u64);

@@ -1,5 +1,5 @@
-//! What a change of a history does to its verdict. No other verdict is needed
-//! to tell that one is wrong, so the histories may be of any size.
+//! Metamorphic tests: change a history, and check the effect on its verdict. They need no reference
+//! verdict, so the histories may be of any size.
 
 use super::engines::agreed;
 use super::generate::{
@@ -9,7 +9,7 @@ use super::growing::{GrowCall, GrowingList, right_growing};
 use super::parallel::{VerdictTally, in_parallel};
 use crate::specification::{RegisterCall, RegisterReturn, Specification, TimedCall, TimedCallOf};
 
-/// So many for each change.
+/// The number of histories for each change.
 const HISTORIES: usize = 400;
 
 const MOVES: u64 = 20_000;
@@ -26,7 +26,7 @@ fn any_shape(random: &mut Random) -> HistoryShape {
     }
 }
 
-/// A history that is wrong about as often as not.
+/// Generates a register's history that is invalid about half of the time.
 fn register(random: &mut Random) -> Vec<TestCall> {
     let shape = any_shape(random);
     let values = [0, VALUES][random.below(2) as usize];
@@ -49,7 +49,7 @@ fn list(random: &mut Random) -> Vec<TimedCallOf<GrowingList>> {
     calls
 }
 
-/// Which verdicts outlast a change.
+/// The verdicts that a change must preserve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum VerdictChange {
     Both,
@@ -57,7 +57,7 @@ enum VerdictChange {
     Invalid,
 }
 
-/// Asserts that a change keeps the verdicts that it must, of many histories.
+/// Asserts, on many histories, that `change` preserves the verdicts in `keeps`.
 fn assert_keeps<S: Specification>(
     part: usize,
     keeps: VerdictChange,
@@ -90,7 +90,7 @@ fn assert_keeps<S: Specification>(
     tally.assert_mixed("before they are changed");
 }
 
-/// Does it to registers and to lists.
+/// Runs `assert_keeps` on both registers and lists.
 macro_rules! assert_keeps {
     ($part:expr, $keeps:expr, $change:expr) => {
         assert_keeps($part, $keeps, &REGISTER, register, $change);
@@ -98,7 +98,7 @@ macro_rules! assert_keeps {
     };
 }
 
-/// The calls with other ends: when one began and ended says when it does now.
+/// Returns the calls with new times. `ends` maps the old invocation and completion to the new ones.
 fn with_ends<C: Clone, R: Clone>(
     calls: &[TimedCall<C, R>],
     mut ends: impl FnMut(u32, Option<u32>) -> (u32, Option<u32>),
@@ -154,7 +154,7 @@ fn names_of_values_do_not_matter(part: usize) {
         };
         calls.iter().map(rename).collect()
     }
-    // What is held at first keeps its name, the others swap theirs.
+    // The initial value keeps its name, and all others are renamed.
     assert_keeps(
         part,
         VerdictChange::Both,
@@ -269,7 +269,7 @@ fn what_a_client_does_alone_at_the_end_changes_nothing(part: usize) {
     );
 }
 
-/// Where nothing is open, all that one half leaves for the other is a value.
+/// If no call is open at some point, the first half passes only a value to the second.
 fn a_history_is_valid_if_its_halves_are_for_some_value_between(part: usize) {
     let tally = in_parallel(HISTORIES / part, |seed| {
         let mut tally = VerdictTally::default();
@@ -284,7 +284,7 @@ fn a_history_is_valid_if_its_halves_are_for_some_value_between(part: usize) {
             calls
         };
         let first = half();
-        // It begins with a write mostly, and so with any value.
+        // The second half usually begins with a write, so it can follow any value.
         let second = half();
         let ends = first.iter().filter_map(|call| call.completed);
         let end = ends.map(|(at, _)| at).max().unwrap_or(0);

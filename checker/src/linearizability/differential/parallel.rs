@@ -1,10 +1,10 @@
-//! Many histories on a few threads.
+//! Checks many histories on a few threads, and counts the verdicts.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// What was judged.
+/// The numbers of checked histories and of valid ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct VerdictTally {
     pub(super) histories: usize,
@@ -24,8 +24,7 @@ impl VerdictTally {
         self.valid += other.valid;
     }
 
-    /// Asserts that neither verdict is rare: where one hardly comes up, little
-    /// is tested.
+    /// Asserts that neither verdict is rare, because a lopsided set tests little.
     pub(super) fn assert_mixed(&self, what: &str) {
         let percent = 100 * self.valid / self.histories.max(1);
         assert!(
@@ -36,8 +35,8 @@ impl VerdictTally {
     }
 }
 
-/// Does pieces of work by their numbers, on as many threads as there are; what
-/// each judges does not depend on who does it.
+/// Runs numbered pieces of work on all processors. The result of a piece does not depend on the
+/// thread that runs it.
 pub(super) fn in_parallel(
     pieces: usize,
     work: impl Fn(usize) -> VerdictTally + Sync,

@@ -1,4 +1,4 @@
-//! Random histories that brute force can judge.
+//! Compares the engines with brute force, on small random histories.
 
 use super::super::limiter::Limiter;
 use super::brute_force::brute_force;
@@ -13,16 +13,16 @@ use crate::linearizability::calls::object::Object;
 use crate::linearizability::engines::zones;
 use crate::specification::{RegisterCall, RegisterReturn};
 
-/// So many in CI, of all shapes together.
+/// The number of histories in CI, of all kinds together.
 const HISTORIES: usize = 100_000;
 
-/// So many are one piece of work.
+/// The number of histories in one piece of work.
 const PIECE: usize = 250;
 
-/// A kind of histories.
+/// A kind of history, with its generator.
 struct HistoryKind {
     name: &'static str,
-    /// One of them, which is counted by whether it is valid.
+    /// Generates and checks one history, and returns whether it is valid.
     judge_one: fn(&mut Random) -> bool,
 }
 
@@ -109,7 +109,7 @@ fn any_shape(random: &mut Random) -> HistoryShape {
     }
 }
 
-/// What happened is valid; spoiled it may be.
+/// Checks a corrupted history. It was valid before the corruption, and may still be.
 fn judge_spoiled(random: &mut Random) -> bool {
     let shape = any_shape(random);
     let values = [0, 2, 3, 4][random.below(4) as usize];
@@ -135,7 +135,7 @@ fn judge_spoiled_growing(random: &mut Random) -> bool {
     assert_judged_right(&GrowingList, &calls)
 }
 
-/// Judges so many histories of each kind, others for each `seed`.
+/// Checks `of_each` histories of each kind. Each `seed` gives different histories.
 fn judge_all(seed: u64, of_each: usize) {
     let pieces = of_each.div_ceil(PIECE);
     for (number, kind) in (0..).zip(&KINDS) {
@@ -152,8 +152,8 @@ fn judge_all(seed: u64, of_each: usize) {
     }
 }
 
-/// What avoids a value may need a write of that very value first, from which a
-/// call of unknown outcome leads away.
+/// A failed cas may need a write of the very value that it avoids, so that a call of unknown
+/// outcome can then change it.
 #[test]
 fn a_write_of_what_is_avoided_may_be_of_use() {
     let cas = |from, to, invoked, completed| TestCall {
@@ -185,7 +185,7 @@ fn random_histories_are_judged_as_by_brute_force(part: usize) {
 mod long_sweeps {
     use super::*;
 
-    /// `ORACLE_HISTORIES` says how many, of all kinds together.
+    /// `ORACLE_HISTORIES` sets the number of histories, of all kinds together.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn as_many_random_histories_as_asked_are_judged_as_by_brute_force() {

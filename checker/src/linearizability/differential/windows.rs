@@ -1,5 +1,5 @@
-//! Windows against brute force. A search of a small history is never stuck for long enough to try
-//! one, so these tests ask them directly.
+//! Compares windows with brute force. A search of a small history is never stuck for long enough to
+//! try a window, so these tests check windows directly.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use crate::linearizability::limiter::Limiter;
 
 const HISTORIES: usize = 20_000;
 
-/// Enough for any history that brute force can check.
+/// A number of moves that is enough for any history that brute force can check.
 const MOVES: u64 = 1 << 20;
 
 const REGISTER: TestRegister = TestRegister { initial: 0 };
 
-/// Calls use the values below this one, which therefore stands for all others.
+/// The number of values that calls use. The value `VALUES` itself stands for all unused ones.
 const VALUES: u16 = 3;
 
 fn any_history(random: &mut Random) -> Vec<TestCall> {
@@ -35,7 +35,7 @@ fn any_history(random: &mut Random) -> Vec<TestCall> {
         corrupt(random, &mut calls, VALUES.into());
     }
 
-    // Now and then, two ends have the same position.
+    // Sometimes halve the times, so that some events coincide.
     if random.one_in(3) {
         for call in &mut calls {
             call.invoked /= 2;
@@ -45,8 +45,8 @@ fn any_history(random: &mut Random) -> Vec<TestCall> {
     calls
 }
 
-/// The definition: the calls within the window and some across its edges have an order from some
-/// value.
+/// Decides a window by its definition: the calls within it, and some that cross its edges, have an
+/// order from some initial value.
 fn has_order(calls: &[TestCall], first: u32, last: u32) -> bool {
     let end = |call: &TestCall| call.completed.map_or(u32::MAX, |(at, _)| at);
     let overlapping = calls

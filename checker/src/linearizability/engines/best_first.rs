@@ -1,11 +1,12 @@
 //! Searches for an order of a model's calls. The moves are those of [`super::search`], but they are
 //! tried in a different order.
 //!
-//! A step of a model is slow, and nothing is known about its effect. At every dead end, a depth-first
-//! search would try all sequences of the calls with unknown outcome, with all their guessed answers,
-//! before it swaps the last two completed calls. So here each use of such a call is a *debt*, until
-//! the order gets further than all others. A move with more debt waits until those with less have
-//! been tried for a longer part of the history. Every move is tried in the end, so no order is missed.
+//! A step of a model is slow, and nothing is known about its effect. At every dead end, a
+//! depth-first search would try all sequences of the calls with unknown outcome, with all their
+//! guessed responses, before it swaps the last two completed calls. So here each use of such a call
+//! is a *debt*, until the order gets further than all others. A move with more debt waits until
+//! those with less have been tried for a longer part of the history. Every move is tried in the
+//! end, so no order is missed.
 //!
 //! For example, `put(1)` and `put(2)` overlap, ten other calls have timed out, and a read refutes
 //! the order that was tried first. Swapping the two puts has no debt, so it is tried before the
@@ -22,12 +23,14 @@ use crate::heap_size;
 use crate::linearizability::calls::object::StateId;
 use crate::linearizability::limiter::Limiter;
 
-/// The first debt sets a move back by this many moments. Each further one doubles the distance.
+/// The number of moments by which the first debt sets a move back. Each further debt doubles the
+/// distance.
 const FIRST_SETBACK: i64 = 8;
 
-/// With this much debt, a move already waits for the whole of any history.
+/// The debt at which a move already waits for the whole of any history.
 const DEBT_MAX: u32 = 32;
 
+/// A search that always tries the best-ranked move of any configuration it has reached.
 pub(super) struct BestFirst<B> {
     search: OrderSearch<B>,
     untried: BinaryHeap<Candidate<B>>,
@@ -45,18 +48,19 @@ struct MadeMove {
     next: Move,
 }
 
+/// A move that has not been tried, with the configuration that it starts from.
 struct Candidate<B> {
-    /// The highest is tried first, and of equal ones the last that was listed.
+    /// The priority. The highest is tried first; among equal ones, the last that was listed.
     rank: (i64, u64),
     config: SearchState<B>,
     path: PathEnd,
     next: Move,
-    /// Including that of `next`.
+    /// The debt of the path, including that of `next`.
     debt: u32,
 }
 
 impl<B: SlotSet> BestFirst<B> {
-    /// `search` has not started yet.
+    /// Starts a best-first search. `search` must not have started yet.
     pub(super) fn start(search: OrderSearch<B>) -> Self {
         let mut this = BestFirst {
             search,
@@ -92,6 +96,7 @@ impl<B: SlotSet> BestFirst<B> {
             return;
         }
 
+        // An order that gets further than all others has paid off its debt.
         let is_record = config.at > search.furthest.moment;
         let debt = if is_record { 0 } else { candidate.debt };
         let before = candidate.path;
@@ -99,6 +104,7 @@ impl<B: SlotSet> BestFirst<B> {
         self.enter(config, Some(self.made.len() as u32 - 1), debt);
     }
 
+    /// Visits a configuration, and queues its moves.
     fn enter(&mut self, config: SearchState<B>, path: PathEnd, debt: u32) {
         if self.search.needs_path(&config) {
             self.search.path = self.moves_to(path);
@@ -119,6 +125,7 @@ impl<B: SlotSet> BestFirst<B> {
         }
     }
 
+    /// Returns the moves from the start to `end`.
     fn moves_to(&self, mut end: PathEnd) -> Vec<Move> {
         let mut moves = Vec::new();
         while let Some(position) = end {
@@ -132,8 +139,8 @@ impl<B: SlotSet> BestFirst<B> {
 }
 
 impl<B: SlotSet> DepthFirst for BestFirst<B> {
-    /// Each step that the model takes counts as a move, so that a turn takes about the same time
-    /// for every key.
+    /// Counts each step of the model as a move, so that a turn takes about the same time for every
+    /// key.
     fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus {
         while *moves > 0
             && self.search.progress == SearchStatus::Paused

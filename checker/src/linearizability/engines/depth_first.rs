@@ -1,4 +1,4 @@
-//! Depth-first searches for any number of concurrent calls, and their results.
+//! Creates searches for any number of concurrent calls, and defines their common interface.
 
 use std::sync::Arc;
 
@@ -9,21 +9,24 @@ use super::timeline::{SearchRules, Timeline};
 use crate::linearizability::calls::object::{Object, StateId};
 use crate::linearizability::limiter::Limiter;
 
+/// A search for an order that can be paused and resumed.
 pub(crate) trait DepthFirst: Send {
-    /// Tries at most `moves` more, while `limiter` allows it, and subtracts them.
+    /// Makes at most `moves` more moves, while `limiter` allows it, and subtracts them from
+    /// `moves`.
     fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus;
-    /// The size in bytes, without the history.
+    /// Returns the size in bytes, without the history.
     fn bytes(&self) -> usize;
-    /// The call whose completion no order has explained so far.
+    /// Returns the call whose completion no order has explained so far.
     fn furthest(&self) -> Option<u32>;
-    /// The possible states at that completion.
+    /// Returns the possible states at the completion of the `furthest` call.
     fn states(&self) -> Vec<StateId>;
-    /// The complete order, or the furthest ones that leave different states, longest first.
+    /// Returns the complete order, or else the furthest partial orders that leave different states,
+    /// longest first.
     fn orders(&mut self) -> Vec<Vec<u32>>;
 }
 
-/// A search with enough slots for the concurrent calls. It keeps the longest orders up to the
-/// completion of the call `watch`.
+/// Creates a search with enough slots for the concurrent calls. It keeps the longest orders up to
+/// the completion of the call `watch`.
 pub(crate) fn depth_first(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
@@ -32,8 +35,9 @@ pub(crate) fn depth_first(
     with_rules(object, timeline, from_initial(object, false), watch)
 }
 
-/// A search that refutes a history with many unknown outcomes much earlier, but whose orders prove
-/// nothing. `None` if the effects of such calls are unknown, because the search would never end.
+/// Creates a search that may use each call of unknown outcome any number of times. It refutes a
+/// history with many such calls much sooner, but its orders prove nothing. Returns `None` if there
+/// are no such calls, or if their effects are unknown, because the search would then never end.
 pub(crate) fn relaxed_search(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
@@ -66,6 +70,7 @@ pub(crate) fn with_rules(
 ) -> Box<dyn DepthFirst> {
     let watch = watch.map(|call| timeline.ends[call as usize].moment);
     let (object, timeline) = (Arc::clone(object), Arc::clone(timeline));
+    // Up to 64 concurrent calls fit in a one-word bit set.
     match timeline.slots {
         0..=64 => start(OrderSearch::<u64>::new(object, timeline, rules, watch)),
         _ => start(OrderSearch::<Box<[u64]>>::new(

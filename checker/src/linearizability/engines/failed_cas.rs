@@ -1,9 +1,10 @@
-//! Inserts calls that avoid a value, like a failed cas, into an order of all others, if every value
-//! is written once.
+//! Inserts *avoiding* calls into an order of all other calls, if every value is written once. An
+//! avoiding call, like a failed cas, is possible in every state except one. An *unseen* write is
+//! one whose value no call reads.
 //!
 //! Each call is inserted as early as possible, in the order of invocation, because this leaves more
-//! room for later ones. An earlier call that is in the way may move forward: an unseen write with
-//! unknown outcome can be inserted just before the next write, and the call after it.
+//! room for later ones. An earlier call that is in the way may move towards the start: an unseen
+//! write with unknown outcome can be inserted just before the next write, and the call after it.
 //!
 //! A call is refuted if the value that it avoids was present before it began and is seen after it
 //! ended, because a value that is written once cannot return. Otherwise, a call without room proves
@@ -28,23 +29,26 @@ use crate::linearizability::calls::object::{Call, Object, StateId};
 use crate::linearizability::limiter::Limiter;
 use crate::specification::Effect;
 
-/// Twice the number of other calls before it, plus one after an inserted unseen write.
+/// The position of an inserted call: twice the number of ordered calls before it, plus one if it
+/// follows an inserted unseen write.
 type InsertPos = u32;
 
 /// The size in bytes of an inserted call in all lists.
 const INSERTED_BYTES: usize =
     size_of::<InsertedCall>() + 4 * size_of::<usize>() + size_of::<(InsertPos, u32)>();
 
+/// An order of the other calls, with the avoiding calls that have been inserted so far.
 pub(super) struct CasInserter<'a> {
     object: &'a Object,
     calls: &'a [Call],
     order: Vec<u32>,
-    /// For each position, the first completion from there on, and the last invocation up to there.
-    /// Both grow with the position.
+    /// For each position, the earliest completion from there on. It grows with the position.
     completed: Vec<u32>,
+    /// For each position, the latest invocation up to there. It grows with the position.
     invoked: Vec<u32>,
-    /// The value of the register at each position, and the position of the next change.
+    /// The value of the register at each position.
     states: Vec<StateId>,
+    /// For each position, the position of the next change of the value.
     changes: Vec<u32>,
     /// The unseen writes that were not inserted, last invocation first.
     spare: Vec<u32>,
@@ -56,22 +60,24 @@ pub(super) struct CasInserter<'a> {
 struct InsertedCall {
     call: u32,
     place: InsertPos,
-    /// Whether the avoided value was present when it began, so that it waited for the next change.
+    /// True if the avoided value was present when the call began, so the call waited for the next
+    /// change.
     waited: bool,
 }
 
-/// The inserted calls, as far as they constrain the next one. Each is an index into `placed`.
+/// The inserted calls that constrain the next call. Each is an index into `placed`.
 #[derive(Default)]
 struct Predecessors {
     /// The calls that may still be open, by completion.
     open: BinaryHeap<Reverse<(u32, usize)>>,
     /// The calls that completed before the next one began.
     over: Vec<usize>,
-    /// The last position of these. The next call cannot come before it.
+    /// The last position of the calls in `over`. The next call cannot come before it.
     bound: InsertPos,
 }
 
 impl Predecessors {
+    /// Moves the calls that completed before `invoked` from `open` to `over`.
     fn advance_to(&mut self, invoked: u32, placed: &[InsertedCall]) {
         while let Some(&Reverse((completed, index))) = self.open.peek()
             && completed < invoked
@@ -84,7 +90,8 @@ impl Predecessors {
 }
 
 impl<'a> CasInserter<'a> {
-    /// `order` contains all other calls that must have taken effect, and `spare` the other writes.
+    /// Prepares the insertion. `order` contains all other calls that must have taken effect, and
+    /// `spare` the remaining writes.
     pub(super) fn new(
         object: &'a Object,
         calls: &'a [Call],
@@ -123,7 +130,7 @@ impl<'a> CasInserter<'a> {
         })
     }
 
-    /// The order with all avoiding calls.
+    /// Inserts all avoiding calls, and returns the complete order.
     pub(super) fn insert_all(mut self, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, NoOrder> {
         if !limiter.reserve(self.bytes()) {
             return Err(NoOrder::Undecided);
@@ -152,7 +159,7 @@ impl<'a> CasInserter<'a> {
         predecessors: &mut Predecessors,
         limiter: &mut Limiter<'_>,
     ) -> Result<InsertedCall, NoOrder> {
-        // In real time, between `first` and `last` calls of the order come before this one.
+        // Real time requires between `first` and `last` calls of the order to come before this one.
         let Call {
             invoked, completed, ..
         } = self.calls[call as usize];
@@ -175,13 +182,15 @@ impl<'a> CasInserter<'a> {
                 return Ok(inserted_at(place));
             }
 
-            // After the next change, it is too late. An unseen write just before it may help.
+            // A position after the next change is too late. An unseen write just before that change
+            // may help.
             let change = place.div_ceil(2).saturating_sub(1);
             if place > from && change == last && self.add_write(change, call) {
                 return Ok(inserted_at(2 * change + 1));
             }
 
-            // With no predecessor in the way, the call is refuted if a later one sees the value.
+            // With no predecessor in the way, the call is refuted if a later call sees the avoided
+            // value.
             if predecessors.bound <= 2 * first {
                 if change > last || !self.is_overwritten(change) {
                     return Err(NoOrder::Refuted(Some(call)));
@@ -192,7 +201,7 @@ impl<'a> CasInserter<'a> {
         }
     }
 
-    /// Moves all predecessors forward that are at the bound.
+    /// Moves all predecessors that are at the bound to an earlier position.
     fn move_predecessors(&mut self, predecessors: &mut Predecessors) -> Result<(), NoOrder> {
         for &index in &predecessors.over {
             if self.placed[index].place == predecessors.bound && !self.move_forward(index) {
@@ -214,14 +223,17 @@ impl<'a> CasInserter<'a> {
         (self.order.capacity() + ends + states + self.spare.capacity()) * size_of::<u32>()
     }
 
-    /// The first position at which the register does not have the avoided value.
+    /// Returns the first position from `from` on at which the register does not have the avoided
+    /// value.
     fn possible_from(&self, from: InsertPos, avoided: StateId) -> InsertPos {
         let before = from / 2;
+        // An odd position follows an unseen write, whose value no call avoids.
         if from % 2 == 1 || self.states[before as usize] != avoided {
             return from;
         }
 
-        // It waits for the next change, or for an unseen write that was inserted just before it.
+        // The call waits for the next change, or for an unseen write that was inserted just before
+        // it.
         let change = self.changes[before as usize];
         if self.inserted.contains_key(&(change - 1)) {
             return 2 * change - 1;
@@ -244,7 +256,8 @@ impl<'a> CasInserter<'a> {
         true
     }
 
-    /// Whether `call` can come after an unseen write at this position. Inserts one if possible.
+    /// Returns whether `call` can come after an unseen write at this position. Inserts such a write
+    /// if necessary and possible.
     fn add_write(&mut self, before: u32, call: u32) -> bool {
         if self.inserted.contains_key(&before) {
             return true;
@@ -260,7 +273,8 @@ impl<'a> CasInserter<'a> {
         spare.is_some_and(|spare| self.inserted.insert(before, spare).is_none())
     }
 
-    /// Whether anything may come before this position: the next call is a write, or there is none.
+    /// Returns whether any value may be written at this position: the next call is a write, or
+    /// there is none.
     fn is_overwritten(&self, before: u32) -> bool {
         self.order.get(before as usize).is_none_or(|&call| {
             let effect = self.object.effect(self.calls[call as usize].class);
@@ -275,6 +289,8 @@ impl<'a> CasInserter<'a> {
         let mut placed = placed.into_iter().peekable();
 
         let mut whole = Vec::with_capacity(self.calls.len());
+        // Each gap has the calls at its even position, then the unseen write, then the calls at its
+        // odd position.
         for before in 0..=self.order.len() as u32 {
             while let Some((_, call)) = placed.next_if(|it| it.0 == 2 * before) {
                 whole.push(call);
@@ -305,7 +321,7 @@ fn prefix_maxima(mut numbers: Vec<u32>) -> Vec<u32> {
     numbers
 }
 
-/// For each position, the next one with another state, or the end.
+/// Returns, for each position, the next position with another state, or the end.
 fn next_changes(states: &[StateId]) -> Vec<u32> {
     let mut changes: Vec<u32> = (1..=states.len() as u32).collect();
     for place in (1..states.len()).rev() {

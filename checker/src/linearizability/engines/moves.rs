@@ -1,5 +1,9 @@
-//! The possible decisions and their consequences. [`super::search`] contains the rules, and
-//! explains why they miss no order.
+//! Lists and applies the moves of the search. [`super::search`] contains the rules, and explains
+//! why they miss no order.
+//!
+//! A *configuration* is a point in the history, with the object's state and the open calls that are
+//! already *placed* in the order. Each open call has a *slot*. A *goal* is a state that an open
+//! call waits for. Interchangeable calls of unknown outcome form a *kind*.
 
 use super::order::OrderTrace;
 use super::search::{GoalStates, Move, OrderSearch, SearchState};
@@ -8,7 +12,7 @@ use super::timeline::{CallEnd, Moment};
 use crate::linearizability::calls::object::StateId;
 use crate::specification::Effect;
 
-/// With more goals than this, every call counts as useful.
+/// The maximum number of goals. With more, every call counts as useful.
 const GOALS_MAX: usize = 64;
 
 impl GoalStates {
@@ -19,8 +23,8 @@ impl GoalStates {
         }
     }
 
-    /// Whether it may be useful to reach `state`. If a call waits for any state except the current
-    /// one, even this state is useful, because another call may lead away from it.
+    /// Returns whether it may be useful to reach `state`. If a call waits for any state except the
+    /// current one, even this state is useful, because another call may lead away from it.
     fn contains(&self, state: StateId) -> bool {
         self.any || self.other || self.states.contains(&state)
     }
@@ -37,6 +41,7 @@ impl<B: SlotSet> OrderSearch<B> {
         match next {
             Move::Place(call) => self.place(config, call, trace),
             Move::Use(kind) => {
+                // The calls of a kind are interchangeable, so use them in order of invocation.
                 let used = self.used_sets.count(config.used, kind) as usize;
                 let call = self.timeline.unknown.calls[kind as usize][used];
                 if !self.rules.unlimited {
@@ -54,13 +59,14 @@ impl<B: SlotSet> OrderSearch<B> {
             Move::Choose(state) => config.state = state,
         }
 
-        // Which reads are possible depends on the choice.
+        // The possible reads depend on the chosen state, so wait until no choice is open.
         if self.open_choices(config).is_empty() {
             self.settle(config, trace);
         }
     }
 
-    /// The results of the last step, if it has several and none is chosen yet.
+    /// Returns the possible results of a model's last step, if it has several and none is chosen
+    /// yet.
     #[inline]
     pub(super) fn open_choices(&self, config: &SearchState<B>) -> Vec<StateId> {
         if !self.is_model {
@@ -86,6 +92,7 @@ impl<B: SlotSet> OrderSearch<B> {
                     if !self.is_accounted_for(config, call) {
                         break;
                     }
+                    // The call is over, so free its slot.
                     let CallEnd { slot, .. } = self.end(call);
                     config.placed.remove(slot);
                     config.optional.remove(slot);
@@ -96,8 +103,8 @@ impl<B: SlotSet> OrderSearch<B> {
         config.at = self.cursor.at;
     }
 
-    /// Lists the possible decisions, best last. Most of them are never tried, so a model is not asked
-    /// about them yet: see [`OrderSearch::is_worth_trying`].
+    /// Lists the possible decisions, best last. Most of them are never tried, so a model is not
+    /// queried about them yet: see [`OrderSearch::is_worth_trying`].
     pub(super) fn list_moves(&mut self, config: &SearchState<B>) {
         let choices = self.open_choices(config);
         if !choices.is_empty() {
@@ -114,7 +121,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self.list_completing(config, completing);
     }
 
-    /// Whether a move that was listed for a model is possible, and can make a difference.
+    /// Returns whether a move that was listed for a model is possible, and can make a difference.
     pub(super) fn is_worth_trying(&self, config: &SearchState<B>, next: Move) -> bool {
         match next {
             Move::Place(call) if self.end(call).moment != config.at => {
@@ -127,11 +134,13 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Whether a move with this call is listed without asking what it does.
+    /// Returns whether a move with this call is listed without first asking the model for its
+    /// effect.
     fn is_asked_later(&self, call: u32) -> bool {
         self.is_model && !self.effect(call).is_read_only()
     }
 
+    /// Returns the call that completes at the cursor, if there is one.
     fn completing(&self) -> Option<(u32, CallEnd)> {
         match self.timeline.moments.get(self.cursor.at as usize) {
             Some(&Moment::End(call)) => Some((call, self.end(call))),
@@ -155,7 +164,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self.rules.optional.get(call as usize) == Some(&true)
     }
 
-    /// Whether a call replaces any state, so that another write can come directly after it.
+    /// Returns whether a call replaces any state, so that it can come directly after another write.
     fn is_write(&self, call: u32) -> bool {
         matches!(self.effect(call), Effect::Replace(_))
     }
@@ -182,7 +191,8 @@ impl<B: SlotSet> OrderSearch<B> {
         trace.place(call);
     }
 
-    /// Every open write could have taken effect just before the one that is placed now.
+    /// Marks all open writes as optional, because each could have taken effect just before the
+    /// write that is placed now.
     fn make_writes_optional(&self, config: &mut SearchState<B>, trace: &mut OrderTrace) {
         let optional = &mut config.optional;
         self.cursor.open.each_without(&config.placed, |slot| {
@@ -210,7 +220,7 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Whether the completion of `call`, which is at the cursor, needs no decision.
+    /// Returns whether the completion of `call`, which is at the cursor, needs no decision.
     fn is_accounted_for(&self, config: &SearchState<B>, call: u32) -> bool {
         let CallEnd { moment, slot } = self.end(call);
         if config.placed.contains(slot) {
@@ -223,16 +233,18 @@ impl<B: SlotSet> OrderSearch<B> {
             return false;
         }
 
-        // An optional write is useful only if a later call sees its value, or if it replaces an
-        // avoided one; and now only if it makes a difference, or after open calls that see an
-        // earlier value.
+        // An optional write can be skipped without a decision unless it matters and is useful now.
+        // It matters if a later call sees its value, or if it replaces an avoided value. It is
+        // useful now if it makes a difference, or if open calls that see an earlier value can come
+        // before it.
         let of_use_now = !config.unseen && self.makes_a_difference(config, to);
         let matters =
             self.timeline.may_be_seen(to, moment) || self.is_avoided_later(config, moment);
         !matters || !of_use_now && !self.has_waiting_call(config)
     }
 
-    /// Whether a write of `to` changes the state, or hides another write that still needs a place.
+    /// Returns whether a write of `to` changes the state, or hides another write that still needs a
+    /// position.
     fn makes_a_difference(&self, config: &SearchState<B>, to: StateId) -> bool {
         let mut owed = false;
         self.cursor.open.each_without(&config.placed, |slot| {
@@ -242,7 +254,8 @@ impl<B: SlotSet> OrderSearch<B> {
         owed || to != config.state
     }
 
-    /// Whether a call after `moment` avoids the current state, or one to which an open call leads.
+    /// Returns whether a call after `moment` avoids the current state, or a state that an open call
+    /// needs or leaves.
     fn is_avoided_later(&self, config: &SearchState<B>, moment: u32) -> bool {
         let is_avoided = |state: StateId| self.timeline.avoided_until(state) > moment;
         let mut leads_there = is_avoided(config.state);
@@ -255,6 +268,7 @@ impl<B: SlotSet> OrderSearch<B> {
         leads_there
     }
 
+    /// Returns whether some open call that is not a write is still unplaced.
     fn has_waiting_call(&self, config: &SearchState<B>) -> bool {
         let mut waits = false;
         self.cursor.open.each_without(&config.placed, |slot| {
@@ -288,10 +302,11 @@ impl<B: SlotSet> OrderSearch<B> {
         self.goals = goals;
     }
 
-    /// If calls with unknown outcome lead from a state to a goal, the state is also a goal.
+    /// Adds each state from which unused calls of unknown outcome lead to a goal.
     fn find_goals_through_unknown(&self, config: &SearchState<B>, goals: &mut GoalStates) {
         let unknown = &self.timeline.unknown;
         let mut place = 0;
+        // The list of goals grows while it is scanned, so chains of calls are found too.
         while let Some(&goal) = goals.states.get(place).filter(|_| !goals.any) {
             for &kind in unknown.writers_of(goal) {
                 if let Effect::Change { from, .. } = unknown.effect(kind)
@@ -304,7 +319,7 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Whether a call of this kind has begun and was not used.
+    /// Returns whether some call of this kind has begun and has not been used.
     fn is_unused(&self, config: &SearchState<B>, kind: u32) -> bool {
         let begun = self.cursor.begun(kind);
         begun > 0 && begun > self.used_sets.count(config.used, kind)
@@ -322,6 +337,8 @@ impl<B: SlotSet> OrderSearch<B> {
             }
         };
 
+        // Consider only the kinds that can help: all of them, those that leave the current state,
+        // or those that write a goal.
         if self.goals.any {
             (0..unknown.calls.len() as u32).for_each(&mut consider);
         } else if self.goals.other {
@@ -337,7 +354,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self.moves = moves;
     }
 
-    /// Whether a later call could see the effect of this optional one.
+    /// Returns whether a later call could see the effect of this optional call.
     fn is_useful(&self, config: &SearchState<B>, call: u32) -> bool {
         let state = config.state;
         match self.effect(call) {
@@ -353,12 +370,13 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Whether no call from the moment `at` on can distinguish two states or their successors.
+    /// Returns whether no call from the moment `at` on can distinguish two states or their
+    /// successors.
     fn is_alike(&self, one: StateId, other: StateId, at: u32) -> bool {
         one == other || !self.is_seen(one, at) && !self.is_seen(other, at)
     }
 
-    /// Whether a call from the moment `at` on can see a state or its successors.
+    /// Returns whether a call from the moment `at` on can see a state or its successors.
     pub(super) fn is_seen(&self, state: StateId, at: u32) -> bool {
         self.timeline.seen_until(state) >= at
     }
@@ -379,7 +397,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self.candidates = candidates;
     }
 
-    /// Whether an open call can be placed before its completion, and may be of use there.
+    /// Returns whether an open call can be placed before its completion, and may be useful there.
     fn may_come_early(&self, config: &SearchState<B>, call: u32) -> bool {
         match self.effect(call) {
             Effect::Observe(_) | Effect::Avoid(_) => false,
@@ -389,6 +407,7 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
+    /// Adds `call` to the candidates. Of interchangeable calls, keeps only the first to complete.
     fn keep_first_to_complete(&self, candidates: &mut Vec<u32>, call: u32) {
         let moment = |call: u32| self.end(call).moment;
         match candidates.iter_mut().find(|it| self.is_equal(**it, call)) {
@@ -398,7 +417,7 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Whether two calls that complete are interchangeable.
+    /// Returns whether two calls that complete are interchangeable.
     fn is_equal(&self, one: u32, other: u32) -> bool {
         self.timeline.class(one) == self.timeline.class(other)
             && self.is_optional(one) == self.is_optional(other)
@@ -420,7 +439,7 @@ impl<B: SlotSet> OrderSearch<B> {
             }
         };
 
-        // The last move is tried first. That is the skip, unless the next call needs this write.
+        // The last move is tried first. Make that the skip, unless the next call needs this write.
         if optional {
             self.moves.push(Move::Pass);
         }
@@ -433,13 +452,14 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Whether the next call that needs a state needs the one that `call` writes, and not the
-    /// current one. This only determines which decision is tried first.
+    /// Returns whether the next call that needs a state needs the one that `call` writes, and not
+    /// the current one. This only determines which decision is tried first.
     fn is_wanted_next(&self, config: &SearchState<B>, call: u32) -> bool {
         let Effect::Replace(to) = self.effect(call) else {
             return false;
         };
         let upcoming = self.timeline.moments.iter().skip(self.cursor.at as usize);
+        // This is only a heuristic, so limit how far it looks ahead.
         for moment in upcoming.take(8 * self.timeline.slots) {
             let &Moment::Begin(next) = moment else {
                 continue;

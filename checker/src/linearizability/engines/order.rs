@@ -2,12 +2,14 @@
 
 const NONE: u32 = u32::MAX;
 
-/// The default records nothing, as while a search runs.
+/// Records the order of calls while a search's moves are replayed. The default value records
+/// nothing, and is used while a search runs.
 #[derive(Default)]
 pub(crate) struct OrderTrace {
-    /// [`NONE`] if the optional call at this position was placed later.
+    /// The order so far. An entry is [`NONE`] if the optional call at this position was placed
+    /// later.
     calls: Vec<u32>,
-    /// The position of each call that may still be placed later.
+    /// For each optional call, its provisional position in `calls`.
     optional: Vec<u32>,
 }
 
@@ -21,9 +23,11 @@ impl OrderTrace {
 
     #[inline]
     pub(crate) fn place(&mut self, call: u32) {
+        // The default trace has no entries, so it returns here.
         let Some(optional) = self.optional.get_mut(call as usize) else {
             return;
         };
+        // Erase the provisional position, if the call has one.
         let earlier = std::mem::replace(optional, NONE);
         if let Some(place) = self.calls.get_mut(earlier as usize) {
             *place = NONE;
@@ -31,7 +35,8 @@ impl OrderTrace {
         self.calls.push(call);
     }
 
-    /// Puts the call before the next one, unless it is placed later.
+    /// Gives an optional call a provisional position at the end of the order. Placing the call
+    /// later erases that position.
     #[inline]
     pub(crate) fn became_optional(&mut self, call: u32) {
         if let Some(optional) = self.optional.get_mut(call as usize) {

@@ -11,16 +11,18 @@ use crate::specification::Effect;
 
 const NONE: u32 = u32::MAX;
 
-/// The number of moments in a block, as a power of two.
+/// The base-2 logarithm of the number of moments in a block.
 const BLOCK_BITS: u32 = 10;
 
-/// A state that can be seen in more blocks than this is in none of them.
+/// The maximum number of blocks in which a write is indexed. A write that is visible for longer
+/// goes into `long_visible`.
 const BLOCKS_MAX: u32 = 64;
 
-/// Interchangeable calls form a *kind*: equal ones, and all writes of indistinguishable values.
+/// The calls of unknown outcome, grouped into *kinds* of interchangeable calls: equal calls, and
+/// all writes of indistinguishable values.
 #[derive(Debug, Default)]
 pub(crate) struct PendingOps {
-    /// The calls of each kind, by invocation.
+    /// The calls of each kind, in order of invocation.
     pub(crate) calls: Vec<Vec<u32>>,
     /// The kinds whose effects are unknown.
     pub(crate) others: Vec<u32>,
@@ -28,13 +30,13 @@ pub(crate) struct PendingOps {
     effects: Vec<Effect<StateId>>,
     /// The kind of each class.
     kinds: Vec<u32>,
-    /// The kinds that can leave each state.
+    /// For each state, the kinds that can result in it.
     writers: Vec<Vec<u32>>,
-    /// The kinds that change each state.
+    /// For each state, the kinds that change it to another one.
     changing: Vec<Vec<u32>>,
     /// The kind of all writes of indistinguishable values.
     unseen: Option<u32>,
-    /// The other kinds of writes, by invocation.
+    /// The other kinds of writes, in order of invocation.
     writes: Vec<u32>,
     /// For each block of moments, the writes of values that calls can see in it.
     visible: Vec<Vec<u32>>,
@@ -102,6 +104,7 @@ impl PendingOps {
             Effect::Change { from, .. } => add_to(&mut self.changing, from, kind),
             Effect::Replace(to) if timeline.seen_until(to) > 0 => {
                 self.writes.push(kind);
+                // Index the write in every block from its invocation until its value is last seen.
                 let last = timeline.moments.len() as u32;
                 let blocks =
                     at >> BLOCK_BITS..(timeline.seen_until(to).min(last) >> BLOCK_BITS) + 1;
@@ -128,8 +131,9 @@ impl PendingOps {
         list_at(&self.writers, state)
     }
 
-    /// The kinds that can leave this state and are useful at the moment `at`. Writes of values that
-    /// no call can distinguish any more are interchangeable, so at most one of them is returned.
+    /// Returns the kinds that can lead away from `state` and are useful at the moment `at`. Writes
+    /// of values that no call can distinguish any more are interchangeable, so at most one of them
+    /// is returned.
     pub(crate) fn away_from(
         &self,
         state: StateId,

@@ -1,4 +1,4 @@
-//! The calls with unknown outcome that an order has used, as a single number.
+//! Represents the set of calls with unknown outcome that an order has used as a single number.
 //!
 //! Such calls stay possible forever, so a bit for each would make every configuration as long as
 //! the history. Instead, equal ones are counted. The counts of all classes are the leaves of a
@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 
 use crate::heap_size;
 
-/// The number of used calls of each class.
+/// A handle for the numbers of used calls of all classes: the root of their tree in `UsedSets`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UsedSet(u32);
 
@@ -17,10 +17,11 @@ impl UsedSet {
     pub(crate) const NONE: UsedSet = UsedSet(0);
 }
 
+/// The shared nodes of all trees of counts.
 #[derive(Debug)]
 pub(crate) struct UsedSets {
     levels: u32,
-    /// The two halves below each node, which are counts at the lowest level. At every level, number
+    /// The two children of each node. At the lowest level, they are counts. At every level, number
     /// 0 is the node without used calls.
     nodes: Vec<[u32; 2]>,
     numbers: FxHashMap<[u32; 2], u32>,
@@ -50,7 +51,8 @@ impl UsedSets {
             + heap_size::table::<([u32; 2], u32)>(self.numbers.capacity(), self.numbers.len())
     }
 
-    /// At level 0, a node's number is the count itself.
+    /// Returns the node that results from adding a call of `class` below `node`. At level 0, a
+    /// node's number is the count itself.
     fn add_below(&mut self, node: u32, class: u32, level: u32) -> u32 {
         if level == 0 {
             return node + 1;

@@ -1,6 +1,6 @@
 //! Searches for an order of one object's calls: depth first, and each call as late as possible.
 //!
-//! A configuration is the result of a partial order. Its size depends on the number of concurrent
+//! A *configuration* is the result of a partial order. Its size depends on the number of concurrent
 //! calls, not on the length of the history:
 //!
 //! | part | meaning |
@@ -25,7 +25,7 @@
 //!   call leads to.
 //! - Calls with unknown outcome are optional from the start, and stay open forever. Equal ones are
 //!   interchangeable, so they are only counted.
-//! - Of equal calls, the one that completes first is taken.
+//! - Among equal calls, the one that completes first is taken.
 //! - All states that no later call can see, directly or by their successors, are equivalent.
 //!
 //! For example, `write 1` and `write 2` overlap and complete in this order, and a later read
@@ -54,20 +54,26 @@ use crate::linearizability::calls::object::{Object, StateId, UNNAMED};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
+/// The outcome of a search so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SearchStatus {
+    /// An order of all calls was found.
     Explained,
+    /// There is no order.
     Refuted,
+    /// The search has not ended, and can be resumed.
     Paused,
 }
 
 impl SearchStatus {
-    /// `None` if the search has not ended.
+    /// Returns whether the search refuted the calls, or `None` if it has not ended.
     pub(crate) fn is_refuted(self) -> Option<bool> {
         (self != SearchStatus::Paused).then_some(self == SearchStatus::Refuted)
     }
 }
 
+/// A resumable search for an order of one object's calls. `B` is the type of its sets of open
+/// calls.
 pub(crate) struct OrderSearch<B> {
     pub(super) object: Arc<Object>,
     pub(super) timeline: Arc<Timeline>,
@@ -82,19 +88,21 @@ pub(crate) struct OrderSearch<B> {
     /// The untried moves. Those of each frame begin at its `moves_from`.
     pub(super) moves: Vec<Move>,
     pub(super) goals: GoalStates,
+    /// A reusable buffer for listing moves.
     pub(super) candidates: Vec<u32>,
     pub(super) progress: SearchStatus,
     pub(super) rules: SearchRules,
-    /// Whether the steps are a model's: they are slow, and can have several results.
+    /// True if the steps come from a model. Such steps are slow, and can have several results.
     pub(super) is_model: bool,
-    /// The first completion without any earlier call that leaves the state that it needs.
+    /// The first completion whose call needs a state that no earlier call leaves. No order can get
+    /// past it.
     dead_end: Option<u32>,
     /// The completion whose furthest orders are kept.
     watch: Option<u32>,
     pub(super) furthest: DeepestPoint,
 }
 
-/// The table at the beginning of the file explains the fields.
+/// A configuration. The table at the beginning of the file explains the fields.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SearchState<B> {
     pub(super) placed: B,
@@ -105,12 +113,15 @@ pub(super) struct SearchState<B> {
     pub(super) unseen: bool,
 }
 
+/// A configuration on the backtracking stack, with the lengths that `path` and `moves` had when it
+/// was entered.
 struct SearchFrame<B> {
     config: SearchState<B>,
     depth: u32,
     moves_from: u32,
 }
 
+/// A decision of the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Move {
     /// Place this call next.
@@ -119,19 +130,21 @@ pub(crate) enum Move {
     Use(u32),
     /// Skip the optional write that completes here.
     Pass,
-    /// Continue with this one of the results of the last step.
+    /// Continue with this result, one of several that the last step has.
     Choose(StateId),
 }
 
+/// The furthest point that any partial order has reached.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeepestPoint {
     /// The completion that no order has explained so far.
     pub(crate) moment: u32,
-    /// The possible states there, and for the watched completion the longest order to each.
+    /// The possible states at that completion. For the watched completion, each has the longest
+    /// sequence of moves that reaches it.
     pub(crate) states: Vec<(StateId, Vec<Move>)>,
 }
 
-/// Of the configurations without a choice, one in this many is remembered.
+/// The interval at which configurations without a choice are remembered: one in this many.
 const CACHE_EVERY: u32 = 4;
 
 /// The number of states that are kept to explain a refutation.
@@ -141,9 +154,9 @@ const STATES_SHOWN: usize = 8;
 #[derive(Default)]
 pub(super) struct GoalStates {
     pub(super) states: Vec<StateId>,
-    /// An open call waits for any state except the current one.
+    /// True if an open call waits for any state except the current one.
     pub(super) other: bool,
-    /// An open call may wait for any state.
+    /// True if an open call may wait for any state.
     pub(super) any: bool,
 }
 
@@ -187,7 +200,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self
     }
 
-    /// The configuration at the first decision.
+    /// Returns the configuration at the first decision, starting from `state`.
     pub(super) fn settled_start(&mut self, state: StateId) -> SearchState<B> {
         self.cursor.go_to(&self.timeline, 0);
         let mut config = self.start(state);
@@ -195,7 +208,7 @@ impl<B: SlotSet> OrderSearch<B> {
         config
     }
 
-    /// The order that these moves build. A search records none while it runs.
+    /// Rebuilds the order from these moves. A search records no order while it runs.
     fn replay_moves(&mut self, moves: &[Move]) -> Vec<u32> {
         let mut order = OrderTrace::new(self.timeline.calls.len());
         let trace = &mut order;
@@ -219,13 +232,16 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
+    /// Makes the next untried move, backtracking if necessary. Refutes the calls if no move is
+    /// left.
     fn try_next(&mut self) {
         let (Some(frame), Some(next)) = (self.frames.last(), self.moves.pop()) else {
             self.progress = SearchStatus::Refuted;
             return;
         };
 
-        // Goes back to the configuration of this move. Its frame ends with its last move.
+        // Go back to the configuration of this move, and drop its frame if this is the frame's last
+        // move.
         self.path.truncate(frame.depth as usize);
         let mut config = frame.config.clone();
         if self.moves.len() == frame.moves_from as usize {
@@ -244,12 +260,12 @@ impl<B: SlotSet> OrderSearch<B> {
         self.cursor.at as usize == self.timeline.moments.len()
     }
 
-    /// `config` is at the cursor.
+    /// Returns true if `config` has not been visited. The cursor must be at `config`.
     pub(super) fn is_new(&self, config: &SearchState<B>) -> bool {
         self.is_at_end() || !self.seen.contains(&self.normalize(config))
     }
 
-    /// Whether [`OrderSearch::visit`] would keep the path to this configuration.
+    /// Returns whether [`OrderSearch::visit`] would keep the path to this configuration.
     pub(super) fn needs_path(&self, config: &SearchState<B>) -> bool {
         self.is_at_end() || Some(config.at) == self.watch
     }
@@ -274,6 +290,7 @@ impl<B: SlotSet> OrderSearch<B> {
         }
         if self.is_at_end() {
             self.progress = SearchStatus::Explained;
+            // Free the visited set, because the search is over.
             self.seen = FxHashSet::default();
             return;
         }
@@ -285,13 +302,15 @@ impl<B: SlotSet> OrderSearch<B> {
         let moves_from = self.moves.len();
         self.list_moves(config);
         let choices = self.moves.len() - moves_from;
-        // Without a choice, the next one is near, unless calls can be used repeatedly.
+        // Most configurations without a choice need not be remembered, because a remembered one
+        // follows soon. If calls can be used repeatedly, remember them all.
         if choices > 1 || self.rules.unlimited || config.at.is_multiple_of(CACHE_EVERY) {
             self.seen.insert(self.normalize(config));
         }
     }
 
-    /// Replaces a state that no call can see.
+    /// Replaces a state that no later call can see with `UNNAMED`, so that such configurations
+    /// compare equal.
     fn normalize(&self, config: &SearchState<B>) -> SearchState<B> {
         let mut seen = config.clone();
         if !self.is_seen(seen.state, seen.at) {
@@ -300,7 +319,7 @@ impl<B: SlotSet> OrderSearch<B> {
         seen
     }
 
-    /// Records a configuration that comes at least as far as all earlier ones.
+    /// Records a configuration if it gets at least as far as all earlier ones.
     fn update_furthest(&mut self, config: &SearchState<B>) {
         let SearchState { at, state, .. } = *config;
         let DeepestPoint { moment, states } = &mut self.furthest;
@@ -317,7 +336,8 @@ impl<B: SlotSet> OrderSearch<B> {
             states.push((state, Vec::new()));
         }
 
-        // Copying the order at every advance would make the search quadratic.
+        // Copy the path only at the watched completion. Copying it at every advance would make the
+        // search quadratic.
         let place = known.unwrap_or(states.len() - 1);
         if Some(at) == self.watch
             && states[place].0 == state
@@ -358,6 +378,7 @@ impl<B: SlotSet> DepthFirst for OrderSearch<B> {
             }
         };
         let mut orders: Vec<Vec<u32>> = paths.iter().map(|path| self.replay_moves(path)).collect();
+        // Longest first.
         sort_by_u64(&mut orders, |order| (usize::MAX - order.len()) as u64);
         orders
     }

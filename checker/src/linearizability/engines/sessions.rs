@@ -1,22 +1,24 @@
 //! Searches for an order of calls in which each also follows its predecessor in its session.
 //!
 //! With a coarse clock, the times do not show that one call of a session came before the next. Such
-//! pairs make the order of the calls a general partial order, while the other engines need one of
-//! intervals. This is the search of Wing and Gong for it: a call is *ready* if its predecessor, and all
-//! calls that ended before it began, are in the order. So each session has one ready call at most, however
-//! many share a tick.
+//! pairs make the order of the calls a general partial order, while the other engines need an order
+//! of intervals. This file adapts the search of Wing and Gong. A call is *ready* if its
+//! predecessor, and all calls that ended before it began, are *placed* in the order. So each
+//! session has at most one ready call, however many share a tick of the clock.
 //!
 //! - A read that is possible now is placed now.
 //! - A register does not leave a state that a call still needs, unless another call can bring it back in
 //!   time.
-//! - If nothing needs the values of some writes any more, they and their reads are a finished *block*.
-//!   Any order could begin with it, so its alternatives are never tried.
+//! - If no remaining call needs the values of some writes, those writes and their reads are a
+//!   finished *block*. Any order could begin with it, so its alternatives are never tried.
 //!
-//! If every value is written once, these rules leave nothing to guess: a write whose reads must wait for
-//! another write is given up at once, and every other one makes a block. If values repeat, a tick has many
-//! orders, but a bad start can take very long to fail. So a search that does not get on goes back a little, and
-//! tries the calls in another sequence (Gomes, Selman and Kautz, "Boosting Combinatorial Search Through
-//! Randomization", 1998). It remembers what has failed, and waits longer each time, so it misses no order.
+//! If every value is written once, these rules leave nothing to guess: a write whose reads must
+//! wait for another write is abandoned at once, and every other write makes a block. If values
+//! repeat, a tick has many orders, and a bad start can take very long to fail. So a search that
+//! makes no progress starts a new *try*: it goes back a little, and tries the calls in another
+//! sequence (Gomes, Selman and Kautz, "Boosting Combinatorial Search Through Randomization", 1998).
+//! The search remembers the failed configurations, and waits longer each time, so it misses no
+//! order.
 //!
 //! The calls may be on several keys, which the sessions tie together; `joint` has the rules for that.
 
@@ -36,57 +38,64 @@ use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 use crate::specification::Effect;
 
-/// In place of a call.
+/// The marker for the absence of a call.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// The moves before the first new try at a place. Each further one gets this many more.
+/// The number of moves without progress before the first new try. Each further try gets this many
+/// more.
 const MOVES_OF_TRY: u64 = 64;
 
-/// The tries go back by this many calls, in turn.
+/// The numbers of calls by which successive tries go back, in rotation.
 const STEPS_BACK: [usize; 4] = [16, 32, 64, 256];
 
-/// Calls in the order of their invocations, each with the one before it in its session.
+/// The calls in order of invocation, each with its predecessor in its session.
 pub(crate) struct SessionCalls {
     pub(crate) calls: Vec<Call>,
     pub(crate) previous: Vec<u32>,
 }
 
+/// A resumable search for an order that respects both real time and the sessions.
 pub(crate) struct SessionSearch {
     keys: Vec<Key>,
     demand_bytes: usize,
     all: Arc<SessionCalls>,
-    /// It is empty if there is only one key.
+    /// The key and the guide of each call. Empty if there is only one key.
     joint: JointCalls,
+    /// Each call's completed successor in its session, or `NONE`.
     next: Vec<u32>,
-    /// Of several ready calls, that with the lowest rank is tried first.
+    /// The rank of each call. Among ready calls, the lowest rank is tried first.
     ranks: Vec<u32>,
+    /// The completed calls, sorted by completion.
     by_completion: Vec<u32>,
-    /// The calls with unknown outcome that can change something, each with the last equal one before it.
+    /// The calls with unknown outcome that can change the state, each with the previous equal call,
+    /// or `NONE`.
     unknown: Vec<(u32, u32)>,
 
     now: Position,
     is_placed: Vec<bool>,
-    /// By their ranks, and without those of unknown outcome.
+    /// The ready calls, sorted by rank. Calls of unknown outcome are not listed.
     ready: Vec<u32>,
     /// The order so far.
     steps: Vec<Step>,
-    /// Stands for the states of all keys.
+    /// A hash of the states of all keys.
     fingerprint: u64,
     choices: Vec<Choice>,
 
     /// The configurations that lead to no order. The ready calls say which are placed.
     failed: FxHashSet<Configuration>,
     failed_bytes: usize,
-    /// Numbers the sequences of calls with unknown outcome, by the one without their last call.
+    /// The number of each sequence of placed calls with unknown outcome, keyed by the number of the
+    /// sequence without its last call, and that call.
     used_ids: FxHashMap<(UsedId, u32), UsedId>,
     pub(crate) deepest: DeadEnd,
-    /// The tries since the order last grew beyond `deepest`, and the moves of the current one.
+    /// The number of tries since the order last grew beyond `deepest`.
     tries: u32,
+    /// The number of moves in the current try.
     moves_of_try: u64,
-    /// Counts the changes of the sequence in which calls are tried.
+    /// The number of times that the sequence in which calls are tried has changed.
     sequence: u32,
     status: SearchStatus,
-    /// Set if a step had several results, which this search cannot follow.
+    /// True if a step had several results, which this search cannot follow.
     pub(crate) is_given_up: bool,
 }
 
@@ -98,7 +107,8 @@ type Configuration = (Box<[u32]>, u64, UsedId);
 struct Key {
     object: Arc<Object>,
     state: StateId,
-    /// `None` unless every call is one of a register.
+    /// The remaining calls that need or supply each state; `None` unless every call behaves like
+    /// that of a register.
     demand: Option<Demand>,
 }
 
@@ -110,11 +120,12 @@ struct Step {
     state: StateId,
 }
 
+/// The search's progress through real time.
 #[derive(Clone, Copy)]
 struct Position {
-    /// The calls before this one have begun.
+    /// The number of calls that have begun.
     begun: u32,
-    /// So many of `by_completion` are placed, and the next one is not.
+    /// The number of leading calls of `by_completion` that are placed.
     ended: u32,
     used: UsedId,
 }
@@ -122,28 +133,32 @@ struct Position {
 /// A configuration whose moves are being tried.
 struct Choice {
     depth: u32,
-    /// Counts through the ready calls, again for the [early](SessionSearch::is_early) ones, and then
-    /// through the unknown ones.
+    /// The number of candidates tried. The count runs through the ready calls, then through them
+    /// again for the [early](SessionSearch::is_early) ones, and then through the calls of unknown
+    /// outcome.
     tried: u32,
-    /// The `sequence` for which `tried` counts.
+    /// The value of the search's `sequence` for which `tried` is valid.
     sequence: u32,
+    /// True if at least one move from here was possible.
     has_moved: bool,
-    /// Whether no call that is left needs its state.
+    /// True if no remaining call needs this configuration's state.
     is_state_spent: bool,
 }
 
-/// The longest order that could not go on.
+/// The longest order that could not be extended.
 #[derive(Default)]
 pub(crate) struct DeadEnd {
     pub(crate) order: Vec<u32>,
-    /// The call that stood in its way.
+    /// The call that blocked the order.
     pub(crate) blamed: Option<u32>,
-    /// So much of `order` is still the beginning of the current one, and need not be copied again.
+    /// The length of the prefix that `order` shares with the current order, and that need not be
+    /// copied again.
     shared: usize,
 }
 
 impl SessionCalls {
-    /// Whether `order` has no call before its predecessor. That one has ended, so it is in the order.
+    /// Returns whether every call in `order` follows its predecessor. A predecessor has completed,
+    /// so it must be in the order.
     pub(crate) fn keeps_sessions(&self, order: &[u32]) -> bool {
         let mut is_placed = vec![false; self.calls.len()];
         order.iter().all(|&call| {
@@ -160,7 +175,7 @@ impl SessionSearch {
         SessionSearch::of_keys(objects, all, ranks, JointCalls::default())
     }
 
-    /// A search for one order of the calls on all these objects.
+    /// Creates a search for one order of the calls on all these objects.
     pub(crate) fn of_keys(
         objects: &[Arc<Object>],
         all: &Arc<SessionCalls>,
@@ -230,7 +245,7 @@ impl SessionSearch {
         search
     }
 
-    /// Tries at most so many more moves, while `limiter` allows it.
+    /// Makes at most `moves` more moves, while `limiter` allows it.
     pub(crate) fn run(&mut self, moves: u64, limiter: &mut Limiter<'_>) -> SearchStatus {
         for _ in 0..moves {
             let is_over = self.status != SearchStatus::Paused || self.is_given_up;
@@ -246,17 +261,17 @@ impl SessionSearch {
         self.steps.iter().map(|step| step.call).collect()
     }
 
-    /// Whether it knows which states later calls need.
+    /// Returns whether the search knows which states later calls need.
     pub(crate) fn looks_ahead(&self) -> bool {
         self.keys.iter().all(|key| key.demand.is_some())
     }
 
-    /// The length of the longest order so far.
+    /// Returns the length of the longest order so far.
     pub(crate) fn reach(&self) -> usize {
         self.steps.len().max(self.deepest.order.len())
     }
 
-    /// The size in bytes, without the calls.
+    /// Returns the size in bytes, without the calls.
     pub(crate) fn bytes(&self) -> usize {
         let numbers = 3 * self.next.len() + self.deepest.order.capacity();
         numbers * size_of::<u32>()
@@ -269,7 +284,8 @@ impl SessionSearch {
             + self.used_ids.capacity() * size_of::<((UsedId, u32), UsedId)>()
     }
 
-    /// Begins a new try if this one has had its moves, or ends the tries if it has got further.
+    /// Starts a new try if the current one has used up its moves. Returns to the original sequence
+    /// once the order is well past the dead end.
     fn pace_tries(&mut self) {
         let reached = self.deepest.order.len();
         self.moves_of_try += 1;
@@ -279,6 +295,7 @@ impl SessionSearch {
                 self.change_sequence(0);
             }
         } else if self.moves_of_try > MOVES_OF_TRY * u64::from(self.tries + 1) {
+            // Drop the choices within `back` calls of the dead end, but always keep the first.
             let back = STEPS_BACK[self.tries as usize % STEPS_BACK.len()];
             let earlier = |it: &Choice| it.depth as usize + back <= reached;
             let kept = self.choices.partition_point(earlier);
@@ -287,6 +304,7 @@ impl SessionSearch {
         }
     }
 
+    /// Starts the try numbered `tries`, and sorts the ready calls by their new ranks.
     fn change_sequence(&mut self, tries: u32) {
         (self.tries, self.moves_of_try) = (tries, 0);
         self.sequence += 1;
@@ -295,7 +313,8 @@ impl SessionSearch {
         }
     }
 
-    /// In a further try, each call may come anywhere within its own time.
+    /// Returns the sort key of a call. After the first try, noise of up to the call's duration
+    /// shuffles the ranks.
     fn rank(&self, call: u32) -> (u64, u32) {
         let Call {
             invoked, completed, ..
@@ -314,6 +333,7 @@ impl SessionSearch {
             self.status = SearchStatus::Refuted;
             return;
         };
+        // The sequence has changed since this choice was counted, so count from the start.
         if choice.sequence != self.sequence {
             (choice.sequence, choice.tried) = (self.sequence, 0);
         }
@@ -328,12 +348,13 @@ impl SessionSearch {
         };
         self.is_given_up |= !self.key(call).object.steps.choices(state).is_empty();
         self.place(call, state);
+        // With several keys, abandon a move that deadlocks. The next call of `try_next` undoes it.
         if self.keys.len() == 1 || !self.is_deadlocked_after(call) {
             self.enter();
         }
     }
 
-    /// Places the reads that are possible, and makes a choice of the configuration after them.
+    /// Places all possible reads, and records the resulting configuration as a new choice.
     fn enter(&mut self) {
         while let Some(read) = self.find_possible_read() {
             self.place(read, self.key(read).state);
@@ -343,11 +364,12 @@ impl SessionSearch {
             return;
         }
 
-        // The blocks of several keys overlap.
+        // Blocks are only used for a single key, because the blocks of several keys overlap.
         let is_state_spent = self.keys.len() == 1 && self.is_spent(0, self.keys[0].state);
         if is_state_spent {
             self.drop_alternatives_of_block();
         }
+        // An order longer than every dead end cannot have failed before, so skip the look-up.
         let is_new_ground = self.steps.len() > self.deepest.order.len();
         if !is_new_ground && self.failed.contains(&self.configuration()) {
             return;
@@ -368,7 +390,8 @@ impl SessionSearch {
             .find(|&call| self.effect(call).is_read_only() && self.step(call).is_some())
     }
 
-    /// If the calls since the last spent state are a finished block, no order needs to begin otherwise.
+    /// Drops the choices since the last spent state, if the calls since then are a finished block.
+    /// No order needs to begin differently.
     fn drop_alternatives_of_block(&mut self) {
         let Some(first) = self.choices.iter().rposition(|it| it.is_state_spent) else {
             return;
@@ -382,16 +405,19 @@ impl SessionSearch {
         }
     }
 
-    /// Whether no call that is left can tell this state from any other that it does not name.
+    /// Returns whether a state is *spent*: no remaining call can distinguish it from any other
+    /// state that the call does not mention.
     fn is_spent(&mut self, key: usize, state: StateId) -> bool {
         let demand = self.keys[key].demand.as_mut();
         demand.is_some_and(|it| it.is_spent(state, &self.is_placed))
     }
 
-    /// The next untried call of the last choice that can follow, with the state after it.
+    /// Returns the last choice's next untried call that can follow, with the state after it.
     fn next_move(&mut self) -> Option<(u32, StateId)> {
         loop {
             let (tried, count) = (self.choices.last()?.tried as usize, self.ready.len());
+            // Make two passes over the ready calls, the promising ones first. Then try the calls of
+            // unknown outcome.
             let call = if tried < 2 * count && self.keys.len() > 1 {
                 self.guided_move(self.ready[tried % count], tried < count)
             } else if tried < 2 * count {
@@ -416,7 +442,8 @@ impl SessionSearch {
         }
     }
 
-    /// Whether a call that may need the value of this one still waits behind another write.
+    /// Returns whether a call that may need this call's value still waits behind another write of
+    /// its session.
     fn is_early(&mut self, call: u32) -> bool {
         let Key { object, demand, .. } = &mut self.keys[0];
         let effect_of = |call: u32| object.effect(self.all.calls[call as usize].class);
@@ -436,13 +463,15 @@ impl SessionSearch {
         })
     }
 
-    /// `None` if the call is impossible now, or a mistake.
+    /// Returns the state after a call that changes something. Returns `None` if the call is
+    /// impossible now, is useless, or would strand another call.
     fn state_after(&mut self, call: u32) -> Option<StateId> {
         if self.effect(call).is_read_only() {
             return None;
         }
 
         let state = self.step(call)?;
+        // A call of unknown outcome that changes nothing is never worth placing.
         if state == self.key(call).state {
             return (!self.call(call).is_unknown()).then_some(state);
         }
@@ -450,7 +479,8 @@ impl SessionSearch {
         stranded.is_none().then_some(state)
     }
 
-    /// Whether a call with unknown outcome is free, the first such one of its class, and can be seen next.
+    /// Returns whether a call with unknown outcome is free, is the first free one of its class, and
+    /// can be seen next.
     fn is_worth_using(&mut self, call: u32, twin: u32) -> bool {
         if !self.is_free(call) || twin != NONE && self.is_free(twin) {
             return false;
@@ -463,13 +493,14 @@ impl SessionSearch {
         is_wanted && !leaves.is_some_and(|state| self.is_spent(key, state))
     }
 
-    /// Whether a call that has begun is not placed, and does not wait for its predecessor.
+    /// Returns whether a call that has begun is *free*: it is not placed, and does not wait for its
+    /// predecessor.
     fn is_free(&self, call: u32) -> bool {
         let previous = self.all.previous[call as usize];
         !self.is_placed[call as usize] && (previous == NONE || self.is_placed[previous as usize])
     }
 
-    /// A call that could never be placed if `leaving` replaced the current state of this key.
+    /// Finds a call that could never be placed if `leaving` replaced the current state of this key.
     fn find_stranded(&mut self, key: usize, leaving: u32) -> Option<u32> {
         let Key { state, demand, .. } = &mut self.keys[key];
         demand
@@ -477,8 +508,9 @@ impl SessionSearch {
             .find_stranded(*state, leaving, &self.is_placed)
     }
 
+    /// Abandons the last choice, and records the order if it is the longest dead end so far.
     fn give_up_choice(&mut self) {
-        // Without a move, it is quicker to look again.
+        // A configuration without any move is quicker to examine again than to remember.
         if self.choices.pop().is_some_and(|it| it.has_moved) {
             self.failed_bytes += size_of_val(&*self.ready);
             self.failed.insert(self.configuration());
@@ -487,6 +519,7 @@ impl SessionSearch {
             return;
         }
 
+        // Blame a stranded call, or else the ready call that completes first.
         let blamed = self.find_stranded(0, NONE).or_else(|| {
             let ready = self.ready.iter().copied();
             ready.min_by_key(|call| self.call(*call).completed)
@@ -516,7 +549,7 @@ impl SessionSearch {
         self.key(call).object.effect(self.call(call).class)
     }
 
-    /// The state of its key after a call, if it is possible now.
+    /// Returns the state of a call's key after the call, if the call is possible now.
     fn step(&self, call: u32) -> Option<StateId> {
         let key = self.key(call);
         key.object.step(self.call(call).class, key.state)
@@ -536,6 +569,7 @@ impl SessionSearch {
         });
         self.is_placed[call as usize] = true;
         self.set_state(call, state);
+        // A call of unknown outcome holds no other call back, so only `used` changes.
         if self.call(call).is_unknown() {
             let new = self.used_ids.len() as UsedId + 1;
             self.now.used = *self.used_ids.entry((self.now.used, call)).or_insert(new);
@@ -543,6 +577,7 @@ impl SessionSearch {
         }
 
         self.ready.retain(|it| *it != call);
+        // The session's next call becomes ready, if it has begun.
         let next = self.next[call as usize];
         if next < self.now.begun {
             self.add_ready(next);
@@ -550,7 +585,7 @@ impl SessionSearch {
         self.advance_time();
     }
 
-    /// Lets all calls begin that need not wait for one that is left.
+    /// Begins every call that was invoked before the earliest unplaced completion.
     fn advance_time(&mut self) {
         let mut deadline = NEVER;
         while let Some(&first) = self.by_completion.get(self.now.ended as usize) {
@@ -594,14 +629,16 @@ impl SessionSearch {
         }
         if !undone.is_unknown() {
             let next = self.next[call as usize];
+            // Remove the calls that became ready because of this one.
             self.ready.retain(|it| *it < before.begun && *it != next);
             self.add_ready(call);
         }
     }
 }
 
-/// The finalizer of SplitMix64 (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators",
-/// 2014). It is a bijection, so two states of a single key never share a fingerprint.
+/// Hashes a key's state with the finaliser of SplitMix64 (Steele, Lea and Flood, "Fast Splittable
+/// Pseudorandom Number Generators", 2014). The finaliser is a bijection, so two states of a single
+/// key never share a fingerprint.
 fn scramble(key: usize, state: StateId) -> u64 {
     let mut bits = (key as u64) << 32 | u64::from(state);
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

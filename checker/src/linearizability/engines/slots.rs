@@ -35,6 +35,7 @@ pub(crate) trait SlotSet: Clone + Eq + Hash + Debug + Send {
             let mut left = mine & !theirs;
             while left != 0 {
                 visit(word * 64 + left.trailing_zeros());
+                // Clear the lowest set bit.
                 left &= left - 1;
             }
         }

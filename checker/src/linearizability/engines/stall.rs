@@ -1,29 +1,32 @@
 //! Notices that a search is stuck, and decides how much work [`super::windows`] may do.
 //!
-//! A search of a valid history gets stuck too, and then all work on windows is wasted. So they get
-//! only a small share of the moves that the search has made without getting further.
+//! A search of a valid history gets stuck too, and then all work on windows is wasted. So windows
+//! get only a small share of the moves that the search has made without getting further.
 
-/// A search of a valid history rarely goes back for longer than this.
+/// The minimum length of a stall before windows are tried. A search of a valid history rarely
+/// backtracks for longer.
 const STALL_MOVES_MIN: u64 = 1 << 14;
 
-/// An attempt scans the whole history. One move takes far longer than a scan of this many calls.
+/// The number of calls in the history for which the first attempt waits one more move. An attempt
+/// scans the whole history, and one move takes far longer than a scan of this many calls.
 const CALLS_PER_STALLED_MOVE: u64 = 32;
 
-/// Each attempt waits twice as long as the last, so together they add at most a sixteenth to a stall.
+/// The number of stalled moves that earn windows one move. Each attempt waits twice as long as the
+/// last, so together they add at most a sixteenth to a stall.
 const STALLED_MOVES_PER_WINDOW_MOVE: u64 = 32;
 
-/// The moves that a search has made since it last got further.
+/// Counts the moves that a search has made since it last got further.
 pub(crate) struct Stall {
     /// The call whose completion no order has explained so far.
     call: Option<u32>,
     moves: u64,
-    /// The lengths of a stall at which windows are tried.
+    /// The length of a stall at which windows are first tried.
     first_attempt: u64,
     next_attempt: u64,
 }
 
 impl Stall {
-    /// For a search of so many calls.
+    /// Creates the counter for a search of `calls` calls.
     pub(crate) fn new(calls: usize) -> Self {
         let first_attempt = STALL_MOVES_MIN.max(calls as u64 / CALLS_PER_STALLED_MOVE);
         Stall {
@@ -34,7 +37,8 @@ impl Stall {
         }
     }
 
-    /// Records a turn of so many `moves`. Returns the moves for windows if an attempt is due.
+    /// Records a turn of `moves` moves. If an attempt is due, returns the number of moves that
+    /// windows may make.
     pub(crate) fn record_turn(&mut self, furthest: u32, moves: u64) -> Option<u64> {
         if self.call != Some(furthest) {
             self.call = Some(furthest);

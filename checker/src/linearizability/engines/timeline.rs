@@ -1,4 +1,5 @@
-//! One object's history as a list of moments, and a cursor that moves in both directions.
+//! One object's history as a list of *moments*, each the beginning or the end of a call, and a
+//! cursor that moves through them in both directions.
 //!
 //! A call holds a *slot* while it is open, and a later call reuses that slot. So a set of open
 //! calls needs only as many bits as there are concurrent calls.
@@ -20,9 +21,10 @@ use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 use crate::specification::{Effect, Visibility};
 
-/// The limits are checked once for this many calls.
+/// The number of calls between two checks of the limits.
 const CALLS_IN_SLICE: usize = 1 << 12;
 
+/// The calls of one object, with the indices that a search needs.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     pub(crate) calls: Vec<Call>,
@@ -31,6 +33,7 @@ pub(crate) struct Timeline {
     pub(crate) moments: Vec<Moment>,
     /// The number of slots that the calls share.
     pub(crate) slots: usize,
+    /// The calls with unknown outcome.
     pub(crate) unknown: PendingOps,
     /// The last moment at which a call can see each state, for calls that see a single state.
     seen_until: Vec<u32>,
@@ -41,18 +44,21 @@ pub(crate) struct Timeline {
     prefixes: PrefixStates,
 }
 
+/// The variations of a search: where it starts, and which calls it may skip or repeat.
 #[derive(Clone, Debug)]
 pub(crate) struct SearchRules {
     /// The possible initial states.
     pub(crate) starts: Vec<StateId>,
-    /// Whether each call need not take effect, and at the latest before its completion if it does.
+    /// For each call, true if it need not take effect. If it does, it must do so before its
+    /// completion.
     pub(crate) optional: Vec<bool>,
-    /// Whether calls with unknown outcome can be used any number of times once they have begun.
+    /// True if calls with unknown outcome can be used any number of times once they have begun.
     /// This allows more orders, so only a refutation is conclusive. But nothing is counted, so
     /// there are far fewer configurations to refute.
     pub(crate) unlimited: bool,
 }
 
+/// The moment at which a call ends, and the slot that it holds until then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CallEnd {
     pub(crate) moment: u32,
@@ -68,15 +74,15 @@ impl CallEnd {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Moment {
-    /// A call begins that will complete.
+    /// The beginning of a call that will complete.
     Begin(u32),
     BeginUnknown(u32),
     End(u32),
 }
 
 impl Timeline {
-    /// Prepares the calls of an object; returns them if `limiter` stops. Calls that change nothing
-    /// and have no known answer are left out, because they reveal nothing.
+    /// Builds the timeline of an object's calls, or hands the calls back if `limiter` stops. Calls
+    /// that change nothing and have no known response are left out, because they reveal nothing.
     pub(crate) fn new(
         object: &Object,
         calls: Vec<Call>,
@@ -96,13 +102,13 @@ impl Timeline {
         Ok(timeline)
     }
 
-    /// Prepares calls of one object, within no limits.
+    /// Builds a timeline without any limits.
     #[cfg(test)]
     pub(crate) fn unlimited(object: &Object, calls: Vec<Call>) -> Self {
         Timeline::new(object, calls, &mut Limiter::none()).expect("nothing ends it")
     }
 
-    /// The usual minimum size in bytes of a timeline, without `calls`.
+    /// Returns the usual minimum size in bytes of a timeline, without `calls`.
     pub(crate) fn bytes_of(calls: &[Call]) -> usize {
         calls.len() * (size_of::<CallEnd>() + 2 * size_of::<Moment>())
     }
@@ -115,20 +121,20 @@ impl Timeline {
             + self.unknown.bytes()
     }
 
-    /// Whether a call after `moment` may see `state`.
+    /// Returns whether a call after `moment` may see `state`.
     pub(crate) fn may_be_seen(&self, state: StateId, moment: u32) -> bool {
         self.seen_until(state) > moment
     }
 
-    /// The last moment at which a call may see `state`; 0 for none.
+    /// Returns the last moment at which a call may see `state`, or 0 if none does.
     #[inline]
     pub(crate) fn seen_until(&self, state: StateId) -> u32 {
         self.last_moment(&self.seen_until, state)
             .max(self.any_seen_until)
     }
 
-    /// The last moment at which a call may be possible in every state except `state`, which makes
-    /// it useful to leave this one; 0 for none.
+    /// Returns the last moment at which a call avoids `state`, or 0 if none does. Such a call is
+    /// possible in every other state, so leaving `state` is useful until then.
     #[inline]
     pub(crate) fn avoided_until(&self, state: StateId) -> u32 {
         self.last_moment(&self.avoided_until, state)
@@ -136,6 +142,7 @@ impl Timeline {
 
     #[inline]
     fn last_moment(&self, lasts: &[u32], state: StateId) -> u32 {
+        // A numbered prefix has no entry of its own, so use that of its string.
         let text = || lasts.get(self.prefixes.0[self.prefixes.position(state)?].1 as usize);
         *lasts.get(state as usize).or_else(text).unwrap_or(&0)
     }
@@ -188,7 +195,7 @@ impl Timeline {
         self.slots as u32 - 1
     }
 
-    /// Lists the completions before `place`.
+    /// Lists the completions before the event `place`, and frees their slots.
     fn end_calls_before(
         &mut self,
         place: u32,
@@ -206,11 +213,11 @@ impl Timeline {
         }
     }
 
-    /// The first completion that no order can explain, because no earlier call leaves the state
-    /// that it needs. This finds most wrong reads. Without it, a search would try every order of
-    /// the earlier calls to explain them.
+    /// Finds the first completion that no order can explain, because no earlier call leaves the
+    /// state that it needs. This finds most wrong reads. Without it, a search would try every order
+    /// of the earlier calls to explain them.
     pub(super) fn find_dead_end(&self, object: &Object, rules: &SearchRules) -> Option<u32> {
-        // 1 for each state that a call leaves. No call needs one without a name.
+        // `left` has 1 for each state that some call leaves. No call needs the unnamed state.
         let mut left: Vec<u32> = Vec::new();
         for start in rules.starts.iter().copied().filter(|&it| it != UNNAMED) {
             extend_until(&mut left, start, 1);
@@ -280,7 +287,7 @@ impl Timeline {
     }
 }
 
-/// Extends the time at which `state` matters.
+/// Records that `state` matters at least until the moment `until`.
 fn extend_until(lasts: &mut Vec<u32>, state: StateId, until: u32) {
     let state = state as usize;
     if lasts.len() <= state {
@@ -296,7 +303,7 @@ pub(crate) struct TimeCursor<B> {
     pub(crate) open: B,
     /// The call in each open slot.
     holders: Vec<u32>,
-    /// The number of calls that have begun, for each kind with unknown outcome.
+    /// For each kind of call with unknown outcome, the number of calls that have begun.
     begun: Vec<u32>,
 }
 
@@ -333,6 +340,7 @@ impl<B: SlotSet> TimeCursor<B> {
         while self.at < at {
             self.forward(timeline);
         }
+        // Going backwards undoes each moment.
         while self.at > at {
             self.at -= 1;
             match timeline.moments[self.at as usize] {

@@ -34,22 +34,25 @@ use crate::linearizability::calls::object::{Call, Object, StateId};
 use crate::linearizability::limiter::Limiter;
 use crate::specification::{Effect, Visibility};
 
-/// Selecting and preparing this many calls takes about as long as one move.
+/// The number of calls that take about as long to select and prepare as one move.
 const CALLS_PER_MOVE: u64 = 4;
 
 /// The memory for each call of a window: three copies of it, two timelines, and the selector.
 const CALL_BYTES: usize = 128;
 
-/// The edges are positions among all events, so they mean the same in every prefix of the history.
+/// A stretch of a history. Its edges are positions among all events, so they mean the same in every
+/// prefix of the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeWindow {
     pub(crate) first: u32,
     pub(crate) last: u32,
+    /// The state that the stuck call sees, if the window needs only writes and the calls that see
+    /// that state.
     pub(crate) focus: Option<StateId>,
 }
 
 impl TimeWindow {
-    /// The call whose completion ends the window.
+    /// Returns the call whose completion ends the window.
     pub(crate) fn last_call(&self, calls: &[Call]) -> Option<u32> {
         let last = calls.iter().rposition(|call| call.completed == self.last)?;
         Some(last as u32)
@@ -80,8 +83,9 @@ impl TimeWindow {
         overlapping.copied().collect()
     }
 
-    /// Whether this window of `calls` has no order; `None` if the moves or `limiter` run out first,
-    /// or the calls support no windows. Subtracts the moves that it makes.
+    /// Returns whether this window of `calls` has no order. Returns `None` if the moves or
+    /// `limiter` run out first, or the calls support no windows. Subtracts the moves that it makes
+    /// from `moves`.
     pub(crate) fn is_refuted(
         &self,
         object: &Arc<Object>,
@@ -102,7 +106,8 @@ impl TimeWindow {
     }
 }
 
-/// Whether "any state" is a short list: no call tells more than one state from all others.
+/// Returns whether "any state" can be reduced to a short list: no call distinguishes more than one
+/// state from all others.
 pub(crate) fn supports_windows(object: &Object, calls: &[Call]) -> bool {
     let is_supported = |call: &Call| {
         let effect = object.effect(call.class);
@@ -138,6 +143,8 @@ pub(crate) fn find_refuted_window(
         return None;
     }
 
+    // Try focused windows first, because they have far fewer orders. Each kind gets half of the
+    // moves.
     if let Visibility::One(state) = object.effect(timeline.class(stuck)).sees()
         && let Some(window) = windows.find_refuted(Some(state), moves / 2, limiter)
     {
@@ -146,7 +153,7 @@ pub(crate) fn find_refuted_window(
     windows.find_refuted(None, moves / 2, limiter)
 }
 
-/// The positions at which `call` and the completed calls before it began, latest first.
+/// Returns the positions at which `call` and the completed calls before it began, latest first.
 fn invocations_back_from(timeline: &Timeline, call: u32) -> impl Iterator<Item = u32> {
     let end = timeline.ends[call as usize].moment as usize;
     let earlier = timeline.moments[..end].iter().rev();
@@ -157,7 +164,7 @@ fn invocations_back_from(timeline: &Timeline, call: u32) -> impl Iterator<Item =
     })
 }
 
-/// Windows with the same end.
+/// A series of windows that all end at the same event.
 struct NestedWindows<'a> {
     object: &'a Arc<Object>,
     /// The calls that overlap the longest window.
@@ -168,8 +175,9 @@ struct NestedWindows<'a> {
 }
 
 impl NestedWindows<'_> {
-    /// Doubles the length while there is an order. Once a window is too hard, it bisects, because a
-    /// slightly shorter one may be both easy and long enough.
+    /// Finds a window without an order. Doubles the length while windows have an order. Once a
+    /// window is too hard, bisects, because a slightly shorter one may be both easy and long
+    /// enough.
     fn find_refuted(
         &self,
         focus: Option<StateId>,
@@ -186,7 +194,8 @@ impl NestedWindows<'_> {
                 focus,
             };
 
-            // A hard window leaves half of the moves to the others.
+            // Give each window half of the remaining moves, so that a hard one leaves some for the
+            // others.
             let mut share = moves.div_ceil(2);
             moves -= share;
             match window.is_refuted(self.object, &self.calls, &mut share, limiter) {

@@ -1,10 +1,11 @@
-//! Registers in which every value is written once, by a write or a cas: decided by sorting.
+//! Decides, by sorting, the history of a register in which every value is written once, by a write
+//! or a cas.
 //!
-//! A read then identifies its write. A write and its reads form a cluster, and each cluster has a
-//! zone: the time between its first completion and its last invocation (Gibbons and Korach,
-//! "Testing Shared Memories", 1997, §4). If the completion comes first, the zone is forward: the
-//! register must have the value all this time. Otherwise, it is backward: a single moment between
-//! them is enough. There is an order exactly if
+//! In such a history, a read identifies its write. A write and its reads form a *cluster*, and each
+//! cluster has a *zone*: the time between its first completion and its last invocation (Gibbons and
+//! Korach, "Testing Shared Memories", 1997, §4). If the completion comes first, the zone is
+//! *forward*: the register must have the value all this time. Otherwise, it is *backward*: a single
+//! moment between them is enough. There is an order exactly if
 //!
 //! - no read ends before its write begins,
 //! - no two forward zones overlap, and
@@ -29,7 +30,7 @@
 //! Calls that avoid a value, like a failed cas, are left out at first: if the others have no order,
 //! the history has none. Otherwise, [`super::failed_cas`] inserts them into the order.
 //!
-//! Only a refutation depends on this file. An order is replayed.
+//! Only a refutation has to trust this file, because an order is verified by a replay.
 
 use std::iter::successors;
 
@@ -41,20 +42,21 @@ use crate::specification::Effect;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ZoneResult {
-    /// There is no order. This is the last call to complete of those that prove it.
+    /// There is no order. Contains the last call to complete among those that prove it, if that is
+    /// known.
     Refuted(Option<u32>),
     Order(Vec<u32>),
 }
 
 /// The reason why a step of this engine has found no order.
 pub(super) enum NoOrder {
-    /// As in [`ZoneResult::Refuted`].
+    /// There is no order; see [`ZoneResult::Refuted`].
     Refuted(Option<u32>),
     /// The engine does not apply to these calls, or a limit was reached.
     Undecided,
 }
 
-/// A position in time. The initial value was written before the first.
+/// A position in time. The initial value is written at `BEGINNING`, before all events.
 type Tick = i64;
 
 const BEGINNING: Tick = -1;
@@ -63,13 +65,13 @@ const NO_END: Tick = i64::MAX;
 /// The size in bytes of a cluster in the lists of zones and placements.
 const ZONE_BYTES: usize = size_of::<Zone>() + size_of::<Placement>();
 
-/// No call, or no cluster. It takes half the space of an `Option`.
+/// The marker for no call, or no cluster. It takes half the space of an `Option`.
 const NONE: u32 = u32::MAX;
 
 /// A write or a cas, with its reads.
 #[derive(Clone, Copy)]
 struct ValueCluster {
-    /// `NONE` for the initial value.
+    /// The call that wrote the value; `NONE` for the initial value.
     write: u32,
     /// The cluster that a cas replaces; `NONE` for a write.
     parent: u32,
@@ -77,27 +79,28 @@ struct ValueCluster {
     child: u32,
     /// The invocation of the write.
     begun: Tick,
-    /// The first completion.
+    /// The earliest completion in the cluster.
     finish: Tick,
-    /// The last invocation.
+    /// The latest invocation in the cluster.
     start: Tick,
-    /// The reads in order, linked by `ClusterSet::next`.
+    /// The first and last of the cluster's reads, which `ClusterSet::next` links in order.
     first: u32,
     last: u32,
-    /// Whether it must be in the order: the write completed, or was read.
+    /// True if the cluster must be in the order: its write completed, or was read.
     needed: bool,
 }
 
+/// The clusters of all values of one register.
 #[derive(Default)]
 struct ClusterSet {
     list: Vec<ValueCluster>,
     /// The cluster of each state.
     places: Vec<u32>,
-    /// The next read of the same cluster, by call.
+    /// For each read, the next read of the same cluster.
     next: Vec<u32>,
-    /// The clusters of cas, with the expected value of each.
+    /// The cluster of each cas, with its expected value.
     cas: Vec<(u32, StateId)>,
-    /// Whether there are calls that avoid a value.
+    /// True if some call avoids a value.
     avoids: bool,
 }
 
@@ -123,17 +126,19 @@ struct Zones {
     backward: Vec<Zone>,
 }
 
-/// The place of a chain in the order.
+/// The position of a chain in the order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Placement {
     moment: Tick,
-    /// At the same moment, a forward zone comes last, since it holds the register from then on.
+    /// True for a forward zone. At the same moment, it sorts last, because it holds the register
+    /// from then on.
     is_forward: bool,
     chain: u32,
 }
 
-/// Decides by zones if there are only reads, writes and cas, in the order of invocation, with
-/// distinct values other than the initial one, and if `limiter` allows it.
+/// Decides the calls by zones. Returns `None` if `limiter` stops, or zones do not apply. They apply
+/// only to reads, writes and cas in order of invocation, whose written values differ from each
+/// other and from the initial value.
 pub(crate) fn decide(
     object: &Object,
     calls: &[Call],
@@ -159,6 +164,7 @@ fn find_order(
         return Ok(order);
     }
 
+    // Insert the calls that avoid a value, with the help of unseen writes.
     let spare = clusters.spare_writes(object, calls);
     let inserter = CasInserter::new(object, calls, order, spare).ok_or(NoOrder::Undecided)?;
     inserter.insert_all(limiter)
@@ -170,7 +176,7 @@ fn build_clusters(
     calls: &[Call],
     limiter: &mut Limiter<'_>,
 ) -> Result<ClusterSet, NoOrder> {
-    // The reads of a value keep the order of the calls.
+    // The calls must be sorted, because the reads of a value keep the order of the calls.
     if !calls.is_sorted_by_key(|call| call.invoked) {
         return Err(NoOrder::Undecided);
     }
@@ -196,7 +202,7 @@ fn count_move(limiter: &mut Limiter<'_>) -> Result<(), NoOrder> {
 }
 
 impl ClusterSet {
-    /// The writes that need not have taken effect, by invocation.
+    /// Returns the writes that need not have taken effect, in order of invocation.
     fn spare_writes(&self, object: &Object, calls: &[Call]) -> Vec<u32> {
         let spare = |it: &&ValueCluster| !it.needed && it.write != NONE;
         let writes = self.list.iter().filter(spare).map(|it| it.write);
@@ -205,7 +211,8 @@ impl ClusterSet {
         writes.filter(is_write).collect()
     }
 
-    /// The clusters with only their writes; `None` for repeated values or other operations.
+    /// Builds the clusters with only their writes. Returns `None` for repeated values or
+    /// unsupported operations.
     fn of_writes(object: &Object, calls: &[Call], limiter: &mut Limiter<'_>) -> Option<Self> {
         if !limiter.reserve(calls.len() * size_of::<u32>()) {
             return None;
@@ -242,7 +249,7 @@ impl ClusterSet {
         Some(clusters)
     }
 
-    /// Returns whether the value is new.
+    /// Adds the cluster of a write or a cas. Returns whether its value is new.
     fn add_write(&mut self, value: StateId, number: u32, call: &Call) -> bool {
         let begun = Tick::from(call.invoked);
         let (finish, needed) = match call.completed {
@@ -252,7 +259,7 @@ impl ClusterSet {
         self.add(value, number, begun, finish, needed)
     }
 
-    /// Returns whether the value is new.
+    /// Adds a cluster. Returns whether its value is new.
     fn add(&mut self, value: StateId, write: u32, begun: Tick, finish: Tick, needed: bool) -> bool {
         let number = self.list.len() as u32;
         self.list.push(ValueCluster {
@@ -278,7 +285,7 @@ impl ClusterSet {
         heap_size::list(&self.list) + heap_size::list(&self.places) + heap_size::list(&self.cas)
     }
 
-    /// The cluster of a value; `NONE` if no call writes it.
+    /// Returns the cluster of a value, or `NONE` if no call writes it.
     fn cluster_of(&self, value: StateId) -> u32 {
         self.places.get(value as usize).copied().unwrap_or(NONE)
     }
@@ -342,7 +349,8 @@ impl ClusterSet {
         Ok(())
     }
 
-    /// If a cas took effect, so did the write or the cas of the value that it expected.
+    /// Marks the ancestors of a needed cluster as needed. If a cas took effect, so did the write or
+    /// the cas of the value that it expected.
     fn require_ancestors(&mut self, mut number: u32) {
         while self.list[number as usize].needed {
             let parent = self.list[number as usize].parent;
@@ -354,12 +362,13 @@ impl ClusterSet {
         }
     }
 
-    /// The zones of all chains that must be in the order.
+    /// Returns the zones of all chains that must be in the order.
     fn zones(&self, limiter: &mut Limiter<'_>) -> Result<Zones, NoOrder> {
         let mut forward = Vec::new();
         let mut backward = Vec::new();
         let mut chained = 0;
         for (chain, cluster) in (0..).zip(&self.list) {
+            // A chain starts at a needed cluster without a parent.
             if !cluster.needed || cluster.parent != NONE {
                 continue;
             }
@@ -383,7 +392,7 @@ impl ClusterSet {
             }
         }
 
-        // Clusters that are in no chain form a cycle.
+        // Needed clusters that belong to no chain must form a cycle of cas operations.
         if chained < self.list.iter().filter(|cluster| cluster.needed).count() {
             return Err(NoOrder::Refuted(None));
         }
@@ -392,13 +401,15 @@ impl ClusterSet {
         Ok(Zones { forward, backward })
     }
 
-    /// Gives each chain a moment at which no other chain holds the register. Sorted by time.
+    /// Gives each chain a moment at which no other chain holds the register. The result is sorted
+    /// by time.
     fn place_chains(
         &self,
         Zones { forward, backward }: Zones,
         calls: &[Call],
         limiter: &mut Limiter<'_>,
     ) -> Result<Vec<Placement>, NoOrder> {
+        // Two forward zones must not overlap.
         if let Some(pair) = forward.windows(2).find(|pair| pair[1].from < pair[0].until) {
             return Err(self.refuted_by(calls, [pair[0].chain, pair[1].chain]));
         }
@@ -429,7 +440,8 @@ impl ClusterSet {
         Ok(placements)
     }
 
-    /// The chain that begins with a cluster, unless a cluster ends before an earlier one begins.
+    /// Returns the chain that begins with the cluster `first`, or `None` if one of its clusters
+    /// ends before an earlier one begins.
     fn chain(&self, first: u32) -> Option<CasChain> {
         let mut chain = CasChain {
             finish: NO_END,
@@ -449,13 +461,14 @@ impl ClusterSet {
         Some(chain)
     }
 
-    /// The refutation by two chains whose zones exclude each other. It is visible once the calls
-    /// that bound these zones have completed.
+    /// Builds the refutation for two chains whose zones exclude each other. It blames the last to
+    /// complete of the calls that bound these zones.
     fn refuted_by(&self, calls: &[Call], chains: [u32; 2]) -> NoOrder {
         let mut last = 0;
         let mut shows = 0;
         for number in chains {
-            // It is unknown when an incomplete chain became impossible.
+            // For a chain of several clusters, it is unknown when it became impossible, so blame no
+            // call.
             let Some(chain) = self.chain(number).filter(|chain| chain.length == 1) else {
                 return NoOrder::Refuted(None);
             };
@@ -475,7 +488,7 @@ impl ClusterSet {
         NoOrder::Refuted(Some(shows))
     }
 
-    /// The calls of a chain in their order: each write or cas, followed by its reads.
+    /// Returns the calls of a chain in order: each write or cas, followed by its reads.
     fn chain_calls(&self, first: u32) -> impl Iterator<Item = u32> {
         let cluster = move |number: u32| self.list.get(number as usize);
         let clusters = successors(cluster(first), move |it| cluster(it.child));

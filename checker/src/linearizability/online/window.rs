@@ -1,8 +1,8 @@
-//! The recent operations on one key.
+//! The recent operations on one key, which `Online` checks again as they grow.
 //!
 //! Once a window has an order, it forgets the operations that later ones cannot depend on.
-//! Forgetting never removes an order, so a violation in a window is one of the history. There are
-//! two cases:
+//! Forgetting never removes an order, so a violation in a window is also a violation of the
+//! history. There are two cases:
 //!
 //! - A write hides everything that completed before it began. An operation with unknown outcome
 //!   stays, because it may take effect at any later time, unless it certainly has already.
@@ -13,7 +13,7 @@
 //!
 //! The first case can add orders: an operation with unknown outcome may have taken effect before
 //! the write without proof, and forgotten reads no longer say which of two writes came first. Sets
-//! and logs forget nothing, and counters, locks and containers nothing after an unknown outcome.
+//! and logs forget nothing. Counters, locks and containers forget nothing after an unknown outcome.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{Event, Header, Kind, Value};
@@ -30,29 +30,32 @@ use crate::linearizability::engines::search::SearchStatus;
 use crate::spec::Spec;
 use crate::specification::{Effect, RawCall};
 
-/// A key is given up if its window has more operations, or its search needs more moves or bytes.
+/// The maximum number of operations in a window. The checker gives up on a key that exceeds this,
+/// or the following limits on the moves and memory of its search.
 const OPERATIONS_MAX: usize = 1 << 18;
 const MOVES_MAX: u64 = 1 << 18;
 const MOVES_PER_OPERATION: u64 = 1 << 8;
 const MEMORY_MAX: usize = 1 << 28;
 
-/// The usual memory for each operation while it is judged, in bytes.
+/// The usual memory for each operation while it is checked, in bytes.
 const BYTES_TO_JUDGE: usize = 256;
 
-/// A write hides nothing until this many calls have begun after all that overlap it.
+/// The number of calls that must have begun after a write and all that overlap it, before the write
+/// hides anything.
 const CALLS_KEPT: usize = 8;
 
-/// The number of recent writes among which one is looked for that hides earlier calls.
+/// The number of recent writes that are examined to find one that hides earlier calls.
 const WRITES_TRIED: usize = 256;
 
 #[derive(Default)]
 pub(super) struct KeyWindow {
     /// The state before the operations, if it is not that of the header.
     initial: Option<Value>,
-    /// By invocation.
+    /// The operations, in order of invocation.
     operations: Vec<WindowOp>,
     /// The number of events on the key, which is the position of the next one.
     events: u32,
+    /// The number of events that the last check covered.
     judged_events: u32,
 }
 
@@ -61,7 +64,7 @@ struct WindowOp {
     f: &'static str,
     argument: Value,
     invoked: u32,
-    /// [`NEVER`] while it is open.
+    /// The position of the completion; [`NEVER`] while the operation is open.
     completed: u32,
     completion: Option<Completion>,
 }
@@ -69,13 +72,13 @@ struct WindowOp {
 struct Completion {
     kind: Kind,
     value: Value,
-    /// The index of its event in the history.
+    /// The index of the completion event in the history.
     index: u64,
 }
 
 pub(super) enum WindowResult {
     Explained,
-    /// With the index of the event that excluded the last order.
+    /// The window has no order. Contains the index of the event that ruled out the last one.
     Refuted(u64),
     GivenUp,
 }
@@ -123,11 +126,11 @@ impl KeyWindow {
         self.events += 1;
     }
 
-    /// Judges the operations, and forgets what is settled.
+    /// Checks the operations, and forgets those that are settled.
     ///
     /// # Errors
     ///
-    /// The expected input, if an operation does not belong to such a history.
+    /// If an operation does not belong to such a history. The error describes the expected input.
     pub(super) fn check(&mut self, spec: Spec, header: &Header) -> Result<WindowResult, String> {
         if self.len() > OPERATIONS_MAX || self.events > NEVER / 2 {
             return Ok(WindowResult::GivenUp);
@@ -156,6 +159,7 @@ impl KeyWindow {
         }
 
         self.judged_events = self.events;
+        // Forget operations only if the key was checked as a whole, and not in parts.
         if let [whole @ KeyHistory { part: None, .. }] = &parts[..] {
             self.forget_settled(whole, &order);
         }
@@ -182,7 +186,8 @@ impl KeyWindow {
         Ok(reader.into_parts())
     }
 
-    /// The first new completion after which a part has no order. One has none after the last.
+    /// Finds the first new completion after which some part has no order. One part is known to have
+    /// none after the last completion.
     fn first_violation(
         &self,
         parts: &[KeyHistory],
@@ -217,7 +222,8 @@ impl KeyWindow {
             }
         };
 
-        // An operation that is not a call reveals nothing, and neither does a read that gave up.
+        // Operations that are not calls reveal nothing, so they are dropped. So are reads that
+        // ended with an unknown outcome.
         for ((call, operation), is_settled) in calls.iter().zip(operations).zip(is_settled) {
             let has_given_up =
                 call.is_unknown() && self.operations[operation as usize].completed != NEVER;
@@ -231,10 +237,12 @@ impl KeyWindow {
     }
 }
 
-/// The most calls that complete before all others begin, and their state, if all orders agree on it.
+/// Finds the longest prefix of calls that complete before all others begin. Returns its length and
+/// final state, if all orders agree on that state.
 fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(usize, Value)> {
     use Spec::*;
-    // The state of these depends only on which calls took effect, and so does a container's size.
+    // The state of these objects depends only on which calls took effect, and so does a container's
+    // size.
     let is_commutative = matches!(
         key.spec,
         Counter | Mutex | OwnedMutex | ReentrantMutex | FencedLock | Semaphore | ReadersWriterLock
@@ -253,14 +261,16 @@ fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(us
 
     let state = key.object.state_after(calls, order.get(..length?)?)?;
     match key.object.steps.show(state) {
+        // The content of a container depends on the order, unless it is empty.
         Value::List(elements) if !is_commutative && !elements.is_empty() => None,
-        // A number beyond 64 bits is not an initial value.
+        // A number beyond 64 bits is shown as a string, which cannot be an initial value.
         Value::Text(_) => None,
         state => Some((length?, state)),
     }
 }
 
-/// Whether the last suitable write hides each call. No call is open before the position `open`.
+/// Returns, for each call, whether the last suitable write hides it. No call is open before the
+/// position `open`.
 fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
     let Some(write) = hiding_write(object, calls, open) else {
         return vec![false; calls.len()];
@@ -289,7 +299,7 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
     calls.iter().map(is_hidden).collect()
 }
 
-/// The last write after which no call can depend on an earlier state.
+/// Finds the last write after which no call can depend on an earlier state.
 fn hiding_write<'a>(object: &Object, calls: &'a [Call], open: u32) -> Option<&'a Call> {
     let effect = |call: &Call| object.effect(call.class);
     let is_write = |call: &Call| matches!(effect(call), Effect::Replace(_));
@@ -317,8 +327,8 @@ struct StateUse {
     is_needed_by_hidden: bool,
 }
 
-/// The use of each state, if `write` hides the calls before it. The entry `None` counts the calls
-/// whose result is unknown.
+/// Counts the uses of each state, assuming that `write` hides the calls before it. The entry `None`
+/// counts the calls whose result is unknown.
 fn state_uses(
     object: &Object,
     calls: &[Call],

@@ -1,7 +1,8 @@
 //! Decides whether the keys of a history with equal times have one order together, once each has its own.
 //!
-//! Two sessions may each write a key and then miss the write of the other, all within one tick. Each key
-//! then has an order, but one needs the first session to be ahead, and one the second.
+//! Two sessions may each write a key and then miss the write of the other, all within one tick of
+//! the clock. Each key then has an order, but one key needs the first session to be ahead, and the
+//! other needs the second.
 
 use std::sync::Arc;
 
@@ -13,7 +14,8 @@ use crate::linearizability::engines::sessions::{JointCalls, NONE, SessionCalls, 
 use crate::linearizability::limiter::Limiter;
 use crate::linearizability::scheduler::KeyJob;
 
-/// A search that finds no longer order in so many moves is given up. They take a few seconds.
+/// The number of moves without a longer order after which the search gives up. They take a few
+/// seconds.
 const MOVES_WITHOUT_GAIN_MAX: u64 = 1 << 21;
 
 const MOVES_IN_TURN: u64 = 1 << 12;
@@ -21,11 +23,12 @@ const MOVES_IN_TURN: u64 = 1 << 12;
 /// A key whose calls have an order.
 pub(super) struct OrderedKey<'a> {
     pub(super) object: &'a Arc<Object>,
-    /// In their guessed positions.
+    /// The calls, at their guessed positions.
     pub(super) calls: Vec<Call>,
     pub(super) order: &'a [u32],
 }
 
+/// A search for one order of the calls on all keys.
 pub(super) struct JointCheck {
     objects: Vec<Arc<Object>>,
     keys: Vec<u32>,
@@ -33,7 +36,8 @@ pub(super) struct JointCheck {
     search: SessionSearch,
 }
 
-/// Whether the keys of these explained jobs have one order. `None` if that was not decided.
+/// Returns whether the keys of these jobs, each of which has an order, have one order together.
+/// Returns `None` if that was not decided.
 pub(crate) fn have_one_order(
     jobs: &[KeyJob<'_>],
     ties: &TiedHistory<'_>,
@@ -58,9 +62,9 @@ pub(crate) fn have_one_order(
 }
 
 impl JointCheck {
-    /// `processes` has those of the calls of each key.
+    /// Prepares the search. `processes` has, for each key, the process of each call.
     pub(super) fn new(keys: Vec<OrderedKey<'_>>, processes: Vec<Vec<u64>>, ticks: &Ticks) -> Self {
-        // The calls of all keys are numbered by their invocations.
+        // Number the calls of all keys together, in order of invocation.
         let mut places = Vec::new();
         for (key, own) in (0_u32..).zip(&keys) {
             let calls = own.calls.iter().zip(0_u32..);
@@ -78,6 +82,7 @@ impl JointCheck {
         let proved = Arc::new(ticks.proved_calls(&guessed, &sessions));
         drop((guessed, sessions, processes));
 
+        // Each key's own order becomes its guide.
         let mut joint = JointCalls {
             keys: places.into_iter().map(|(_, key, _)| key).collect(),
             guides: vec![NONE; proved.calls.len()],
@@ -112,7 +117,7 @@ impl JointCheck {
         None
     }
 
-    /// Checks the order that was found without the rules of the search.
+    /// Verifies the order that was found, independently of the rules of the search.
     fn is_valid_order(&self) -> bool {
         let (order, calls) = (self.search.order(), &self.proved.calls);
         let mut orders = vec![Vec::new(); self.objects.len()];

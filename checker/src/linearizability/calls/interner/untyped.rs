@@ -1,4 +1,4 @@
-//! The parts of an interner that need only numbers.
+//! The parts of the call interner that need only numbers, and so are compiled only once.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -7,14 +7,15 @@ use crate::heap_size;
 use crate::linearizability::calls::object::{ElementIndex, Usage};
 use crate::linearizability::limiter::Limiter;
 
-/// The new `name` of each number, with a single call for equal numbers.
+/// Maps each number through `name`, which is called only once for each distinct number.
 pub(super) fn map_cached(numbers: &[u32], name: &mut dyn FnMut(u32) -> u32) -> Vec<u32> {
     let mut known: FxHashMap<u32, u32> = FxHashMap::default();
     let renamed = |&number: &u32| *known.entry(number).or_insert_with(|| name(number));
     numbers.iter().map(renamed).collect()
 }
 
-/// The elements that the classes concern; `None` if one of these is unknown, or if `limiter` stops.
+/// Indexes the elements that each class of calls concerns. Returns `None` if that is unknown for
+/// some class, or if `limiter` stops.
 pub(super) fn index_elements(
     classes: usize,
     lists_all: bool,
@@ -29,6 +30,7 @@ pub(super) fn index_elements(
         let usage = usage_of(class)?;
         bytes += match &usage {
             Usage::Listed(listed) => heap_size::allocated(listed.len() * size_of::<u32>()),
+            // An element is stored twice: in the list and in the map.
             Usage::Element(element) => 2 * (size_of::<Value>() + heap_size::value(element)),
             Usage::Any | Usage::None | Usage::Whole => 0,
         };

@@ -1,4 +1,5 @@
-//! Translates calls to a monitor's operations, and its result back.
+//! Translates calls into the operations of a monitor, which decides a history without a search, and
+//! translates its result back.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -7,13 +8,13 @@ use crate::heap_size;
 use crate::linearizability::limiter::Limiter;
 use crate::monitors::{Decision, Interval};
 
-/// The approximate size of a value's number for each interval.
+/// The approximate memory, for each interval, of the table that numbers values.
 const NUMBER_BYTES: usize = size_of::<(&Value, u32)>() * 3 / 2;
 
 /// The translation of a call.
 pub(super) enum MonitorOp<O> {
     Op(O),
-    /// This operation, with its size on the heap in bytes.
+    /// An operation, with its size on the heap in bytes.
     Large(O, usize),
     /// The call has no effect. If it has not completed, it reveals nothing, so it need not be in the
     /// order. Otherwise, the monitor does not support it.
@@ -22,6 +23,7 @@ pub(super) enum MonitorOp<O> {
     Unsupported,
 }
 
+/// The calls of one object, translated for a monitor.
 pub(super) struct Translation<O> {
     intervals: Vec<Interval<O>>,
     /// The call of each interval; `None` for the initial operations.
@@ -29,16 +31,16 @@ pub(super) struct Translation<O> {
 }
 
 impl<O> Translation<O> {
-    /// Translates the calls of an object whose initial state is the result of the operations
-    /// `initial`; `None` if the monitor does not support a call, or if `limiter` stops. `translate`
-    /// also receives whether a call has completed.
+    /// Translates the calls of an object whose initial state results from the operations `initial`.
+    /// Returns `None` if the monitor does not support a call, or if `limiter` stops. The last
+    /// argument of `translate` is true if the call has completed.
     pub(super) fn new<C: Copy, R: Copy>(
         initial: Vec<O>,
         calls: &[Interval<(C, R)>],
         limiter: &mut Limiter<'_>,
         mut translate: impl FnMut(C, R, bool) -> MonitorOp<O>,
     ) -> Option<Self> {
-        // The calls begin after the initial operations.
+        // The calls begin after the initial operations, each of which takes two ticks.
         let mut translation = Translation::of_initial(initial);
         let delay = 2 * translation.intervals.len() as u32;
 
@@ -71,7 +73,7 @@ impl<O> Translation<O> {
         limiter.reserve(heap_bytes).then_some(translation)
     }
 
-    /// These operations, one after the other.
+    /// Starts a translation with these operations, one after the other.
     fn of_initial(initial: Vec<O>) -> Self {
         let in_turn = initial
             .into_iter()
@@ -88,6 +90,7 @@ impl<O> Translation<O> {
         }
     }
 
+    /// Runs `monitor`, and converts the operation numbers in its decision back to calls.
     pub(super) fn decide(
         &self,
         limiter: &mut Limiter<'_>,
@@ -98,7 +101,8 @@ impl<O> Translation<O> {
     }
 }
 
-/// The operation at the times of `call`, but later by `delay`; `None` if these overflow.
+/// Returns an interval with the times of `call`, shifted by `delay`. Returns `None` if a time
+/// overflows.
 fn delayed<O, C>(operation: O, call: &Interval<C>, delay: u32) -> Option<Interval<O>> {
     Some(Interval {
         operation,
@@ -120,7 +124,7 @@ impl<'a> ValueIds<'a> {
         *self.0.entry(value).or_insert(next)
     }
 
-    /// The numbers of a list, and their size in bytes.
+    /// Returns the numbers of a list of values, and their size in bytes.
     pub(super) fn intern_all(&mut self, values: &'a [Value]) -> (Vec<u32>, usize) {
         let numbers: Vec<u32> = values.iter().map(|value| self.intern(value)).collect();
         let bytes = heap_size::allocated(size_of_val(&numbers[..]));

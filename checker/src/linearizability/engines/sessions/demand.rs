@@ -1,20 +1,23 @@
-//! Which of the calls that are left need each state of a register, and which can bring it about.
+//! Tracks which unplaced calls need each state of a register, and which can supply it. The search
+//! in `sessions` uses this to avoid overwriting a value that is still needed.
 
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
 use crate::specification::Effect;
 
 pub(super) struct Demand {
-    /// By their completions, so those with unknown outcome come last.
+    /// The calls that need each state, sorted by completion, so those with unknown outcome come
+    /// last.
     needers: CallsByState,
-    /// By their invocations.
+    /// The calls that leave each state, sorted by invocation.
     suppliers: CallsByState,
-    /// Whether a call is possible in all states but one. Any write may be of use to it.
+    /// True if some call is possible in all states but one. Any write may be useful to such a call.
     has_avoiders: bool,
 }
 
+/// Calls, sorted by state and then by time.
 struct CallsByState {
     entries: Vec<Entry>,
-    /// For each state, the entry before which all of its calls are placed.
+    /// For each state, the index of an entry before which all of the state's calls are placed.
     firsts: Vec<u32>,
 }
 
@@ -26,7 +29,7 @@ struct Entry {
 }
 
 impl Demand {
-    /// Takes each call with its number. `None` if the effect of some call is not known.
+    /// Indexes the numbered calls. Returns `None` if the effect of some call is not known.
     pub(super) fn of(object: &Object, calls: impl Iterator<Item = (u32, Call)>) -> Option<Demand> {
         let (mut needers, mut suppliers, mut has_avoiders) = (Vec::new(), Vec::new(), false);
         for (number, call) in calls {
@@ -59,12 +62,12 @@ impl Demand {
         bytes(&self.needers) + bytes(&self.suppliers)
     }
 
-    /// Whether no call that is left has any use for this state.
+    /// Returns whether no unplaced call has any use for this state.
     pub(super) fn is_spent(&mut self, state: StateId, is_placed: &[bool]) -> bool {
         !self.has_avoiders && self.needers.left(state, is_placed).next().is_none()
     }
 
-    /// The calls that are left and need this state, by their completions.
+    /// Returns the unplaced calls that need this state, in order of completion.
     pub(super) fn needers_of(
         &mut self,
         state: StateId,
@@ -73,7 +76,8 @@ impl Demand {
         self.needers.left(state, is_placed).map(|it| it.call)
     }
 
-    /// A call besides `leaving` that needs this state, and ends before any other can bring it back.
+    /// Finds a call other than `leaving` that needs this state, and ends before any call can
+    /// restore it.
     pub(super) fn find_stranded(
         &mut self,
         state: StateId,
@@ -87,7 +91,7 @@ impl Demand {
         (needer.time != NEVER && !is_in_time).then_some(needer.call)
     }
 
-    /// All calls that need this state, and end before any other can bring it back.
+    /// Returns all calls that need this state, and end before any call can restore it.
     pub(super) fn dependents(
         &mut self,
         state: StateId,
@@ -101,7 +105,7 @@ impl Demand {
             .map(|it| it.call)
     }
 
-    /// The call that can bring this state about until this time, if there is no other.
+    /// Returns the call that can supply this state by `time`, if there is exactly one.
     pub(super) fn only_supplier(
         &mut self,
         state: StateId,
@@ -114,7 +118,7 @@ impl Demand {
         in_time.next().is_none().then_some(first.call)
     }
 
-    /// Takes a call back that was placed.
+    /// Marks a placed call as unplaced again.
     pub(super) fn restore(&mut self, object: &Object, call: Call) {
         let effect = object.effect(call.class);
         if let Some(state) = effect.needs() {
@@ -137,11 +141,12 @@ impl CallsByState {
         CallsByState { entries, firsts }
     }
 
-    /// The calls of a state that are not placed, the earliest first.
+    /// Returns the unplaced calls of a state, earliest first.
     fn left(&mut self, state: StateId, is_placed: &[bool]) -> impl Iterator<Item = Entry> {
         let is_done = move |it: &Entry| is_placed[it.call as usize];
         let mut rest: &[Entry] = &[];
         if let Some(first) = self.firsts.get_mut(state as usize) {
+            // Move the start past the placed calls, so that later look-ups skip them.
             let done = self.entries[*first as usize..].iter();
             *first += done
                 .take_while(|it| it.state == state && is_done(it))
@@ -153,6 +158,7 @@ impl CallsByState {
         of_state.filter(move |it| !is_done(it)).copied()
     }
 
+    /// Moves the start of a state's entries back, to include all entries from `time` on.
     fn go_back(&mut self, state: StateId, time: u32) {
         let first = &mut self.firsts[state as usize];
         let earlier = self.entries[..*first as usize].iter().rev();

@@ -1,25 +1,26 @@
-//! The rules of a search through the calls on several keys.
+//! The extra rules of the `sessions` search for calls on several keys.
 //!
 //! Each key has an order already, which is its *guide*. But two guides may need two sessions to take their
 //! turns of one tick in opposite orders. So the search follows the guides where it can, and tries other
 //! calls where they wait for each other.
 //!
-//! A register keeps its value until all calls that depend on it are placed, as if it were locked. A write
-//! is taken back at once if those calls wait, through any keys, for a call that the lock holds up. Without
-//! this rule, the mistake would show only after all orders of the other keys had been tried.
+//! A register keeps its value until all calls that depend on it are placed, as if it were locked. A
+//! write is undone at once if those calls wait, through any keys, for a call that the lock holds
+//! up. Without this rule, the mistake would show only after all orders of the other keys had been
+//! tried.
 
 use rustc_hash::FxHashSet;
 
 use super::{NONE, SessionSearch};
 
-/// The search for a deadlock looks at this many calls, which are those of a few busy ticks.
+/// The maximum number of calls that the search for a deadlock visits. That covers a few busy ticks.
 const CALLS_VISITED_MAX: usize = 512;
 
-/// What a search knows about each call if there are several keys.
+/// The key and the guide of each call, for a search on several keys.
 #[derive(Default)]
 pub(crate) struct JointCalls {
     pub(crate) keys: Vec<u32>,
-    /// The call before it in its guide, or [`NONE`].
+    /// Each call's predecessor in its guide, or [`NONE`].
     pub(crate) guides: Vec<u32>,
 }
 
@@ -34,13 +35,15 @@ impl JointCalls {
 }
 
 impl SessionSearch {
-    /// The call to try for a ready one. In the first pass, that is the next one of its guide, which may be a
-    /// call with unknown outcome. In the second pass, it is the call itself, out of its turn.
+    /// Returns the call to try for a ready `call`. The first pass follows the guide, whose next
+    /// call may have an unknown outcome. The second pass tries `call` itself, out of its turn.
     pub(super) fn guided_move(&self, call: u32, is_first_pass: bool) -> Option<u32> {
         if !is_first_pass {
             return self.awaited_in_guide(call).map(|_| call);
         }
 
+        // Walk back through the guide's unplaced calls. Only calls of unknown outcome may be in the
+        // way.
         let mut first = call;
         while let Some(earlier) = self.awaited_in_guide(first) {
             if !self.call(earlier).is_unknown() {
@@ -51,12 +54,14 @@ impl SessionSearch {
         (first < self.now.begun && self.is_free(first)).then_some(first)
     }
 
+    /// Returns the call's predecessor in its guide, if that is not placed yet.
     fn awaited_in_guide(&self, call: u32) -> Option<u32> {
         let earlier = self.joint.guides[call as usize];
         (earlier != NONE && !self.is_placed[earlier as usize]).then_some(earlier)
     }
 
-    /// Whether some call that depends on the value of this placed call can never be placed.
+    /// Returns whether some call that depends on the value of the placed `write` can never be
+    /// placed.
     pub(super) fn is_deadlocked_after(&mut self, write: u32) -> bool {
         let locked = self.joint.key_of(write);
         let mut dependents = Vec::new();
@@ -65,7 +70,8 @@ impl SessionSearch {
             return false;
         };
 
-        // A guide has kept the times of its key, so they matter only for a call out of its turn.
+        // A guide respects the real-time order of its key, so times matter only for a call out of
+        // its turn.
         let mut awaited = Vec::new();
         if self.awaited_in_guide(write).is_some() {
             let left = self.by_completion[self.now.ended as usize..].iter();
@@ -79,6 +85,8 @@ impl SessionSearch {
         dependents.retain(|it| self.call(*it).invoked <= horizon);
         awaited.extend(dependents.iter().map(|it| self.all.previous[*it as usize]));
 
+        // Follow the calls that the dependents wait for. Reaching one that must change the locked
+        // key is a deadlock.
         let mut visited = FxHashSet::default();
         while let Some(call) = awaited.pop().filter(|_| visited.len() < CALLS_VISITED_MAX) {
             if call == NONE || self.is_placed[call as usize] || !visited.insert(call) {
@@ -94,14 +102,14 @@ impl SessionSearch {
         false
     }
 
-    /// Whether the key of a call cannot keep its state until the call is over.
+    /// Returns whether a call needs or leaves a state other than its key's current one.
     fn needs_change(&self, call: u32) -> bool {
         let (effect, state) = (self.effect(call), self.key(call).state);
         let mut states = effect.needs().into_iter().chain(effect.leaves());
         states.any(|it| it != state)
     }
 
-    /// Adds the calls that must be placed before this one.
+    /// Adds the calls that must be placed before `call`.
     fn add_awaited(&mut self, call: u32, awaited: &mut Vec<u32>) {
         awaited.push(self.all.previous[call as usize]);
         if !self.needs_change(call) {
@@ -120,7 +128,7 @@ impl SessionSearch {
         }
     }
 
-    /// Adds the calls besides `except` that must be placed before this key changes.
+    /// Adds the calls other than `except` that must be placed before this key changes.
     fn add_dependents(&mut self, key: usize, except: u32, calls: &mut Vec<u32>) {
         let key = &mut self.keys[key];
         if let Some(demand) = &mut key.demand {
