@@ -7,11 +7,11 @@
 //! (Elnikety, Zwaenepoel and Pedone, "Database Replication Using Generalized Snapshot Isolation",
 //! 2005). Its log entry names that snapshot: the last commit that the receiving node knew.
 //!
-//! A restarted node does not know how old its copy is. So it sends all transactions through the log,
-//! until the first has come back.
+//! A restarted node does not know how old its copy is. So it sends all transactions through the
+//! log, until its copy has applied the first of them.
 //!
-//! It shows what snapshot isolation allows (Berenson et al., "A Critique of ANSI SQL Isolation
-//! Levels", 1995), with short transactions on numbers and lists.
+//! The store demonstrates what snapshot isolation allows (Berenson et al., "A Critique of ANSI SQL
+//! Isolation Levels", 1995), with short transactions on numbers and lists.
 //!
 //! # Start here
 //!
@@ -99,7 +99,7 @@ settings! {
     /// The number of recent commits whose versions are kept.
     KEEP = "keep", 100 in 0..=255:
         "number of recent commits whose versions are kept; older versions are vacuumed";
-    /// Whether a node splits each whole transaction into several requests.
+    /// The setting that makes a node split each whole transaction into several requests.
     STEPWISE = "stepwise", 0 in 0..=1:
         "a node takes each whole transaction as several requests, with a pause after each, 0 or 1";
 }
@@ -113,14 +113,15 @@ type MvccStore = Replicated<Versions>;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mvcc {
     store: Subprotocol<MvccStore>,
-    /// Only for the hashes in traces of earlier releases: the last commit when a client was told of
-    /// one, and whether a later client has read an older snapshot.
+    /// Kept only so that hashes match the traces of earlier releases. Holds the last commit that
+    /// was reported to a client, and whether a later client has read an older snapshot.
     former_watch: (u64, bool),
     is_vacuuming: bool,
-    /// Only in a wrong version: the rest of each transaction, and its results so far.
+    /// The remaining operations of each split transaction, and its results so far. Only the seeded
+    /// bug `commits-in-two-records` splits transactions.
     halves: Vec<(RequestId, Vec<Operation>, Vec<OpResult>)>,
     open: HashedIfSet<OpenTransactions>,
-    /// Whether the node has saved a start only because it has shown its copy.
+    /// True if the node has saved a start only because it has shown its copy to a reader.
     has_noted_reader: HashedIfSet<bool>,
     stepwise: HashedIfSet<StepwiseClients>,
 }
@@ -134,6 +135,7 @@ enum Reply {
 }
 
 impl Mvcc {
+    /// Sends a reply to the client, unless a simulated stepwise client consumes it.
     fn reply(&mut self, request: RequestId, reply: Reply, host: &mut Host<'_, Self>) {
         match self.pass_to_stepwise(request, reply, host) {
             Some(Reply::Done(seen)) => host.answer(request, seen),
@@ -144,6 +146,7 @@ impl Mvcc {
         }
     }
 
+    /// Turns the store's outcomes into replies, and starts a vacuum if one is due.
     fn answer_clients(&mut self, outcomes: Outcomes<StoreResult>, host: &mut Host<'_, Self>) {
         let mut is_vacuum_refused = false;
         for (request, outcome) in outcomes {
@@ -152,6 +155,7 @@ impl Mvcc {
                 is_vacuum_refused = matches!(outcome, Outcome::Never(_));
                 continue;
             }
+            // A `begin` that went through the log can start now, because the copy has caught up.
             let is_begin = self.open.0.awaiting_log.remove(&request);
             match outcome {
                 Outcome::Ok(StoreResult::Committed(_)) if is_begin => self.begin(request, host),
@@ -165,7 +169,8 @@ impl Mvcc {
             }
         }
 
-        // The queue for the log stays full until another step, so asking again now would never end.
+        // A refused vacuum means that the queue for the log is full. It stays full during this
+        // step, so asking again at once would recurse forever.
         if !is_vacuum_refused {
             self.vacuum_if_full(host);
         }
@@ -180,6 +185,7 @@ impl Mvcc {
         let Some(half) = half else {
             return self.reply(request, Reply::Done(Committed(seen)), host);
         };
+        // Only a seeded bug gets here: it commits the rest of the transaction separately.
         let (_, rest, mut before) = self.halves.swap_remove(half);
         before.extend(seen);
         if rest.is_empty() {
@@ -189,13 +195,13 @@ impl Mvcc {
         self.submit(request, rest, host);
     }
 
-    /// Whether the copy has all commits that this node has ever reported.
+    /// Returns whether the copy has all commits that this node has ever reported.
     fn has_own_commits(&self, host: &Host<'_, Self>) -> bool {
         self.store.shows_earlier_calls(host.id()) || host.setup().has_bug(FORGETS_COMMITS)
     }
 
-    /// Makes sure that the node distrusts its copy after a restart, even if it has never written. Otherwise a
-    /// later reader could see less than this one.
+    /// Makes sure that the node distrusts its copy after a restart, even if it has never written.
+    /// Otherwise a reader after the restart could see less than the current reader.
     fn note_reader(&mut self, host: &mut Host<'_, Self>) {
         let is_noted = self.store.has_ever_called() || self.has_noted_reader.0;
         let has_commits = self.store.held().now() > 0;
@@ -207,6 +213,8 @@ impl Mvcc {
 
     /// Sends a transaction that begins now to the log.
     fn submit(&mut self, id: RequestId, operations: Vec<Operation>, host: &mut Host<'_, Self>) {
+        // A copy that may be outdated gives no snapshot. The transaction then takes the newest
+        // snapshot at its place in the log.
         let begun = if self.has_own_commits(host) {
             self.store.held().now()
         } else {
@@ -220,12 +228,14 @@ impl Mvcc {
         self.answer_clients(outcomes, host);
     }
 
-    /// One node asks all to delete the versions that no new transaction can read.
+    /// Submits a vacuum if one is due, which deletes the versions that no new transaction can read.
+    /// Only the node that leads the log does this.
     fn vacuum_if_full(&mut self, host: &mut Host<'_, Self>) {
         let versions = self.store.held();
         let keep = u64::from(host.setting(KEEP.name));
         let oldest = versions.now().saturating_sub(keep);
-        // All nodes abort transactions that began before `oldest`.
+        // A vacuum is due every `keep` commits. All nodes then abort transactions that began before
+        // `oldest`.
         let is_due = oldest >= versions.vacuumed() + keep.max(1) && !self.is_vacuuming;
         if is_due && self.store.keeps_log(host.id()) {
             self.is_vacuuming = true;
@@ -268,6 +278,7 @@ impl Protocol for Mvcc {
             return self.begin_stepwise(request, operations, host);
         }
 
+        // A read-only transaction bypasses the log, if the local copy is recent enough.
         if operations.iter().all(Operation::is_read) && self.has_own_commits(host) {
             self.note_reader(host);
             let versions = self.store.held();
@@ -376,11 +387,13 @@ impl Protocol for Mvcc {
         core.len() > cluster.size() / 2
     }
 
-    /// Old versions go away. A vacuum waits until `keep` more commits have come.
+    /// Checks that old versions are deleted. A vacuum waits until `keep` more commits have come.
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         let keep = u64::from(model.bounds().setting(Self::SETTINGS, KEEP.name));
         for node in core {
             let versions = cluster.believed(*node).store.held();
+            // Allow for the `keep` versions that stay, and for the commits until the next vacuum is
+            // due.
             let oldest = (versions.now() + 1).saturating_sub(keep + keep.max(1));
             if let Some(key) = versions.key_with_garbage(oldest) {
                 return Err(format!("{node} still has an old version of key {key}"));
@@ -418,7 +431,8 @@ impl Embeds<Node<MvccStore>> for Mvcc {
     }
 }
 
-/// The system for the command line, compiled here so that other crates need not.
+/// Returns the system for the command line. It is compiled here so that other crates need not
+/// compile it.
 pub fn system() -> Registration {
     Registration::new::<Mvcc>()
 }

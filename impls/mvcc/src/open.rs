@@ -13,15 +13,16 @@ use tribunal_own::{Host, Outcome, RequestId};
 use super::versions::{StoreCommand, TOO_OLD};
 use super::{Mvcc, Reply};
 
-/// With more open transactions on a node, the oldest is rolled back: its client has probably left.
+/// The maximum number of open transactions on a node. Beyond it, the oldest is rolled back, because
+/// its client has probably left.
 const OPEN_MAX: usize = 1024;
 
-/// The most writes of one transaction.
+/// The maximum number of writes in one transaction.
 const WRITES_MAX: usize = 1024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct OpenTransactions {
-    /// Oldest first.
+    /// The open transactions, oldest first.
     all: VecDeque<OpenTransaction>,
     /// Requests to begin that wait until the copy has caught up after a restart.
     pub(super) awaiting_log: BTreeSet<RequestId>,
@@ -29,9 +30,9 @@ pub(super) struct OpenTransactions {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OpenTransaction {
-    /// The request that began it, which no other node or start has.
+    /// The id of the request that began the transaction. It is unique across nodes and restarts.
     name: u64,
-    /// The last commit in its snapshot.
+    /// The last commit in the transaction's snapshot.
     begun: u64,
     writes: Vec<Operation>,
 }
@@ -46,7 +47,8 @@ impl Mvcc {
         let Some(place) = all.iter().rposition(|open| open.name == name) else {
             let why = "no such transaction is open here: it has ended, or its node has restarted";
             let reply = match step {
-                // An earlier request may have committed it.
+                // The outcome is unknown, because an earlier request may have committed the
+                // transaction.
                 Step::Commit(_) => Reply::Unknown(why.to_owned()),
                 _ => Reply::Refused(why.to_owned()),
             };
@@ -56,6 +58,7 @@ impl Mvcc {
         match step {
             Step::Run(_, operations) => self.run_step(request, place, operations, host),
             Step::Commit(_) if !all[place].writes.is_empty() => self.commit(request, place, host),
+            // A rollback, or a commit without writes, needs no entry in the log.
             _ => {
                 all.remove(place);
                 self.reply(request, Reply::Done(Committed(Vec::new())), host);
@@ -63,7 +66,8 @@ impl Mvcc {
         }
     }
 
-    /// If the log refuses the commit, the transaction stays open, so that the client can ask again.
+    /// Submits an open transaction to the log. If the log refuses the commit, the transaction stays
+    /// open, so that the client can ask again.
     fn commit(&mut self, request: RequestId, place: usize, host: &mut Host<'_, Self>) {
         let open = &self.open.0.all[place];
         let (begun, operations) = (open.begun, open.writes.clone());
@@ -80,6 +84,8 @@ impl Mvcc {
     }
 
     pub(super) fn begin(&mut self, request: RequestId, host: &mut Host<'_, Self>) {
+        // The copy may be outdated after a restart. Send an empty transaction through the log
+        // first, and begin once it has been applied.
         if !self.has_own_commits(host) {
             self.open.0.awaiting_log.insert(request);
             return self.submit(request, Vec::new(), host);
@@ -122,6 +128,7 @@ impl Mvcc {
         };
 
         let reply = match ran {
+            // Drop the results of the earlier writes, which were only replayed.
             Ok((mut seen, _)) => Reply::Done(Committed(seen.split_off(earlier))),
             Err(why) => {
                 self.open.0.all.remove(place);

@@ -1,4 +1,4 @@
-//! The properties of snapshots: their maximum age.
+//! The properties of the store. They limit how old a snapshot may be.
 
 use tribunal_own::objects::transactions::{Committed, OpResult, Operation, Transaction, Value};
 use tribunal_own::replicated::LOG;
@@ -40,6 +40,7 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
                     let mut writes = cluster.operations()[..writes].iter();
                     let is_whole = cluster.running().count() == cluster.size();
                     is_whole
+                        // Some write must still be unsent, so that another transaction can commit.
                         && writes.any(|write| write.attempts == 0)
                         && are_in_sync(model, cluster) == Some(false)
                 },
@@ -56,7 +57,8 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
 /// An appended value, with the key of its list.
 type Append = (u64, i64);
 
-/// Judged by the clients' history alone: a list only grows, so a read shows which appends it follows.
+/// Checks that later reads on a node see the appends that it has reported. This uses only the
+/// clients' history: a list only grows, so a read shows which appends precede it.
 fn own_commits_are_seen(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgement {
     let appends = |Transaction(writer): &Transaction, _: &Committed| {
         let append = |operation: &Operation| match *operation {
@@ -91,8 +93,8 @@ fn reads_never_go_back(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgemen
     }
 }
 
-/// An append that a transaction lacks, although it is among the `known` ones of an earlier transaction that
-/// the same node has answered.
+/// Finds an append that a transaction misses, although `known` lists it for an earlier transaction
+/// that the same node has answered.
 fn find_missed_append(
     model: &Model<Mvcc>,
     cluster: &Cluster<Mvcc>,
@@ -106,6 +108,7 @@ fn find_missed_append(
             continue;
         };
 
+        // `before` is a bit set of the operations that ended before this one began.
         let is_of_same_node = |earlier: &usize| {
             progress.before >> earlier & 1 == 1 && operations[*earlier].answered_by() == Some(node)
         };
@@ -119,7 +122,7 @@ fn find_missed_append(
     None
 }
 
-/// Whether a read of the transaction does not show this append.
+/// Returns whether a read of the transaction misses this append.
 fn is_missed(
     (key, value): Append,
     Transaction(reader): &Transaction,
@@ -133,8 +136,8 @@ fn is_missed(
     })
 }
 
-/// Whether all nodes have the same position in the log. `None` while a node waits for its disk, or
-/// if Raft keeps the log, because Raft has its own checks.
+/// Returns whether all nodes have the same position in the log. Returns `None` while a node waits
+/// for its disk, or if Raft keeps the log, because Raft has its own checks.
 fn are_in_sync(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Option<bool> {
     let is_raft = model.bounds().setting(Mvcc::SETTINGS, LOG.name) > 0;
     if is_raft {

@@ -1,9 +1,10 @@
 //! A client of transactions that span requests, for checks and simulations.
 //!
-//! A model's clients send whole transactions, and their history is judged as such. With the setting
-//! `stepwise`, the node that receives one plays a client that takes its time: it sends `begin` at once, and
-//! then one operation or the `commit` at each expiry of its timer. Other commits, vacuums and crashes come
-//! between these requests. The real client gets all results in the end.
+//! A model's clients send whole transactions, and their history is checked as such. With the
+//! setting `stepwise`, the node that receives a transaction simulates a slow client: it sends
+//! `begin` at once, and then one operation or the `commit` each time its timer expires. Other
+//! commits, vacuums and crashes can come between these requests. The real client gets all results
+//! at the end.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,19 +15,20 @@ use tribunal_own::{Host, RequestId, Span};
 
 use super::{Mvcc, Reply};
 
-/// The transactions in progress, by their requests. All steps of one have that request's number.
+/// The transactions in progress, by their requests. All steps of a transaction use its request's
+/// number.
 pub(super) type StepwiseClients = BTreeMap<RequestId, StepwiseClient>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct StepwiseClient {
-    /// `None` until `begin` is answered.
+    /// The transaction's name; `None` until `begin` is answered.
     name: Option<u64>,
     unsent: VecDeque<Operation>,
     seen: Vec<OpResult>,
     has_sent_commit: bool,
-    /// Why the commit was refused. The client then rolls its transaction back.
+    /// The reason why the commit was refused. The client then rolls its transaction back.
     refusal: Option<String>,
-    /// Whether its last request is answered, so that it waits for the timer.
+    /// True if the last request is answered, so that the client waits for the timer.
     is_ready: bool,
 }
 
@@ -45,6 +47,7 @@ impl StepwiseClient {
 
     /// Takes the reply to a step. Returns the reply to the whole transaction, if that has ended.
     fn on_reply(&mut self, reply: Reply) -> Option<Reply> {
+        // This is the reply to the rollback after a refused commit.
         if let Some(why) = self.refusal.take() {
             return Some(Reply::Refused(why));
         }
@@ -91,15 +94,15 @@ impl Mvcc {
         tribunal_own::Protocol::on_request(self, request, step.into_call(), host);
     }
 
-    /// Gives a reply to the client that this node plays, if the request has one. Returns the reply for the real
-    /// client, if that is due.
+    /// Passes a reply to the simulated client of the request, if it has one. Returns the reply for
+    /// the real client, if that is due.
     pub(super) fn pass_to_stepwise(
         &mut self,
         request: RequestId,
         reply: Reply,
         host: &mut Host<'_, Self>,
     ) -> Option<Reply> {
-        // To set the timer again would postpone it.
+        // The timer is set while any client is ready. Setting it again would postpone it.
         let is_timer_set = self.stepwise.0.values().any(|client| client.is_ready);
         let Some(client) = self.stepwise.0.get_mut(&request) else {
             return Some(reply);

@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 use tribunal_own::objects::transactions::{Key, OpResult, Operation, Value, Writes, run};
 use tribunal_own::{Object, Setup};
 
-/// Why a transaction is aborted whose snapshot was vacuumed.
+/// The reason for aborting a transaction whose snapshot was vacuumed.
 pub(crate) const TOO_OLD: &str = "it began too long ago";
 
-/// In place of a commit: the snapshot is the newest one when the call is executed.
+/// A placeholder for a commit number. It selects the newest snapshot at the time the call is
+/// executed.
 pub(crate) const NEWEST: u64 = u64::MAX;
 
 /// The calls of nodes to the store, through the log.
@@ -17,9 +18,9 @@ pub(crate) const NEWEST: u64 = u64::MAX;
 pub enum StoreCommand {
     /// Execute a transaction.
     Commit {
-        /// The last commit in its snapshot; `u64::MAX` for the newest one.
+        /// The last commit in the transaction's snapshot; `u64::MAX` for the newest snapshot.
         begun: u64,
-        /// Its operations.
+        /// The transaction's operations.
         operations: Vec<Operation>,
     },
     /// Delete the versions that were overwritten before a commit.
@@ -59,7 +60,7 @@ impl Versions {
         self.vacuumed
     }
 
-    /// A key with a version that no snapshot from this commit on can see.
+    /// Returns a key with a version that no snapshot from the commit `oldest` on can see.
     pub(crate) fn key_with_garbage(&self, oldest: u64) -> Option<Key> {
         let is_overwritten = |versions: &[(u64, Value)]| {
             versions
@@ -80,7 +81,7 @@ impl Versions {
     ///
     /// # Errors
     ///
-    /// The reason why it cannot be executed.
+    /// The reason why the transaction cannot be executed.
     pub fn run(
         &self,
         operations: &[Operation],
@@ -122,6 +123,7 @@ impl Versions {
             Some("looks-at-one-key") => writes.len().saturating_sub(1),
             _ => 0,
         };
+        // The first committer wins: look for a key that was written after the snapshot.
         let overwritten = writes.keys().skip(unseen).find(|key| {
             let last = self.keys.get(key).and_then(|versions| versions.last());
             last.is_some_and(|(written, _)| *written > begun)
@@ -157,6 +159,7 @@ impl Versions {
         for versions in self.keys.values_mut() {
             let later = |(written, _): &(u64, Value)| *written > oldest;
             let seen = versions.iter().position(later).unwrap_or(versions.len());
+            // Keep the last version up to `oldest`, which that snapshot still sees.
             versions.drain(..seen.saturating_sub(1));
         }
     }
