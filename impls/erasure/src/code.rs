@@ -11,7 +11,7 @@ use super::{PARITY, piece_holders};
 /// The number of pieces of each text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Code {
-    /// The number of pieces that restore it.
+    /// The number of pieces that restore a text.
     pub data: usize,
     /// The number of additional pieces.
     pub parity: usize,
@@ -21,7 +21,8 @@ pub struct Code {
 pub type Piece = Vec<u8>;
 
 impl Code {
-    /// One piece for each keeper. The chosen number of them may be missing, but not all.
+    /// Returns the code with one piece for each keeper. The setting `parity` says how many may be
+    /// missing, but at least one piece holds data.
     pub(super) fn from_setup(setup: &Setup) -> Code {
         let places = piece_holders(setup).len();
         let parity = usize::from(setup.setting(PARITY.name)).min(places - 1);
@@ -37,6 +38,7 @@ impl Code {
     ///
     /// If there are more pieces than Reed-Solomon codes over 16 bits support.
     pub fn split(self, text: &str) -> Vec<Piece> {
+        // The text's length comes first, so that `join` can remove the padding.
         let header = (text.len() as u64).to_le_bytes();
         // The library requires pieces of an even length.
         let whole = header.len() + text.len();
@@ -57,10 +59,12 @@ impl Code {
         pieces
     }
 
-    /// Restores the text from pieces, by their places; `None` if they do not fit together.
+    /// Restores the text from pieces, given by their indices. Returns `None` if they do not fit
+    /// together.
     pub fn join(self, pieces: &BTreeMap<usize, Piece>) -> Option<String> {
         let data = || pieces.range(..self.data);
         let parity = pieces.range(self.data..);
+        // Decode only if a data piece is missing.
         let restored = match data().count() == self.data {
             true => Default::default(),
             false => decode(

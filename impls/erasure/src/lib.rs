@@ -7,9 +7,9 @@
 //! has damaged, and these are repaired. Heartbeats list the versions that a node knows, page by page,
 //! so a node also learns of writes that it has missed.
 //!
-//! It shows how coded storage stays linearizable through failures and repairs. It is no object store:
-//! all pieces stay in memory, clients cannot delete a key, and every change of the nodes rewrites all
-//! values.
+//! The store demonstrates how coded storage stays linearizable through failures and repairs. It is
+//! not an object store: all pieces stay in memory, clients cannot delete a key, and every change of
+//! the nodes rewrites all values.
 //!
 //! # Start here
 //!
@@ -32,13 +32,14 @@
 //! # Guarantees
 //!
 //! A text has `n` pieces, one on each node, and any `n - m` of them restore it. `m` is the setting
-//! `parity`. With 0, 1 or 2, the store resembles RAID 0, 5 or 6.
+//! `parity`. With 0, 1 or 2, the store resembles RAID 0, 5 or 6. A node that stores pieces and is
+//! not excluded is a *keeper*.
 //!
-//! The others exclude a node that is unreachable for `patience` heartbeats, which is two seconds by
-//! default, and rewrite its pieces. They exclude only one node at a time, and at least two stay,
-//! unless there are only two. So two nodes of five may be missing only if they fail one after the
-//! other. Otherwise, the cluster stops until one returns. A value that was written meanwhile has no
-//! spare piece until an excluded node is back and has been repaired.
+//! A node that is unreachable for `patience` heartbeats, which is two seconds by default, is
+//! excluded by the others, which rewrite its pieces. They exclude only one node at a time, and at
+//! least two stay, unless there are only two. So two nodes of five may be missing only if they fail
+//! one after the other. Otherwise, the cluster stops until one returns. A value that was written
+//! meanwhile has no spare piece until an excluded node is back and has been repaired.
 //!
 //! A node that misses a write in a shorter absence gets its piece too. Each heartbeat lists the
 //! versions of 256 values, so a pass through a million values takes three minutes.
@@ -108,7 +109,7 @@ settings! {
         "number of nodes, the first ones, that keep pieces; 0 for all";
 }
 
-/// The most texts whose versions one heartbeat lists, in about 3 kB.
+/// The maximum number of texts whose versions one heartbeat lists. They take about 3 kB.
 const VERSIONS_MAX: usize = 256;
 
 /// The request number for changes of the excluded nodes.
@@ -128,12 +129,12 @@ pub enum Message {
         round: Round,
         /// The number of changes of the excluded nodes that the asking node knows.
         changes: u64,
-        /// The text.
+        /// The key of the text.
         key: u64,
         /// The question.
         question: Question,
     },
-    /// An answer.
+    /// The response to a question.
     Tell(Round, Answer),
     /// A message about the excluded nodes.
     Members(replicated::Message<Change>),
@@ -177,13 +178,14 @@ pub struct Durable {
 }
 
 impl Durable {
-    /// Whether the node knows that enough nodes have a piece of a text.
+    /// Returns whether the node knows that enough nodes have a piece of the text with this key.
     pub fn has_finished(&self, key: u64) -> bool {
         let shelf = self.shelves.get(&key);
         shelf.is_some_and(|shelf| shelf.finished != Tag::default())
     }
 
-    /// The texts of which the disk has a version, unless a second write has replaced the first.
+    /// Returns the keys of which the disk has a version, except those that a second write has
+    /// overwritten.
     pub fn texts_written_once(&self) -> impl Iterator<Item = u64> {
         let begun = self.shelves.iter().filter(|(_, shelf)| shelf.has_version());
         begun.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
@@ -223,20 +225,26 @@ impl Disk for Durable {
 /// One node: it keeps pieces, and executes the requests of its clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Erasure {
+    /// The node's pieces of each text, by key.
     shelves: BTreeMap<u64, PieceStore>,
     starts: u64,
+    /// The number of rounds of questions since the node's start.
     asked: u64,
+    /// The running operations, by the numbers of their current rounds.
     operations: BTreeMap<u64, Operation>,
     members: Subprotocol<Replicated<Members>>,
-    /// The highest number of changes that the node has known, even before its start.
+    /// The highest number of membership changes that the node has known, even before its latest
+    /// start.
     changes: u64,
     watch: FailureDetector,
+    /// The change that this node has proposed, until the log responds.
     changing: Option<Change>,
-    /// Pieces that its disk has damaged, until the other nodes know it.
+    /// The pieces that the node's disk has damaged, until the other nodes know it.
     damaged: Vec<(u64, Tag)>,
-    /// The texts to repair, and after which change; `None` after a start.
+    /// The change that the repairs are for (`None` after a start), and the keys that remain to be
+    /// repaired.
     repairs: (Option<u64>, BTreeSet<u64>),
-    /// Excluded nodes that it has heard since the last heartbeat.
+    /// The excluded nodes that this node has heard from since its last heartbeat.
     back: BTreeSet<NodeId>,
     /// The first text whose version the next heartbeat lists.
     next_listed: HashedIfSet<u64>,
@@ -244,8 +252,8 @@ pub struct Erasure {
 }
 
 impl Erasure {
-    /// The texts with these keys that the node has heard of, unless a second write has replaced the
-    /// first. Only another node may have a piece of them.
+    /// Returns the keys in this range that the node has heard of, except those that a second write
+    /// has overwritten. This node need not have a piece of them.
     pub fn texts_not_overwritten(&self, keys: impl RangeBounds<u64>) -> impl Iterator<Item = u64> {
         let shelves = self.shelves.range(keys);
         shelves.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
@@ -267,11 +275,15 @@ impl Erasure {
         let data = Code::from_setup(setup).data;
         match setup.bug {
             Some("few-are-a-quorum") => data,
+            // With n keepers and k data pieces, any two quorums of ⌈(n + k) / 2⌉ have k nodes in
+            // common.
             _ => (self.keepers(setup).len() + data).div_ceil(2),
         }
     }
 
     fn start_operation(&mut self, operation: Operation, host: &mut Host<'_, Self>) {
+        // Rounds are numbered from 1 again after a restart, so the first round saves a new start
+        // number.
         if self.asked == 0 {
             self.starts += 1;
             host.save(Saved::Started);
@@ -284,7 +296,7 @@ impl Erasure {
         self.ask_keepers(self.asked, host);
     }
 
-    /// Asks all keepers that have not answered in this step.
+    /// Asks all keepers that have not answered in the operation's current step.
     fn ask_keepers(&mut self, number: u64, host: &mut Host<'_, Self>) {
         let operation = self.operations.get(&number);
         let Some(operation) = operation.filter(|_| self.knows_members()) else {
@@ -305,12 +317,14 @@ impl Erasure {
                 host.send(*node, message);
             }
         }
+        // This node answers its own question directly, without a message.
         if keepers.contains(&host.id()) {
             let answer = self.answer(key, questions(host.id()), host);
             self.on_answer(host.id(), number, answer, host);
         }
     }
 
+    /// Handles a question as a keeper.
     fn answer(&mut self, key: u64, question: Question, host: &mut Host<'_, Self>) -> Answer {
         // A read of a key that was never written must leave nothing behind.
         let is_absent = question == Question::Newest && !self.shelves.contains_key(&key);
@@ -336,6 +350,7 @@ impl Erasure {
                 {
                     piece = old.piece().clone();
                 }
+                // Store the piece only if it is new, and not older than the finished version.
                 if !shelf.kept.contains_key(&tag) && tag >= shelf.finished {
                     let piece = StoredPiece::new(piece);
                     host.save(Saved::Stored(key, tag, piece.clone()));
@@ -377,6 +392,7 @@ impl Erasure {
             .take(batch_length(VERSIONS_MAX, host.setup()));
         let page = page.filter(|(_, shelf)| shelf.has_version());
         let page = Vec::from_iter(page.map(|(key, shelf)| (*key, shelf.finished)));
+        // After the last page, start again from the first key.
         self.next_listed.0 = shelves.next().map_or(0, |(key, _)| *key);
 
         let keepers = self.keepers(host.setup());
@@ -409,13 +425,15 @@ impl Erasure {
         match (next, operation.and_then(|operation| operation.request)) {
             (operation::NextPhase::Step(next), _) => self.start_operation(next, host),
             (operation::NextPhase::Done(text), Some(request)) => host.answer(request, text),
-            // The node answers its own questions within the call that asks them.
+            // The node answers its own questions within the call that asks them, so do not re-enter
+            // `repair`.
             (operation::NextPhase::Done(_), None) if from == host.id() => {}
             (operation::NextPhase::Done(_), None) => self.repair(host),
         }
     }
 
-    /// Repeats all operations after a change of the excluded nodes: old answers no longer count.
+    /// Restarts all operations after a change of the excluded nodes, because old responses no
+    /// longer count.
     fn restart_operations(&mut self, host: &mut Host<'_, Self>) {
         let operations = std::mem::take(&mut self.operations);
         for operation in operations.into_values() {
@@ -423,12 +441,13 @@ impl Erasure {
         }
     }
 
-    /// Whether the node again knows all changes that it knew before its start. Until then, it could
-    /// ask nodes that have been excluded.
+    /// Returns whether the node again knows all changes that it knew before its start. Until then,
+    /// it might ask nodes that have been excluded.
     fn knows_members(&self) -> bool {
         self.members.held().changes >= self.changes
     }
 
+    /// Reacts to a step of the membership log. `before` is the number of changes before that step.
     fn on_members(&mut self, before: u64, outcomes: Outcomes<bool>, host: &mut Host<'_, Self>) {
         let was_done = |(_, outcome): &(RequestId, Outcome<bool>)| *outcome == Outcome::Ok(true);
         if !outcomes.is_empty() {
@@ -448,10 +467,11 @@ impl Erasure {
         }
     }
 
+    /// Removes the damaged pieces from the disk, once the log has recorded the damage.
     fn drop_damaged(&mut self, host: &mut Host<'_, Self>) {
         for (key, tag) in std::mem::take(&mut self.damaged) {
             let shelf = self.shelves.get(&key);
-            // Another node may have repaired it already.
+            // Another node may have repaired the piece already.
             if shelf.is_none_or(|shelf| !shelf.kept.contains_key(&tag)) {
                 host.save(Saved::Dropped(key, tag));
             }
@@ -465,15 +485,19 @@ impl Erasure {
         self.on_members(before, outcomes, host);
     }
 
-    /// With a patience of 1, a node suspects all others at each of its own beats, which saves a
-    /// search a step. If that went on, a healthy node would leave and return forever, and each
+    /// Returns the number of missed heartbeats after which a node is suspected. It is at least 2
+    /// after the first change.
+    ///
+    /// With a patience of 1, a node suspects all others at each of its own heartbeats, which saves
+    /// a search a step. If that went on, a healthy node would leave and return forever, and each
     /// change would restart all operations.
     fn patience(&self, setup: &Setup) -> u8 {
         let least = if self.changes == 0 { 1 } else { 2 };
         setup.setting(PATIENCE.name).max(least)
     }
 
-    /// The node that keeps the log excludes silent nodes, and readmits nodes that have returned.
+    /// Proposes to exclude a silent node, or to readmit one that has returned. Only the node that
+    /// leads the log does this.
     fn update_members(&mut self, host: &mut Host<'_, Self>) {
         let patience = self.patience(host.setup());
         self.watch.tick(host.peers(), patience);
@@ -521,11 +545,12 @@ impl Erasure {
         }
     }
 
-    /// After a change, every keeper writes all texts that it knows again, so that no piece is
-    /// missing. Then it reports that it has finished.
+    /// Advances the repairs. After a change, every keeper rewrites all texts that it knows, so that
+    /// no piece is missing, and then reports that it has finished.
     fn repair(&mut self, host: &mut Host<'_, Self>) {
         let members = self.members.held();
         let changes = members.changes;
+        // The node proposes only one change at a time.
         if self.changing.is_some() {
             return;
         }
@@ -538,6 +563,7 @@ impl Erasure {
         if members.has_repaired(host.id()) {
             return self.fill_gaps(host);
         }
+        // A new change restarts the repairs with all finished texts.
         if self.repairs.0 != Some(changes) {
             let shelves = self.shelves.iter();
             let written = shelves.filter(|(_, shelf)| shelf.finished != Tag::default());
@@ -561,6 +587,7 @@ pub fn tolerated_failures(nodes: usize) -> usize {
     usize::from(PARITY.default).min(nodes - 1) / 2
 }
 
+/// Returns the nodes that are meant to store pieces, including any that are excluded.
 fn piece_holders(setup: &Setup) -> Vec<NodeId> {
     let nodes = setup.nodes.iter().copied();
     match setup.setting(KEEPERS.name) {
@@ -569,8 +596,8 @@ fn piece_holders(setup: &Setup) -> Vec<NodeId> {
     }
 }
 
-/// The piece of a text that belongs to a node. Texts begin at different nodes, so that no node has
-/// only parity pieces.
+/// Returns the index of a node's piece of a text. Texts begin at different nodes, so that no node
+/// has only parity pieces.
 fn piece_index(key: u64, node: NodeId, setup: &Setup) -> usize {
     let places = piece_holders(setup);
     let index_of = |node| places.iter().position(|other| *other == node);
@@ -651,7 +678,7 @@ impl Protocol for Erasure {
         }
         match message {
             Message::Alive => {}
-            // The next beat fills the gaps.
+            // A heartbeat with versions. Record them; this node's next heartbeat fills the gaps.
             Message::Ask {
                 changes,
                 question: Question::Versions(page),
@@ -672,7 +699,8 @@ impl Protocol for Erasure {
                 key,
                 question,
             } => {
-                // A node that knows other changes asks again once both know the same.
+                // Ignore a node that knows different changes. It asks again once both know the
+                // same.
                 if changes == self.members.held().changes && self.knows_members() {
                     let answer = self.answer(key, question, host);
                     host.send(from, Message::Tell(round, answer));
@@ -681,6 +709,7 @@ impl Protocol for Erasure {
             Message::Tell((start, number), answer) if start == self.starts => {
                 self.on_answer(from, number, answer, host);
             }
+            // Ignore a response to a question from before the restart.
             Message::Tell(..) => {}
             Message::Members(message) => {
                 let before = self.members.held().changes;
@@ -722,7 +751,7 @@ impl Protocol for Erasure {
 
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
-    /// With the default, no seed is long enough to exclude a node.
+    /// Varies the patience, because with its default no seed is long enough to exclude a node.
     const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] =
         &[(PATIENCE.name, &[PATIENCE.default, 2, 3])];
     const SETTINGS: &'static [Setting] = &[
@@ -790,7 +819,8 @@ impl Protocol for Erasure {
         away.count() <= Code::from_setup(setup).parity / 2
     }
 
-    /// A node that is cut off may have the last pieces, so this needs all nodes.
+    /// Checks that every keeper has its pieces. A node that is cut off may have the last pieces, so
+    /// this applies only if all nodes are healed.
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         if core.len() < cluster.size() {
             return Ok(());
@@ -799,9 +829,10 @@ impl Protocol for Erasure {
     }
 
     fn repairs(&self, setup: &Setup) -> bool {
-        // After a restart, a node's log may be the only place that still tells of its damage.
+        // After a restart, a node's log may be the only remaining record of its damage.
         let is_informed = self.knows_members() && !self.members.has_unapplied_calls();
         let is_whole = is_informed && self.members.held().are_whole();
+        // Without parity, any damage loses data.
         Code::from_setup(setup).parity == 0 || !self.damaged.is_empty() || !is_whole
     }
 
@@ -830,7 +861,8 @@ impl Embeds<Node<Replicated<Members>>> for Erasure {
     }
 }
 
-/// The system for the command line, compiled here so that other crates need not.
+/// Returns the system for the command line. It is compiled here so that other crates need not
+/// compile it.
 pub fn system() -> Registration {
     Registration::new::<Erasure>()
 }

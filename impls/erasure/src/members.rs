@@ -1,4 +1,5 @@
-//! The agreement of all nodes, through a log, on which of them keep pieces.
+//! The membership: all nodes agree, through a log, on which of them are *keepers* that store
+//! pieces. Below, n is the number of keepers, and k the number of pieces that restore a text.
 //!
 //! Only one node leaves or returns at a time. So a read still finds enough pieces of earlier writes:
 //! quorums of ⌈(n + k) / 2⌉ before the change and ⌈(n - 1 + k) / 2⌉ after it have k nodes in common.
@@ -17,13 +18,14 @@ use super::piece_holders;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// In logs of earlier releases, which must keep their meaning: the node was silent.
+    /// The node was silent. Only logs of earlier releases have this, and they must keep their
+    /// meaning.
     Out(NodeId),
-    /// The same: the node has returned.
+    /// The node has returned. Like `Out`, only logs of earlier releases have this.
     In(NodeId),
     /// The node's disk has damaged pieces.
     Damaged(NodeId),
-    /// Since this change, the node has repaired all texts that it knows.
+    /// The node has repaired all texts that it knows, since the change with this number.
     Repaired(u64, NodeId),
     /// The node was silent for too long.
     Leave(NodeId),
@@ -33,6 +35,7 @@ pub enum Change {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Members {
+    /// The number of changes so far.
     pub changes: u64,
     /// The excluded nodes.
     pub out: BTreeSet<NodeId>,
@@ -47,11 +50,12 @@ impl Members {
         !self.repairing.contains(&node)
     }
 
-    /// Whether all nodes keep pieces, and no known piece is missing.
+    /// Returns whether all nodes keep pieces, and no known piece is missing.
     pub fn are_whole(&self) -> bool {
         self.out.is_empty() && self.repairing.is_empty()
     }
 
+    /// Returns whether a change is safe in this state.
     pub fn allows(&self, change: Change, setup: &Setup) -> bool {
         let places = piece_holders(setup);
         let data = Code::from_setup(setup).data;
@@ -61,7 +65,8 @@ impl Members {
         match change {
             Change::Repaired(changes, _) => changes == self.changes,
             Change::Damaged(_) => true,
-            // The node need not have finished its repairs: others know the same texts.
+            // The leaving node need not have finished its own repairs, because others know the same
+            // texts.
             Change::Out(node) => {
                 places.contains(&node)
                     && !self.out.contains(&node)
@@ -71,13 +76,16 @@ impl Members {
             Change::In(node) => {
                 self.out.contains(&node) && (self.gone == Some(node) || waits.next().is_none())
             }
-            // A single keeper is the only one to know its texts, until it has repaired them for
-            // another. So one is left alone only if there are just two, and both know all.
+            // A single keeper is the only node to know its texts, until it has repaired them for
+            // another. So a single keeper may remain only if there are just two nodes, and both
+            // know all texts.
             Change::Leave(node) => {
                 let is_spare = count > 2 || places.len() == 2 && self.has_repaired(node);
                 is_spare && self.allows(Change::Out(node), setup)
             }
             Change::Return(node) => {
+                // Count the keepers that a quorum lacks after the return. If they are fewer than k,
+                // the return is safe at once.
                 let beyond_quorum = (count + 1 - data) / 2;
                 self.out.contains(&node) && beyond_quorum < data
                     || self.allows(Change::In(node), setup)
@@ -103,6 +111,7 @@ impl Members {
             }
         }
         self.changes += 1;
+        // After every change, all nodes must repair again.
         self.repairing = piece_holders(setup).into_iter().collect();
     }
 }
@@ -112,7 +121,7 @@ impl Object for Members {
     type Call = Change;
     type Return = bool;
 
-    /// The allowed changes depend on the members: see [`Object::perform_at`].
+    /// Refuses every change. The allowed changes depend on the setup: see [`Object::perform_at`].
     fn perform(_: &mut Members, _: &Change) -> bool {
         false
     }

@@ -21,15 +21,16 @@ use super::{Round, piece_index};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Question {
-    /// The newest finished version?
+    /// Return your newest finished version.
     Newest,
     /// Store this piece of a version.
     Store(Tag, Piece),
     /// Enough nodes have a piece of this version.
     Finish(Tag),
-    /// The same, and return your piece.
+    /// Enough nodes have a piece of this version; return your piece of it.
     Fetch(Tag),
-    /// The finished version of each of these texts, if any. It is a heartbeat, and gets no answer.
+    /// The finished version of each of these texts, if any. This is a heartbeat, and gets no
+    /// response.
     Versions(Vec<(u64, Tag)>),
 }
 
@@ -53,14 +54,14 @@ enum Phase {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {
-    /// The request that waits for it; `None` for a repair.
+    /// The client's request that waits for the operation; `None` for a repair.
     pub(super) request: Option<RequestId>,
     pub(super) key: u64,
     call: TextCall,
     step: Phase,
     /// The nodes that have answered in this step.
     pub(super) heard: BTreeSet<NodeId>,
-    /// Whether a node no longer had its piece.
+    /// True if a node no longer had its piece, because a newer version has replaced it.
     is_late: bool,
 }
 
@@ -82,7 +83,7 @@ impl Operation {
         }
     }
 
-    /// The bytes of the text that it writes.
+    /// Returns the size in bytes of the text that the operation writes.
     pub(super) fn size(&self) -> u64 {
         match &self.call {
             TextCall::Write(text) => text.len() as u64,
@@ -97,8 +98,8 @@ impl Operation {
         })
     }
 
-    /// Repeats the step without its answers. A version that was begun stays the same, since some
-    /// nodes may have it, and the new keepers need their pieces.
+    /// Restarts the operation without the responses so far. A version that was begun stays the
+    /// same, since some nodes may have it, and the new keepers need their pieces.
     pub(super) fn restart(self) -> Self {
         let step = match self.step {
             Phase::Newest(_) | Phase::Fetch(..) => Phase::Newest(Tag::default()),
@@ -110,7 +111,7 @@ impl Operation {
         }
     }
 
-    /// The question to each node in this step.
+    /// Returns a function that gives the question for each node in this step.
     pub(super) fn questions<'a>(&self, setup: &'a Setup) -> impl Fn(NodeId) -> Question + use<'a> {
         let pieces = match &self.step {
             Phase::Store(_, text) => Code::from_setup(setup).split(text),
@@ -139,13 +140,15 @@ impl Operation {
         }
     }
 
-    /// The next step, once it is known. A write names its version by `tag`.
+    /// Returns the next step, once it is known. A write names its new version by `writer` and
+    /// `round`.
     pub(super) fn next_phase(
         &self,
         code: Code,
         quorum: usize,
         (writer, round): (NodeId, Round),
     ) -> Option<NextPhase> {
+        // The requested version is gone, so start again with the newest.
         if self.is_late {
             return Some(self.enter(Phase::Newest(Tag::default())));
         }
@@ -153,6 +156,7 @@ impl Operation {
             return None;
         }
         Some(match (&self.step, &self.call) {
+            // The key was never written.
             (Phase::Newest(tag), TextCall::Read) if *tag == Tag::default() => NextPhase::Done(None),
             (Phase::Newest(tag), TextCall::Read) => self.enter(Phase::Fetch(*tag, BTreeMap::new())),
             (Phase::Newest(tag), TextCall::Write(text)) => {
@@ -169,6 +173,7 @@ impl Operation {
             (Phase::Fetch(tag, pieces), _) => {
                 let text = code.join(pieces);
                 match (self.request, text) {
+                    // A repair stores the pieces of the same version again.
                     (None, Some(text)) => self.enter(Phase::Store(*tag, text)),
                     (_, text) => NextPhase::Done(text),
                 }

@@ -1,4 +1,4 @@
-//! How much a node repairs at once, and how soon it repeats a question.
+//! Paces a node's work: how many texts it repairs at once, and how soon it repeats a question.
 //!
 //! With large texts, repairs and repetitions would fill the links, and clients would wait behind them
 //! until they time out. A node does not know the size of a text that it lacks, so it goes by the
@@ -9,19 +9,20 @@ use tribunal_own::limits::batch_length;
 
 use super::bugs::NEVER_COMPARES;
 
-/// The most repairs at once, with small pieces.
+/// The maximum number of repairs at once, with small pieces.
 const REPAIRS_MAX: usize = 16;
 
-/// A piece of up to this size is small.
+/// The unit in which the size of a piece is measured. A piece below one unit is small.
 const UNIT_BYTES: usize = 4 << 10;
 
-/// A question is repeated one expiry of its timer later for each so many units, but not many more.
+/// The number of units that delay the repetition of a question by one expiry of its timer.
 const UNITS_PER_EXPIRY: usize = 4;
+/// The longest such delay, in expiries.
 const EXPIRIES_MAX: usize = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Pace {
-    /// The size of the largest piece.
+    /// The size of the largest piece, in units.
     units: usize,
     /// The expiries since questions were last repeated.
     expiries: usize,
@@ -29,7 +30,7 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn note_piece(&mut self, piece: &[u8], setup: &Setup) {
-        // The releases that compared no versions had no pace either.
+        // The releases that compared no versions had no pacing either.
         if !setup.has_bug(NEVER_COMPARES) {
             self.units = self
                 .units

@@ -42,6 +42,7 @@ impl StoredPiece {
     }
 }
 
+/// A node's pieces of one text.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PieceStore {
     /// The latest version of which enough nodes have a piece, as far as the node knows.
@@ -61,12 +62,12 @@ impl PieceStore {
         self.finished != Tag::default() && !self.kept.contains_key(&self.finished)
     }
 
-    /// Whether a write has come here, finished or not.
+    /// Returns whether any write has reached this node, finished or not.
     pub(super) fn has_version(&self) -> bool {
         self.finished != Tag::default() || !self.kept.is_empty()
     }
 
-    /// Whether a second write has finished.
+    /// Returns whether a second write has finished.
     pub(super) fn is_overwritten(&self) -> bool {
         self.finished.number > 1
     }
@@ -86,7 +87,8 @@ impl PieceStore {
         any
     }
 
-    /// Enough nodes have a piece of this version, so earlier ones are not needed.
+    /// Marks a version as finished: enough nodes have a piece of it. Drops the pieces of earlier
+    /// versions.
     pub(super) fn finish(&mut self, tag: Tag) {
         if tag > self.finished {
             self.finished = tag;

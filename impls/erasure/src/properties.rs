@@ -37,7 +37,8 @@ pub(super) fn properties() -> Vec<Property<Erasure>> {
     ]
 }
 
-/// The pieces of the newest finished version, by their places; `None` if there is none.
+/// Returns the intact pieces of the newest finished version, by their indices; `None` if no version
+/// is finished.
 fn newest_pieces(setup: &Setup, cluster: &Cluster<Erasure>) -> Option<BTreeMap<usize, Piece>> {
     let shelf = |node| cluster.durable(node).shelves.get(&KEY);
     let finished = cluster.nodes().filter_map(|id| Some(shelf(id)?.finished));
@@ -61,7 +62,8 @@ fn enough_pieces(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgemen
     }
 }
 
-/// A node cannot tell by itself what it has missed, so the newest versions are those of all disks.
+/// Checks that every keeper has its piece of each text's newest version. A node cannot tell by
+/// itself what it has missed, so the newest versions are taken from all disks.
 pub(super) fn every_keeper_has_its_pieces(
     model: &Model<Erasure>,
     cluster: &Cluster<Erasure>,
@@ -112,6 +114,7 @@ fn same_keepers(
 fn one_text(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgement {
     let setup = model.setup_of(NodeId(1));
     let code = Code::from_setup(setup);
+    // Pieces can contradict each other only if there are more than it takes to restore the text.
     let pieces = newest_pieces(setup, cluster).filter(|pieces| pieces.len() > code.data);
     match pieces.is_none_or(|pieces| are_one_text(code, pieces)) {
         true => Ok(()),
@@ -119,10 +122,12 @@ fn one_text(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgement {
     }
 }
 
-/// Whether the pieces are of one text. Millions of states have the same few, hence the cache.
+/// Returns whether the pieces belong to one text. The result is cached, because millions of states
+/// have the same few sets of pieces.
 fn are_one_text(code: Code, pieces: BTreeMap<usize, Piece>) -> bool {
     type VerdictCache = BTreeMap<(Code, BTreeMap<usize, Piece>), bool>;
     thread_local!(static KNOWN: RefCell<VerdictCache> = const { RefCell::new(BTreeMap::new()) });
+    // Restore the text, split it again, and compare every piece.
     let judge = |(code, pieces): &(Code, BTreeMap<usize, Piece>)| {
         let whole = code.join(pieces).map(|text| code.split(&text));
         whole.is_some_and(|whole| {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tribunal_own::{Effect, Object};
 
-/// Contains the last written text; empty at first.
+/// An object that holds the last written text; empty at first.
 #[derive(Clone, Copy, Debug)]
 pub enum Text {}
 
@@ -31,7 +31,7 @@ impl Object for Text {
         }
     }
 
-    /// These texts differ in every piece.
+    /// Returns writes whose texts differ in every piece.
     fn change(number: u64) -> TextCall {
         TextCall::Write(format!("{} ", number + 1).repeat(8))
     }
