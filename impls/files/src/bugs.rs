@@ -1,4 +1,4 @@
-//! The wrong versions of the file system, each a guarded expression at the rule that it breaks.
+//! The seeded bugs of the file system. Each is a guarded expression at the rule that it breaks.
 
 use tribunal_erasure::Erasure;
 use tribunal_own::later_bugs::LaterBug;
@@ -10,7 +10,7 @@ pub(super) const KEEPS_ORPHANS: LaterBug = LaterBug::new(12, "keeps-orphans");
 
 pub(super) const TRUSTS_EMPTY_FOLDER: &str = "trusts-an-empty-folder";
 
-/// It is the same mistake as that of the store for the chunks.
+/// The bug of an unlimited queue, which the file system shares with its store of chunks.
 pub(super) const NEVER_REFUSES: LaterBug = Erasure::FIXES[3].bug;
 
 pub(super) const FIXES: &[Fix] = &[

@@ -1,14 +1,14 @@
 //! A small distributed file system.
 //!
-//! The paths, and the chunks of each file, are in a log that Raft replicates. The chunks are texts
-//! in an erasure-coded store ([`tribunal_erasure`]), which watches its nodes, and spreads the
-//! pieces over them by consistent hashing ([`tribunal_own::ring`]). A chunk never changes, and is written
-//! before its name: an append stores a chunk, and then adds it to the list of the file. The node
-//! that wrote a chunk frees it once no file has it.
+//! The paths, and the chunks of each file, are in a log that Raft replicates: the *names*. The
+//! chunks are texts in an erasure-coded store ([`tribunal_erasure`]), which watches its nodes, and
+//! spreads the pieces over them by consistent hashing ([`tribunal_own::ring`]). A chunk never
+//! changes, and is written before its name: an append stores a chunk, and then adds it to the
+//! file's list. The node that wrote a chunk frees it once no file has it.
 //!
-//! It has folders and append-only files, and shows how a replicated log and coded storage make up one
-//! system. It cannot be mounted, keeps all data in memory, and has no permissions and no writes in the
-//! middle of a file. `tribunal files` is its client.
+//! The file system has folders and append-only files, and shows how a replicated log and coded
+//! storage make up one system. It cannot be mounted, keeps all data in memory, and has no
+//! permissions and no writes in the middle of a file. `tribunal files` is its client.
 //!
 //! # Start here
 //!
@@ -93,9 +93,9 @@ type StoreCall = KeyedCall<NameCall>;
 /// The messages between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// About names.
+    /// A message of the log of names.
     Names(replicated::Message<StoreCall>),
-    /// About chunks.
+    /// A message of the store of chunks.
     Chunks(erasure::Message),
 }
 
@@ -113,9 +113,9 @@ pub enum Timer {
 pub enum Saved {
     /// The node writes its first chunk since its start.
     Started,
-    /// About names.
+    /// A record of the log of names.
     Names(replicated::Saved<StoreCall>),
-    /// About chunks.
+    /// A record of the store of chunks.
     Chunks(erasure::Saved),
 }
 
@@ -145,6 +145,7 @@ impl Disk for Durable {
     }
 }
 
+/// A job in progress, usually for a client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum FileTask {
     /// A chunk is being written; the call to the names follows.
@@ -158,7 +159,8 @@ enum FileTask {
 }
 
 impl FileTask {
-    /// The bytes that a client's request holds, or is fetching. The names limit the bytes of their own calls.
+    /// Returns the bytes that a client's request holds or is fetching; `None` for a job without a
+    /// client. The log of names limits the bytes of its own calls.
     fn size_of_request(&self) -> Option<u64> {
         match self {
             FileTask::Writing(_, keyed) => match &keyed.call {
@@ -172,20 +174,22 @@ impl FileTask {
     }
 }
 
-/// In place of a job and a place, for calls to the chunks whose outcome nobody needs.
+/// A placeholder for the job and position of a call to the chunks whose outcome is not needed.
 const NO_JOB: (u64, usize) = (0, 0);
 
-/// The highest bits of a chunk's key are the node that wrote it.
+/// The shift of the highest byte of a chunk's key, which holds the node that wrote the chunk.
 const OWNER_SHIFT: u32 = 56;
 
-/// One node.
+/// One node of the file system.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Files {
     names: Subprotocol<NameStore>,
     chunks: Subprotocol<Erasure>,
     starts: u64,
+    /// The number of chunks that the node has written since its start.
     written: u64,
     jobs: BTreeMap<u64, FileTask>,
+    /// The last number that was used for a job or a call to the chunks.
     asked: u64,
     /// The open calls to the chunks: the job, and the place in the file.
     waits: BTreeMap<RequestId, (u64, usize)>,
@@ -204,8 +208,11 @@ impl Files {
         is_queue_full::<Self>(sizes, setup) && !setup.has_bug(NEVER_REFUSES)
     }
 
-    /// The name of a chunk consists of the node, the number of its start, and a number.
+    /// Allocates a chunk with a unique key, which consists of the node, the number of its start,
+    /// and a counter.
     fn new_chunk(&mut self, text: &str, host: &mut Host<'_, Self>) -> Chunk {
+        // The counter begins at 1 again after a restart, so the first chunk saves a new start
+        // number.
         if self.written == 0 && !host.is("chunks-named-again") {
             self.starts += 1;
             host.save(Saved::Started);
@@ -264,7 +271,8 @@ impl Files {
         if chunks.is_empty() {
             return host.answer(request, TreeReturn::Text(String::new()));
         }
-        // Only now is the size of the file known, and other reads may have been accepted meanwhile.
+        // The size of the file is known only at this point, and other reads may have been accepted
+        // meanwhile.
         if self.is_full(host.setup()) {
             return host.refuse(request, QUEUE_IS_FULL);
         }
@@ -283,6 +291,7 @@ impl Files {
             };
             let Outcome::Ok(held) = outcome else { continue };
             match self.jobs.get_mut(&job) {
+                // The chunk is stored, so the file may now refer to it.
                 Some(FileTask::Writing(..)) => {
                     if let Some(FileTask::Writing(request, call)) = self.jobs.remove(&job) {
                         if host.is("answers-before-the-name") {
@@ -293,6 +302,7 @@ impl Files {
                 }
                 Some(FileTask::Reading(request, texts)) => {
                     let (length, text) = &mut texts[place];
+                    // A freed chunk reads as an empty text, so a wrong length counts as missing.
                     *text = held.filter(|held| held.len() as u64 == *length);
                     if text.is_none() {
                         host.refuse(*request, "a chunk of the file is missing");
@@ -479,7 +489,8 @@ impl Protocol for Files {
         FolderGuard::for_node(setup.setting(LOG.name) == 0)
     }
 
-    /// The log and the chunks are on a single node, because both have checks of their own.
+    /// Returns searches that mostly keep the log and the chunks on a single node, because both have
+    /// checks of their own.
     fn profiles() -> Vec<Profile> {
         let bounds = |nodes, operations, reads| {
             let bounds = Bounds::of(nodes)
@@ -493,7 +504,8 @@ impl Protocol for Files {
         let deleted = beginning_with::<Self>(DELETED, bounds(2, 2, 1));
         let raft = bounds(2, 1, 1).with_setting(Self::SETTINGS, LOG.name, 1);
         let copies = bounds(2, 1, 1).with(Limit::Duplicates, 1);
-        // These change nothing for one keeper and without timers, but seeds then draw them too.
+        // These settings change nothing with one keeper and without timers, but they make seeds use
+        // these values too.
         let set = |bounds: Bounds, setting: Setting, value| {
             bounds.with_setting(Self::SETTINGS, setting.name, value)
         };
@@ -526,7 +538,8 @@ impl Protocol for Files {
         Erasure::is_enough(setup, core)
     }
 
-    /// Only the node that wrote a chunk can free it, so the chunks are judged only with all nodes.
+    /// Checks that the copies agree, and that no chunk is lost or orphaned. Only the node that
+    /// wrote a chunk can free it, so the chunks are checked only if all nodes are healed.
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         replicated::copies_agree(cluster, core)?;
         if core.len() < cluster.size() {
@@ -574,7 +587,8 @@ impl Embeds<Node<Erasure>> for Files {
     }
 }
 
-/// The system for the command line, compiled here so that other crates need not.
+/// Returns the system for the command line. It is compiled here so that other crates need not
+/// compile it.
 pub fn system() -> Registration {
     Registration::new::<Files>()
 }

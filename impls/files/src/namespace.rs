@@ -10,9 +10,9 @@ use super::tree::{TreeReturn, folder_of, names_in};
 /// A chunk in the erasure-coded store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Chunk {
-    /// Its key there.
+    /// The chunk's key in that store.
     pub key: u64,
-    /// Its length in bytes.
+    /// The chunk's length in bytes.
     pub length: u64,
 }
 
@@ -37,7 +37,7 @@ pub enum NameCall {
     Delete(String),
 }
 
-/// The answers of the names.
+/// The responses of the log of names.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum NameReturn {
     /// The answer for the client.
@@ -48,7 +48,7 @@ pub enum NameReturn {
     Deleted(Vec<Chunk>),
 }
 
-/// The chunks of each file; `None` for a folder.
+/// A tree of paths, with the chunks of each file; `None` for a folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Namespace {
     paths: BTreeMap<String, Option<Vec<Chunk>>>,
@@ -58,7 +58,7 @@ fn total_length(chunks: &[Chunk]) -> u64 {
     chunks.iter().map(|chunk| chunk.length).sum()
 }
 
-/// The rest of a path at or below `top`.
+/// Returns the rest of `path` after `top`, if `path` is at or below `top`.
 fn path_below<'a>(path: &'a str, top: &str) -> Option<&'a str> {
     let rest = path.strip_prefix(top)?;
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
@@ -99,6 +99,7 @@ impl Namespace {
         if !self.paths.contains_key(from) || !self.has_folder_of(to) {
             return TreeReturn::Missing;
         }
+        // A folder cannot be moved into itself.
         let is_below = path_below(to, from).is_some() && bug != Some("moves-into-itself");
         if self.paths.contains_key(to) || is_below {
             return TreeReturn::Taken;
@@ -116,6 +117,7 @@ impl Namespace {
     }
 
     fn delete(&mut self, path: &str) -> NameReturn {
+        // Only an empty folder can be deleted.
         if !names_in(path, self.paths.keys()).is_empty() {
             return NameReturn::Told(TreeReturn::Taken);
         }
@@ -126,6 +128,7 @@ impl Namespace {
     }
 
     fn execute(&mut self, call: &NameCall, bug: Option<&str>) -> NameReturn {
+        // The root, whose path is empty, cannot be changed.
         let is_root = match call {
             NameCall::Create(path)
             | NameCall::MakeFolder(path)
@@ -163,7 +166,7 @@ impl Namespace {
         self.paths.values().flatten().flatten()
     }
 
-    /// The chunks of a file, as this node alone knows them.
+    /// Returns the chunks of a file according to this node's copy, which may be outdated.
     pub(super) fn chunks(&self, path: &str) -> Option<&Vec<Chunk>> {
         self.paths.get(path)?.as_ref()
     }

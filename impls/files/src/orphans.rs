@@ -1,9 +1,9 @@
-//! Frees the chunks that no file has (Ghemawat, Gobioff and Leung 2003, §4.4).
+//! Frees *orphans*: chunks that no file has (Ghemawat, Gobioff and Leung 2003, §4.4).
 //!
-//! An append can fail after its chunk is written, and a node can crash in the middle of an append or
-//! a delete. Only the node that wrote a chunk can give it a name. So that node knows when this can
-//! no longer happen: the append has ended, or belongs to an earlier start whose calls are all in its
-//! copy of the names.
+//! An append can fail after its chunk is written, and a node can crash in the middle of an append
+//! or a delete. Only the node that wrote a chunk can add it to a file. So that node knows when this
+//! can no longer happen: the append has ended, or belongs to an earlier start whose calls are all
+//! in the node's copy of the names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +17,10 @@ use super::namespace::{NameCall, NameReturn, Namespace};
 use super::tree::TreeReturn;
 use super::{FileTask, Files, NO_JOB, OWNER_SHIFT};
 
-/// A sweep looks at all chunks, so the next one waits a beat for each so many of them.
+/// The number of chunks that delay the next sweep by one heartbeat. A sweep looks at all chunks.
 const CHUNKS_PER_BEAT: usize = 1000;
 
-/// The most chunks that one sweep frees.
+/// The maximum number of chunks that one sweep frees.
 const FREED_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -44,6 +44,7 @@ impl Files {
         outcome: &Outcome<NameReturn>,
         host: &mut Host<'_, Self>,
     ) {
+        // After an unknown outcome, a file may have the chunk. A later sweep decides.
         let may_be_named = matches!(
             outcome,
             Outcome::Ok(NameReturn::Told(TreeReturn::Behind(_))) | Outcome::Unknown(_)
@@ -68,6 +69,7 @@ impl Files {
 
         let mut in_use = self.named_chunks();
         in_use.extend(self.sweep.0.appending.values());
+        // The keys of this node's chunks have its id in their highest byte.
         let first = u64::from(host.id().0) << OWNER_SHIFT;
         let own = first..=first + ((1 << OWNER_SHIFT) - 1);
         let written = self.chunks.texts_not_overwritten(own);
@@ -76,6 +78,7 @@ impl Files {
 
         let looked_at = in_use.len().max(self.written as usize);
         self.sweep.0.beats_to_wait = looked_at / batch_length(CHUNKS_PER_BEAT, host.setup());
+        // A call from before a restart may still name these chunks, so update the copy first.
         if !orphans.is_empty() && !self.names.shows_earlier_calls(host.id()) {
             return self.catch_up(host);
         }
@@ -84,6 +87,7 @@ impl Files {
         }
     }
 
+    /// Sends a harmless lookup through the log of names, to bring this node's copy up to date.
     fn catch_up(&mut self, host: &mut Host<'_, Self>) {
         let job = self.add_task(FileTask::CatchingUp);
         let call = KeyedCall {

@@ -9,11 +9,11 @@ use tribunal_own::Object;
 #[derive(Clone, Copy, Debug)]
 pub enum Tree {}
 
-/// The first change that concerns folders.
+/// The number of the first change that concerns folders.
 pub(super) const FOLDERS: u8 = 3;
-/// The first change that creates and deletes files.
+/// The number of the first change that creates and deletes files.
 pub(super) const REMOVED: u8 = 6;
-/// An append to a file, before the file is deleted.
+/// The number of a change that appends to a file just before the file is deleted.
 pub(super) const DELETED: u8 = 13;
 
 /// The calls of a [`Tree`]. Paths are names with `/` between them.
@@ -154,6 +154,7 @@ impl Object for Tree {
                 if !tree.contains_key(from) || !has_folder(tree, to) {
                     return TreeReturn::Missing;
                 }
+                // The target must not exist, and a folder cannot be moved into itself.
                 if tree.contains_key(to) || moved_path(to, from, "").is_some() {
                     return TreeReturn::Taken;
                 }
@@ -177,7 +178,7 @@ impl Object for Tree {
         }
     }
 
-    /// Conflicting calls, in threes: append and rename; folders; create and delete.
+    /// Returns conflicting calls, in threes: append and rename; folders; create and delete.
     fn change(number: u64) -> TreeCall {
         let text = format!("{} ", number + 1);
         let [a, b, folder, inside] = ["a", "ab", "f", "f/a"].map(str::to_owned);
