@@ -1,4 +1,4 @@
-//! The wrong versions of the balancer, each a guarded expression at the rule that it breaks.
+//! The seeded bugs of the balancer. Each is a guarded expression at the rule that it breaks.
 
 use tribunal_own::later_bugs::LaterBug;
 use tribunal_own::{Bug, Fix};

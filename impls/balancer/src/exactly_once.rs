@@ -6,21 +6,21 @@ use std::marker::PhantomData;
 use serde::{Deserialize, Serialize};
 use tribunal_own::{NodeId, Object, Wire};
 
-/// Identifies a request on all its ways.
+/// Identifies a request, whichever back ends it is sent to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ticket {
-    /// The front end that issued it.
+    /// The front end that issued the ticket.
     pub front: NodeId,
     /// The number of that node's start.
     pub start: u64,
-    /// The number of the request since then, from 1.
+    /// The number of the request within that start, from 1.
     pub number: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ticketed<C> {
     pub ticket: Ticket,
-    /// All requests up to this number are answered, and never repeated.
+    /// The number up to which all requests are answered, and never repeated.
     pub settled: u64,
     pub call: C,
 }
@@ -29,7 +29,7 @@ pub struct Ticketed<C> {
 #[derive(Clone, Copy, Debug)]
 pub struct ExactlyOnce<O>(PhantomData<fn() -> O>);
 
-/// The object, and the answers for front ends.
+/// The state of the object, and the responses that are kept for front ends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answers<S, R> {
     object: S,
@@ -45,11 +45,11 @@ impl<S: Default, R> Default for Answers<S, R> {
     }
 }
 
-/// The answers for a front end since its latest start.
+/// The kept responses for a front end, since its latest start.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct FrontSession<R> {
     start: u64,
-    /// No client waits for answers up to this number.
+    /// The number up to which no client waits for a response.
     settled: u64,
     answers: BTreeMap<u64, R>,
 }
@@ -72,7 +72,8 @@ where
     type Call = Ticketed<O::Call>;
     type Return = Option<O::Return>;
 
-    /// `None` if no client waits for the ticket.
+    /// Executes a request, or repeats its response. Returns `None` if no client waits for the
+    /// ticket.
     fn perform(state: &mut Self::State, request: &Ticketed<O::Call>) -> Option<O::Return> {
         let Ticket {
             front,
@@ -80,6 +81,7 @@ where
             number,
         } = request.ticket;
         let session = state.said.entry(front).or_insert(FrontSession::new(start));
+        // The front end has restarted, so no client waits for its earlier tickets.
         if start > session.start {
             *session = FrontSession::new(start);
         }
@@ -90,6 +92,7 @@ where
             return Some(known.clone());
         }
         session.settled = session.settled.max(request.settled);
+        // Forget the responses that the front end will never ask for again.
         session.answers = session.answers.split_off(&(session.settled + 1));
         let returned = O::perform(&mut state.object, &request.call);
         session.answers.insert(number, returned.clone());

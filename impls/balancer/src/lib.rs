@@ -5,9 +5,9 @@
 //! back ends share. A request without an answer is sent again with the same ticket, so that it is
 //! executed only once.
 //!
-//! It is for comparing policies, and for seeing why a retry needs an idempotency key, which is what a
-//! ticket is. It is no proxy for other servers. More back ends give no more throughput, because every
-//! request goes through one replicated log.
+//! The balancer is for comparing policies, and for seeing why a retry needs an idempotency key,
+//! here called a *ticket*. It is not a proxy for other servers. More back ends give no more
+//! throughput, because every request goes through one replicated log.
 //!
 //! # Start here
 //!
@@ -89,8 +89,8 @@ settings! {
         "number of missed heartbeats after which a back end is suspected";
 }
 
-/// The most requests that are sent again at one expiry of the timer. Each retry is one more entry in the log,
-/// so a slow store would get slower still if all were repeated.
+/// The maximum number of requests that are resent at one expiry of the timer. Each retry is one
+/// more entry in the log, so a slow store would get slower still if all were repeated.
 const RETRIES_MAX: usize = 32;
 
 /// The messages between nodes.
@@ -144,11 +144,12 @@ impl Disk for Durable {
     }
 }
 
+/// A client's request that the front end has not answered yet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Waiting {
     request: RequestId,
     call: KeyCall,
-    /// The back end that has it; n0 if none has it yet.
+    /// The back end that has the request; n0 if none has it yet.
     at: NodeId,
 }
 
@@ -160,6 +161,7 @@ pub struct Balancer {
     starts: u64,
     /// The number of tickets that the front end has issued since its start.
     tickets: u64,
+    /// The unanswered requests, by the numbers of their tickets.
     waiting: BTreeMap<u64, Waiting>,
     /// The open requests of the back end to the store, by their numbers there.
     serving: BTreeMap<RequestId, (NodeId, Ticket)>,
@@ -181,6 +183,7 @@ impl Balancer {
         };
         let (key, previous) = (waiting.call.key, waiting.at);
         let nodes: Vec<NodeId> = host.nodes().collect();
+        // A node never suspects itself, so `free` is never empty.
         let mut free = nodes.clone();
         free.retain(|node| !self.is_suspected(*node, host));
 
@@ -195,6 +198,7 @@ impl Balancer {
         } else if policy.is_by_key() && !host.setup().has_bug(RETRY_MOVES_KEY) {
             by_key(key, &nodes, &free, host.bug())
         } else {
+            // Take the next available back end, and wrap around after the last.
             *free.iter().find(|id| **id > previous).unwrap_or(&free[0])
         };
 
@@ -208,6 +212,7 @@ impl Balancer {
             number,
         };
         let call = waiting.call;
+        // All requests before the oldest waiting one are answered, so the store may forget them.
         let settled = self.waiting.keys().next().map_or(number, |first| first - 1);
         let request = Ticketed {
             ticket,
@@ -248,6 +253,7 @@ impl Balancer {
     }
 
     fn answer_client(&mut self, ticket: Ticket, returned: i64, host: &mut Host<'_, Self>) {
+        // Ignore a response to a ticket from before a restart.
         if ticket.start == self.starts
             && let Some(waiting) = self.waiting.remove(&ticket.number)
         {
@@ -278,6 +284,7 @@ impl Balancer {
         }
     }
 
+    /// Moves the requests that wait at suspected back ends to other back ends.
     fn drain_suspects(&mut self, host: &mut Host<'_, Self>) {
         let waits = self.waiting.iter();
         let left = waits.filter(|(_, waiting)| self.is_suspected(waiting.at, host));
@@ -321,6 +328,7 @@ impl Protocol for Balancer {
             return host.refuse(request, QUEUE_IS_FULL);
         }
 
+        // Tickets are numbered from 1 again after a restart, so the first saves a new start number.
         if self.tickets == 0 && !host.is("tickets-used-again") {
             self.starts += 1;
             host.save(Saved::Started);
@@ -440,7 +448,8 @@ impl Protocol for Balancer {
                     (false, false) => {
                         return Err(format!("{front} does not suspect {back}, which is cut off"));
                     }
-                    // With less patience, a node suspects all others after each of its own beats.
+                    // With a patience of 1, a node suspects all others after each of its own
+                    // heartbeats.
                     (true, true) if patience >= 2 => {
                         return Err(format!("{front} still suspects {back}, which is healed"));
                     }
@@ -486,7 +495,8 @@ impl Embeds<Node<CounterStore>> for Balancer {
     }
 }
 
-/// The system for the command line, compiled here so that other crates need not.
+/// Returns the system for the command line. It is compiled here so that other crates need not
+/// compile it.
 pub fn system() -> Registration {
     Registration::new::<Balancer>()
 }

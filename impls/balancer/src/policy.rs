@@ -10,7 +10,7 @@ use super::{Balancer, POLICY, WEIGHT};
 /// The number of the policy of consistent hashing.
 pub(super) const BY_KEY: u8 = 4;
 
-/// The policy.
+/// A policy for choosing back ends, with its settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
     number: u8,
@@ -40,19 +40,19 @@ impl Policy {
     }
 }
 
-/// The number of turns of each back end.
+/// A front end's record of its earlier choices of back ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Turns {
     last: NodeId,
-    /// For choices by weight: the turns that each node is behind its share.
+    /// The number of turns by which each node is behind its share, for choices by weight.
     behind: BTreeMap<NodeId, i64>,
-    /// The requests of each node since the set of available nodes changed.
+    /// The number of requests given to each node since the set of available nodes changed.
     pub(super) given: BTreeMap<NodeId, u64>,
 }
 
 impl Turns {
     /// Chooses one of the `free` nodes, which must not be empty. `busy` has the number of open
-    /// requests of each; `draw` differs with each request.
+    /// requests of each node. `draw` differs with each request, and seeds the random policy.
     pub(super) fn next(
         &mut self,
         policy: Policy,
@@ -111,6 +111,7 @@ impl Turns {
         for node in free {
             *self.behind.entry(*node).or_default() += policy.weight_of(*node);
         }
+        // On a tie, the lowest node wins.
         let furthest = |node: &&NodeId| (self.behind[*node], std::cmp::Reverse(**node));
         let chosen = free.iter().max_by_key(furthest);
         let chosen = chosen.copied().unwrap_or_default();
@@ -149,8 +150,8 @@ mod tests {
         turns.given.into_values().collect()
     }
 
-    /// By Hoeffding's inequality a share of a fair choice is further off than this in one
-    /// of 10^9 such tests.
+    /// By Hoeffding's inequality, a fair choice deviates by more than `furthest` in only one of
+    /// 10^9 such tests.
     #[test]
     fn chance_gives_each_its_share() {
         let requests = 100_000;

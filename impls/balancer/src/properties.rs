@@ -71,7 +71,8 @@ fn fair_shares(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeI
     };
     let total: u64 = given.keys().map(weight).sum();
     let is_round_robin = matches!(setting(model, node, POLICY.name), 1 | 2);
-    // Both sides are multiplied by the sum of the weights.
+    // Compare each count with its share. Both sides are multiplied by the sum of the weights, to
+    // avoid fractions.
     let is_off =
         |(node, got): &(&NodeId, &u64)| (*got * total).abs_diff(all * weight(node)) >= total;
     match given.iter().find(is_off).filter(|_| is_round_robin) {
@@ -84,6 +85,7 @@ fn least_to_do(model: &Model<Balancer>, before: Option<&Balancer>, after: &Balan
     let Some(before) = before.filter(|_| setting(model, NodeId(1), POLICY.name) == 3) else {
         return Ok(());
     };
+    // Find the request that this step has added, if any.
     let is_new = |number: &u64| !before.waiting.contains_key(number);
     let Some((new, waiting)) = after.waiting.iter().find(|(number, _)| is_new(number)) else {
         return Ok(());
@@ -115,6 +117,7 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
         return Ok(());
     }
     let bug = model.setup_of(node).bug;
+    // Try a small sample of keys.
     for key in 0..8 {
         let before = by_key(key, &nodes, &nodes, bug);
         let after = by_key(key, &nodes, &free, bug);
@@ -127,10 +130,12 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
     Ok(())
 }
 
-/// Judged by the disk of the store, which shows who has executed each request.
+/// Checks that each key was served only by its own back end. The store's disk shows which node has
+/// executed each request.
 fn one_back_end(model: &Model<Balancer>, cluster: &Cluster<Balancer>) -> Judgement {
     let first = NodeId(1);
-    // A seed has timers without end, whatever its bounds say.
+    // A simulation has unlimited timers, whatever its bounds say, so also look at the timers that
+    // are left.
     let timers = model.bounds().get(Limit::Timers);
     let may_suspect =
         timers.max(cluster.left(Limit::Timers)) >= setting(model, first, PATIENCE.name);
