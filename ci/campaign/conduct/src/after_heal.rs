@@ -1,4 +1,5 @@
-//! The phases after the heal: waits for the recovery, and compares what clients and replicas see then.
+//! Runs the phases after the heal: waits for the recovery, and then compares what clients and
+//! replicas see.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +44,7 @@ impl Conductor<'_> {
         }
 
         live.run.enter_phase(Phase::Digests);
+        // A disagreement among reads takes priority over any other comparison of replicas.
         self.course.digests = match agreement {
             Some(disagreement @ Digests::Disagree(_)) => disagreement,
             _ if printed_states::has_replicas(&live.run) => self.compare_printed_states().await,
@@ -68,7 +70,8 @@ impl Conductor<'_> {
     }
 
     async fn compare_printed_states(&self) -> Digests {
-        // Such a run has its verdict, and a replica may be waiting for a node that is gone.
+        // Skip a run that has already failed. It has its verdict, and a replica may be waiting for
+        // a node that is gone.
         let is_broken = !self.course.is_well() || self.has_lost_node();
         let may_lack_data = self.tests.as_ref().is_some_and(|it| it.may_destroy_data());
         if is_broken || may_lack_data {
@@ -100,9 +103,11 @@ impl Conductor<'_> {
                 }
             }
             Err(last) => {
+                // Add the time that a check after a scenario has already waited for service.
                 let time = began.elapsed() + self.course.time_waited_with(&Symptom::NoService);
                 let why = readiness::why_not_ready(cluster, Some(&last)).await;
                 let nodes = readiness::find_failing_nodes(cluster).await;
+                // With a deadline that has passed, this checks the nodes only once.
                 self.course.has_unready_node = readiness::await_nodes(cluster, Instant::now())
                     .await
                     .is_err();
@@ -120,7 +125,8 @@ impl Conductor<'_> {
         }
     }
 
-    /// Waits until no node fails any more. One that is restarted each time may look ready in between.
+    /// Waits until no node has failed recently. A node in a crash loop may look ready between its
+    /// failures.
     async fn await_steady_nodes(&self, began: Instant, limit: Duration) -> Result<(), NoRecovery> {
         let cluster = &*self.running.live;
         loop {
@@ -144,7 +150,8 @@ impl Conductor<'_> {
         }
     }
 
-    /// Only a later read tells a register that has lost a write from one that is behind.
+    /// Returns whether the final reads must be repeated. Only a later read distinguishes a register
+    /// that has lost a write from one that is behind.
     async fn must_read_again(&self) -> bool {
         if !self.plan.load.workload.is_register() {
             return false;
@@ -155,7 +162,8 @@ impl Conductor<'_> {
                 .is_ok()
     }
 
-    /// `None` without jobs, or if the load has already shown that they cannot run.
+    /// Waits for the pending jobs. Returns `None` if the workload has no jobs, or if the load has
+    /// shown that they cannot run.
     async fn settle_jobs(&self) -> anyhow::Result<Option<Settlement>> {
         let can_run = self.course.is_well()
             && self
@@ -168,6 +176,7 @@ impl Conductor<'_> {
         };
 
         let settlement = jobs.settle().await?;
+        // A repeated job is a violation here, so give a fault's redeliveries time to show.
         if settlement == Settlement::Right
             && self.plan.checks.forbids_repeated_jobs()
             && !self.course.faults.is_empty()
@@ -177,12 +186,13 @@ impl Conductor<'_> {
         Ok(Some(settlement))
     }
 
+    /// Performs the final reads, and waits for jobs or eventual reads to settle.
     async fn read_everything(&mut self) -> anyhow::Result<()> {
         let run = &self.running.live.run;
         let detects = run.system.detects(self.plan.system.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
-        // After a crash or a lapse, a longer wait changes no verdict.
+        // After a crash or a lapse in service, a longer wait changes no verdict.
         let mut silence = recovery::request_limit(run);
         if self.has_lost_node() || self.course.stuck.is_some() || self.course.lapse().is_some() {
             silence = self.plan.deadlines.after_crash();
@@ -216,7 +226,8 @@ impl Conductor<'_> {
         Ok(())
     }
 
-    /// How long a lagging node may make no progress: at least ten election timeouts.
+    /// Returns the time for which a lagging node may make no progress: at least ten election
+    /// timeouts.
     fn catch_up_limit(&self) -> Duration {
         // Nodes of a cluster that did not recover are not blamed for being behind.
         if self.course.recovered.is_none() {
@@ -225,7 +236,8 @@ impl Conductor<'_> {
         self.limit_of_at_least(5 * self.plan.system.blocked_after())
     }
 
-    /// What is left of a limit if the check after a scenario has already waited for the same thing.
+    /// Returns the remainder of a limit, if the check after a scenario has already waited on the
+    /// same symptom.
     fn rest_of(&self, limit: Duration, symptom: &Symptom) -> Duration {
         let least = limit.min(self.plan.deadlines.after_crash());
         limit
@@ -233,7 +245,8 @@ impl Conductor<'_> {
             .max(least)
     }
 
-    /// The deadline for a system that is known to need this time.
+    /// Returns the time limit for a system that is known to need `needed`. After a crash, returns
+    /// the short limit instead.
     fn limit_of_at_least(&self, needed: Duration) -> Duration {
         if self.has_lost_node() {
             self.plan.deadlines.after_crash()

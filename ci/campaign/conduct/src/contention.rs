@@ -1,4 +1,5 @@
-//! Contention under faults: each new key is changed through every node at once, read, and then left alone.
+//! Creates contention under faults. In each *contest*, a new key is changed through every node at
+//! once, read, and then not written again.
 //!
 //! ```text
 //!   n2   cas nil→7 ─────────────────── read
@@ -6,8 +7,8 @@
 //!   n3            cas nil→9
 //! ```
 //!
-//! The usual clients wait for their responses, so a slow network leaves them few races. These keep their
-//! pace whatever comes back, and no later write hides a wrong result.
+//! The usual clients wait for their responses, so on a slow network they seldom race. The clients
+//! here keep their pace whatever the responses, and no later write hides a wrong result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,43 +24,45 @@ use tribunal_adapter::{BoxFuture, Client, Completion, Invocation};
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::join_all;
 
-/// The contests add this share to the rate of the load.
+/// The share that the contests add to the rate of the load.
 const RATE_SHARE: f64 = 0.4;
 
-/// A node with so many open requests gets no more. The usual clients may open about as many.
+/// The most open requests that the contests have at one node. The usual clients may open about as
+/// many.
 const CLIENTS_PER_NODE: usize = 16;
 
-/// Its clients begin no more operations once it is dropped.
+/// A running series of contests. Its clients begin no more operations once it is dropped.
 pub struct Contention {
     _running: watch::Receiver<()>,
 }
 
 pub struct ContestPace {
     pub rng: ChaCha8Rng,
-    /// That of the usual clients, in operations a second.
+    /// The rate of the usual clients, in operations a second.
     pub rate: f64,
     /// The mean time between two operations on one key.
     pub gap: Duration,
 }
 
+/// The state that the clients of all contests share.
 struct Contestants {
     run: Arc<RunState>,
-    /// It is closed at the end of the contention.
+    /// A channel that closes at the end of the contention.
     running: watch::Sender<()>,
-    /// For each node with clients.
+    /// A pool for each node with clients.
     pools: Mutex<Vec<ClientPool>>,
 }
 
 #[derive(Default)]
 struct ClientPool {
-    /// Each with the number of its process.
+    /// The idle clients, each with its process number.
     idle: Vec<(u64, Box<dyn Client>)>,
     busy: usize,
     created: usize,
 }
 
-/// Every key is read again in the end. So a slow system gets only the rate that the clients of one node
-/// could reach, or those reads would take minutes.
+/// Limits the rate to what the clients of one node could reach at this latency. Every key is read
+/// again at the end, and on a slow system those reads could otherwise take minutes.
 pub fn limit_rate(rate: f64, latency: Duration) -> f64 {
     rate.min(CLIENTS_PER_NODE as f64 / latency.as_secs_f64())
 }
@@ -81,7 +84,7 @@ impl Contention {
 }
 
 impl Contestants {
-    /// Returns when the last operation has ended.
+    /// Starts contests until the contention ends. Returns when the last operation has ended.
     async fn hold_contests(self: Arc<Self>, mut pace: ContestPace) -> anyhow::Result<()> {
         let mut operations = JoinSet::new();
         loop {
@@ -105,13 +108,15 @@ impl Contestants {
         }
     }
 
-    /// No contests pile up while the load is off.
+    /// Waits for the interval, and then for the gate, so that contests do not pile up while the
+    /// load is off.
     async fn await_next_contest(&self, interval: Duration) {
         sleep(interval).await;
         self.run.gate.enter(self.run.plans[0].node).await;
     }
 
-    /// The operations in their order, each with the position of its node. A lone node races with itself.
+    /// Generates the operations of a contest in order, each with the position of its node. A lone
+    /// node races with itself.
     fn draw_contest(&self, rng: &mut ChaCha8Rng) -> Vec<(usize, Invocation)> {
         let node_count = self.run.client_plans().len();
         let mut nodes = Vec::from_iter((0..node_count).cycle().take(node_count.max(2)));
@@ -121,7 +126,8 @@ impl Contestants {
         nodes.shuffle(rng);
         let mut operations = Vec::from_iter(nodes.iter().copied().zip(contest.changes));
 
-        // A read may come between two changes, where it sees what is not decided yet.
+        // Insert reads at random places. A read between two changes sees a state that is not
+        // decided yet.
         nodes.shuffle(rng);
         for index in nodes.iter().take(rng.random_range(1..=nodes.len())) {
             let place = rng.random_range(1..=operations.len() + nodes.len());
@@ -154,13 +160,15 @@ impl Contestants {
 
         let pool = &mut self.pools.lock()[index];
         pool.busy -= 1;
+        // A process whose operation has an unknown outcome cannot be used again.
         if !matches!(done, Completion::Info(_)) {
             pool.idle.push((process, client));
         }
         Ok(())
     }
 
-    /// `None` if all clients of the node are waiting.
+    /// Takes or creates a client for a node. Returns `None` if the node has its maximum of busy
+    /// clients.
     fn take_client(&self, index: usize) -> Option<(u64, Box<dyn Client>)> {
         let pool = &mut self.pools.lock()[index];
         if pool.busy == CLIENTS_PER_NODE {
@@ -169,7 +177,7 @@ impl Contestants {
 
         pool.busy += 1;
         Some(pool.idle.pop().unwrap_or_else(|| {
-            // The clients of a node may be of two kinds, which take turns.
+            // Vary the index, because the clients of a node may be of two kinds, which alternate.
             pool.created += 1;
             let node_count = self.run.client_plans().len();
             self.run.client(index + pool.created * node_count)
@@ -188,7 +196,7 @@ mod tests {
     use crate::shard_writes::finish;
     use crate::testing::{Responder, fake_run};
 
-    /// The requests of ten seconds of contention, and of ten more after its end.
+    /// Returns the requests of ten seconds of contention, and of ten more after its end.
     async fn requests_with(respond: Responder, is_load_off: bool) -> Vec<Event> {
         let (run, _folder) = fake_run(respond);
         let run = Arc::new(run);

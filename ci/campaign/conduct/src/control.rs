@@ -1,5 +1,5 @@
-//! Repeats the load or the suite of a failed run on a fresh system, without faults. A run that had no fault
-//! needs no fresh system.
+//! Runs the *control* of a failed run: repeats its load or its suite on a fresh system, without
+//! faults, to see whether the clients are to blame. A run that had no fault needs no fresh system.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,18 +22,20 @@ use super::scenarios::LiveStage;
 use super::scenarios::supply::calm_round;
 use super::{Conductor, pressure, spawn_ticker};
 
-/// About that of a usual scenario, so that reading back adds as much to the load.
+/// The length of a control round. It is about that of a usual scenario, so that reading back adds
+/// as much to the load.
 const ROUND_TIME: Duration = Duration::from_secs(1);
 
-/// Probes and failed requests use up a quota too, so the control goes on for this part more.
+/// The control does a quarter more operations than the run, because probes and failed requests use
+/// up a quota too.
 const MARGIN_DIVISOR: u64 = 4;
 
-/// The pause before the last probe may reach beyond its deadline.
+/// The time by which the pause before the last probe may overrun its deadline.
 const LAST_PROBE_TIME: Duration = Duration::from_secs(1);
 
 impl Conductor<'_> {
-    /// Lets a run without faults be its own control, if all its nodes hang. The only open question is
-    /// whether they come back without clients.
+    /// Uses a run without faults as its own control, if all its nodes hang. The only open question
+    /// is whether they recover once the clients stop.
     pub async fn watch_faultless_hang(&mut self) {
         let run = &self.running.live.run;
         let load = LoadCourse::before_outage(&self.plan, &self.course, &run.meter());
@@ -54,7 +56,8 @@ impl Conductor<'_> {
         self.course.control = Some((Experiment::Load(load), outcome));
     }
 
-    /// Plans its waits so that they end before `end`. The caller enforces that time.
+    /// Runs the experiment on this fresh system, with waits that end before `end`. The caller
+    /// enforces that time.
     pub async fn run_control(
         &mut self,
         experiment: Experiment,
@@ -87,13 +90,15 @@ impl Conductor<'_> {
         let run = &self.running.live.run;
         let (nemesis, _errors) = create_nemesis(&self.running.live);
 
-        // The window of a rate limit may end sooner than it did in the run.
+        // Halve the recovery limit, because the window of a rate limit may end sooner than it did
+        // in the run.
         run.recovery().set_limit(self.plan.recovery_limit() / 2);
         pressure::apply(&self.plan, run, self.live_check).await?;
         run.enter_phase(Phase::Load);
         let workers = self.spawn_workers();
 
         let left = end.saturating_duration_since(Instant::now());
+        // Leave enough time before `end` to detect a lapse.
         let time = left.saturating_sub(self.plan.recovery_limit());
         let time = time.min(self.plan.deadlines.control());
         let mut stage = LiveStage::new(self.running_load(&nemesis), Schedule::default());
@@ -121,7 +126,7 @@ impl Conductor<'_> {
             return Ok(ControlOutcome::Incomplete(breakdown.describe()));
         }
 
-        // A server that is swamped comes back without clients, and one with a deadlock does not.
+        // Stop the clients. An overloaded server then recovers, and a deadlocked one does not.
         drop(workers);
         let watch_end = Instant::now() + time_to_watch(&self.plan, &breakdown.time, run.now());
         let can_tell = course.has_hung && watch_end + LAST_PROBE_TIME <= end;
@@ -136,15 +141,17 @@ impl Conductor<'_> {
     }
 }
 
-/// The rest of the time in which a system without clients may still end a hang. The window of a rate limit
-/// has begun before the hang, and a queue shrinks only after the clients have stopped.
+/// Returns the remaining time in which a system without clients may still recover from a hang. The
+/// window of a rate limit began before the hang, and a queue shrinks only after the clients have
+/// stopped.
 fn time_to_watch(plan: &Plan, hang: &Range<Duration>, now: Duration) -> Duration {
     let window_end = hang.start + plan.deadlines.hang();
     let queue_end = hang.end + plan.recovery_limit();
     window_end.max(queue_end).saturating_sub(now)
 }
 
-/// Rounds without faults, until the fresh system has done more than that of the run.
+/// Supplies rounds without faults, until the fresh system has done more work than the system of the
+/// failed run.
 struct CalmRounds<'a> {
     run: &'a RunState,
     goal: LoadCourse,

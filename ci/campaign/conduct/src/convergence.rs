@@ -18,7 +18,8 @@ use tribunal_workload::{REST_AFTER_FAILURE, SETTLE_TIME};
 use crate::extra_time::ExtraTime;
 use crate::settling::poll_interval;
 
-/// Compares what the replicas hold in the end. `None` if the workload needs no time to agree.
+/// Waits for the replicas to agree, and compares their final values. Returns `None` if the workload
+/// needs no time to agree.
 pub async fn await_agreement(
     run: &RunState,
     deadlines: Deadlines,
@@ -37,7 +38,7 @@ pub async fn await_agreement(
     run.enter_phase(Phase::Agreement);
 
     let (began, probe) = (Instant::now(), run.workload().probe());
-    // The last round may end before every node has answered.
+    // Keep the last conclusive result, because the deadline may cut the last round short.
     let mut seen = Digests::NothingToCompare;
     let mut held_before = Vec::new();
     let mut deadline = began + settles;
@@ -60,12 +61,14 @@ pub async fn await_agreement(
             seen = Digests::Agree(held.len());
         }
 
-        // With updates of unknown outcome, nobody knows what they should agree on.
+        // After updates with an unknown outcome, the final value is not known. Then accept
+        // agreement after a quarter of the time.
         let may_end = is_at_rest || began.elapsed() >= settles / 4;
         if is_even && may_end {
             break;
         }
         if began.elapsed() >= settles {
+            // Only a disagreement gets extra time, and only if an overloaded host may explain it.
             if !matches!(seen, Digests::Disagree(_)) || !extra.extends(began..began + settles) {
                 break;
             }
@@ -79,8 +82,8 @@ pub async fn await_agreement(
     Some(seen)
 }
 
-/// Waits between two rounds until all replicas have every update. A checker would take recorded reads
-/// for final ones, because no update is under way.
+/// Waits between two rounds until all replicas have every update. The reads are not recorded: a
+/// checker would take them for final reads, because no update is under way.
 pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symptom> {
     let (began, probe) = (run.now(), run.workload().probe());
     loop {
@@ -106,11 +109,11 @@ pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symp
     }
 }
 
-/// One read at each node.
+/// The results of one read at each node.
 struct Round {
-    /// The nodes that answered, with their values.
+    /// The nodes that responded, with their values.
     held: Vec<(String, Value)>,
-    /// Whether every answer has all updates.
+    /// True if every response has all updates.
     is_at_rest: bool,
 }
 
@@ -130,7 +133,7 @@ async fn read_all_nodes(run: &RunState, read: &Invocation, deadline: Instant) ->
     round
 }
 
-/// A set has no order, and no element twice.
+/// Sorts a list and removes its duplicates, so that it compares as a set.
 fn sorted(mut value: Value) -> Value {
     if let Value::List(all) = &mut value {
         all.sort();
@@ -163,8 +166,9 @@ mod tests {
         node = { command = ['true'], ports = [7000] }
         client = { command = ['true'], workloads = ['g-set'] }";
 
-    /// The other nodes have 100 elements, and n3 has `count` at each second. The limit is 180 s. Returns
-    /// whether they agree in the end, whether the wait was made up for, and its whole seconds.
+    /// Waits for replicas of which n3 has `count` elements at each second, and the others have 100.
+    /// The limit is 180 s. Returns whether they agree in the end, whether the wait was made up for,
+    /// and its whole seconds.
     async fn wait(withheld_ms: u64, count: fn(u64) -> u64) -> (bool, bool, u64) {
         let system = tempfile::tempdir().unwrap();
         std::fs::write(system.path().join("system.toml"), MANIFEST).unwrap();

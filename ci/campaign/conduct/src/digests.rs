@@ -1,4 +1,5 @@
-//! Compares replicas. Equal positions must have equal digests, and a healed node must catch up.
+//! Compares the replicas of a built-in system by the digests of their states. Replicas at the same
+//! applied position must have equal digests, and a healed node must catch up.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,22 +13,24 @@ use tribunal_runtime::adapter::NodeStatus;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// After so many polls without progress, the cluster receives another operation.
+/// The number of polls without progress after which the cluster is sent another operation.
 const NOOP_POLLS: u32 = 20;
 
-/// How long replicas that have caught up may take to show the same position in one poll.
+/// The time that replicas that have caught up may take to show the same position in one poll.
 const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// During the load, followers get a few heartbeats to learn the last commit.
+/// The time that followers get to learn the last commit during the load: a few heartbeats.
 const ALIGNED_WITHIN: Duration = Duration::from_millis(200);
 const ALIGNED_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Replicas that merge their states may differ for some rounds of gossip.
+/// The time for which digests may differ. Replicas that merge their states need some rounds of
+/// gossip.
 const DIFFERENT_FOR: Duration = Duration::from_secs(10);
 
 /// Polls the replicas until all have the same position, two differ, or no lagging node makes
 /// progress for `timeout`.
 pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
+    // Systems with a manifest report no digests.
     if cluster.run.system.described_in().is_some() {
         return Digests::NothingToCompare;
     }
@@ -55,8 +58,8 @@ pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
     }
 }
 
-/// Stops the clients during the load, and returns whether replicas at one position stay different. A
-/// later restart could repair them.
+/// Pauses the clients during the load, and returns whether replicas at the same position stay
+/// different. A later restart could hide that by repairing them.
 pub async fn have_diverged(cluster: &LiveCluster) -> bool {
     let run = &cluster.run;
     if run.system.described_in().is_some() || replicas(&cluster.statuses().await).len() < 2 {
@@ -82,7 +85,8 @@ pub async fn have_diverged(cluster: &LiveCluster) -> bool {
     }
 }
 
-/// The replicas that should reach the same position: only voters, if the membership can change.
+/// Returns the replicas that should reach the same position: only voters, if the membership can
+/// change.
 fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<Replica> {
     let leaders = statuses.values().filter(|status| status.leads);
     let leader = leaders.max_by_key(|status| status.epoch);
@@ -99,24 +103,24 @@ fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<Replica> {
     voters.filter_map(replica).collect()
 }
 
-/// The polls so far.
+/// Tracks the replicas' progress over a series of polls.
 ///
-/// A lagging node must reach the position that the most advanced one had at first, however long
-/// that takes. A lack of progress is counted in polls, so that a slow machine or a stalled harness
+/// A lagging node must reach the position that the most advanced node had at first, however long
+/// that takes. A lack of progress is counted in polls, so that a slow host or a stalled harness
 /// does not count against the nodes.
 #[derive(Default)]
 struct DigestPoller {
     timeout: Duration,
     /// The first replica that was seen at each position.
     seen: BTreeMap<u64, Replica>,
-    /// The most advanced position at first.
+    /// The most advanced position at the first poll.
     goal: u64,
     reached: BTreeMap<String, u64>,
     /// The last time a node came closer to the goal, and the most advanced position then.
     moved: (Duration, u64),
-    /// Polls without progress since then.
+    /// The number of polls without progress since `moved`.
     idle_polls: u32,
-    /// Set if the cluster should receive another operation.
+    /// True if the cluster should be sent another operation.
     is_stuck: bool,
     noops: u32,
 }
@@ -147,6 +151,7 @@ impl DigestPoller {
         }
 
         let stays = self.slowest(replicas);
+        // Nudge a lagging node with an operation every `NOOP_POLLS` idle polls, until the timeout.
         self.is_stuck = stays.is_some()
             && (self.idle_polls > 0 && self.idle_polls.is_multiple_of(NOOP_POLLS))
             && POLL_INTERVAL * NOOP_POLLS * self.noops < self.timeout;
@@ -154,7 +159,8 @@ impl DigestPoller {
 
         let (since, front_then) = self.moved;
         let still = now.saturating_sub(since);
-        // A node that has applied nothing may be a spare.
+        // Blame a node only if others have advanced meanwhile. A node that has applied nothing may
+        // be a spare.
         if let (Some(stays), Some(ahead)) = (stays.filter(|it| it.applied > 0), ahead)
             && POLL_INTERVAL * self.idle_polls >= self.timeout
             && front > front_then
@@ -166,6 +172,7 @@ impl DigestPoller {
             }));
         }
 
+        // No node can be blamed. Give up after a further limit.
         let limit = match stays {
             Some(_) => 2 * self.timeout,
             None => self.timeout.min(ALIGN_TIMEOUT),
@@ -176,7 +183,7 @@ impl DigestPoller {
         Some(Digests::Apart(replicas.to_vec(), silent))
     }
 
-    /// Whether a node below the goal has advanced.
+    /// Records the replicas' positions, and returns whether a node below the goal has advanced.
     fn has_advanced(&mut self, replicas: &[Replica]) -> bool {
         let mut nearer = false;
         for replica in replicas {
@@ -187,7 +194,8 @@ impl DigestPoller {
         nearer
     }
 
-    /// The last replica below the goal. A possible spare must not hide another one.
+    /// Returns the slowest replica below the goal. A replica at position 0 may be a spare, so any
+    /// other comes first.
     fn slowest<'a>(&self, replicas: &'a [Replica]) -> Option<&'a Replica> {
         let is_behind = |it: &&Replica| self.reached[&it.node] < self.goal;
         let behind = replicas.iter().filter(is_behind);
@@ -195,6 +203,8 @@ impl DigestPoller {
     }
 }
 
+/// Returns two replicas with different digests at the same position. Remembers each position in
+/// `seen`.
 fn mismatch(seen: &mut BTreeMap<u64, Replica>, replicas: &[Replica]) -> Option<(Replica, Replica)> {
     for replica in replicas {
         let first = seen.entry(replica.applied);
@@ -212,7 +222,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(30);
 
-    /// Looks at nodes for a time, of which these say where they are after so many looks.
+    /// Polls up to `looks` times. `said` gives the positions of the responding nodes at each poll.
     fn after(looks: u32, silent: usize, said: impl Fn(u32) -> Vec<u64>) -> Option<Digests> {
         let mut comparison = DigestPoller {
             timeout: PATIENCE,
@@ -258,7 +268,8 @@ mod tests {
     fn nobody_is_blamed_for_what_nobody_can_tell() {
         let goes_on = |look: u32| 90 + u64::from(look) / 20;
         let is_apart = |ended| matches!(ended, Some(Digests::Apart(..)));
-        // A node is silent; nobody goes on; one may be a spare; one is as far as all were.
+        // The cases: a node is silent; no node advances; a node may be a spare; a node has reached
+        // the first poll's front.
         assert!(is_apart(after(2_000, 1, |look| vec![goes_on(look), 50])));
         assert!(is_apart(after(2_000, 0, |_| vec![90, 50])));
         assert!(is_apart(after(2_000, 0, |look| vec![goes_on(look), 0])));

@@ -1,5 +1,5 @@
-//! Sees who connects to whom before the first fault, and draws the schedule for these edges. Also
-//! samples how often each edge is used.
+//! Observes which nodes connect to which before the first fault, and generates the schedule for
+//! these *edges*. Also samples how often each edge is used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,15 +21,15 @@ use tribunal_terminal::output::joined;
 
 use super::Conductor;
 
-/// Many programs connect only when a request needs it. So without a phase of pressure, clients work
-/// for this time first.
+/// The time for which clients work before the edges are read, if the run has no phase of pressure.
+/// Many programs connect only when a request needs it.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// The judge cares about pauses of seconds.
+/// The interval between samples. The judge cares only about pauses of seconds.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Samples the times at which nodes call each other. Only its usual pauses tell a caller that has lost its
-/// connection from one that sends a heartbeat now and then.
+/// Samples the times at which nodes call each other. A caller's usual pauses are the only way to
+/// tell a lost connection from an occasional heartbeat.
 #[derive(Default)]
 pub struct CallWatch {
     times: Arc<Mutex<CallTimes>>,
@@ -62,7 +62,8 @@ async fn sample_calls(live: Arc<LiveCluster>, times: Arc<Mutex<CallTimes>>) {
 }
 
 impl Conductor<'_> {
-    /// Does nothing for a schedule from a file.
+    /// Generates the schedule again, from the connections and start times that were observed. Does
+    /// nothing for a schedule from a file.
     pub(super) async fn adapt_to_start(&mut self) -> anyhow::Result<()> {
         let (faults, load) = (&self.plan.faults, &self.plan.load);
         if !faults.is_drawn() || faults.kinds.0.is_empty() {
@@ -96,7 +97,8 @@ impl Conductor<'_> {
     fn services_with_files(&self) -> BTreeSet<String> {
         let run = &self.running.live.run;
         let has_files = |plan: &&NodePlan| match self.plan.system.info.containers {
-            // A container always has folders, and empty files for its mounts.
+            // Look for data, because a container always has folders, and empty files for its
+            // mounts.
             Some(_) => has_data(&plan.data),
             None => fs::read_dir(&plan.data).is_ok_and(|mut entries| entries.next().is_some()),
         };
@@ -105,7 +107,8 @@ impl Conductor<'_> {
         services.map(|service| service.name.clone()).collect()
     }
 
-    /// The containers that have exited with 0 without ever listening, each with that time of the run.
+    /// Returns the containers that exited with 0 without ever listening, each with the time of its
+    /// exit in the run.
     pub(super) fn finished_jobs(&self) -> BTreeMap<Node, Duration> {
         let run = &self.running.live.run;
         let with_time = |plan: &NodePlan| {
@@ -153,7 +156,7 @@ impl Conductor<'_> {
     }
 }
 
-/// Whether a file at or below a path is not empty.
+/// Returns whether there is a non-empty file at or below a path.
 fn has_data(path: &Path) -> bool {
     let Ok(about) = fs::symlink_metadata(path) else {
         return false;

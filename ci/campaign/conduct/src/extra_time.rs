@@ -1,8 +1,8 @@
-//! Makes up for the time that an overloaded host has taken from a wait for reads.
+//! Extends a wait for reads if an overloaded host has taken time from it.
 //!
-//! A busy host explains a system that is slow, but not one that stands still. So the wait goes on after
-//! its limit. If the nodes then get the time that they need, respond promptly, and change nothing, the host
-//! is no excuse. All timers of the system have had their limit by then.
+//! A busy host explains a system that is slow, but not one that makes no progress. So the wait
+//! continues after its limit. If the nodes then get the time that they need, respond promptly, and
+//! change nothing, the host is no excuse. All timers of the system have had their limit by then.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -12,14 +12,16 @@ use tokio::time::Instant;
 use tribunal_plan::deadlines::Deadlines;
 use tribunal_record::machine::MachineLog;
 
-/// If the reads of one look take longer, the messages between the nodes may be just as slow.
+/// The longest time for one round of reads that counts as prompt. If the reads take longer, the
+/// messages between the nodes may be just as slow.
 const PROMPT_READS: Duration = Duration::from_secs(1);
 
 pub struct ExtraTime<'a> {
     machine: &'a Mutex<MachineLog>,
     deadlines: Deadlines,
-    /// The end of the last look that was slow, or has shown a change.
+    /// The end of the last round of reads that was slow, or showed a change.
     still_since: Instant,
+    /// True if the nodes have had enough time after the limit, so that the host is no excuse.
     pub is_made_up: bool,
 }
 
@@ -33,14 +35,15 @@ impl<'a> ExtraTime<'a> {
         }
     }
 
-    /// Notes the reads that have just ended. `is_unchanged` needs a response from every node that serves.
+    /// Notes a round of reads that has just ended. `is_unchanged` needs a response from every node
+    /// that serves.
     pub fn note_look(&mut self, took: Duration, is_unchanged: bool) {
         if !is_unchanged || took > PROMPT_READS {
             self.still_since = Instant::now();
         }
     }
 
-    /// Decides whether a wait that was planned for this time goes on after it.
+    /// Returns whether a wait continues after its `planned` time.
     pub fn extends(&mut self, planned: Range<Instant>) -> bool {
         let (machine, now) = (self.machine.lock(), Instant::now());
         let in_log = |time: Range<Instant>| time.start.into_std()..time.end.into_std();
@@ -52,7 +55,8 @@ impl<'a> ExtraTime<'a> {
         let standstill = planned.end.max(self.still_since)..now;
         self.is_made_up = machine.time_given(&in_log(standstill)) >= needed;
 
-        // A host that goes on like this may never give that time, and then the verdict stays unknown.
+        // Extend only if the host, at its rate so far, can give the needed time within `extra_max`.
+        // Otherwise the verdict stays unknown.
         let length = planned.end - planned.start;
         let extra_max = length.max(self.deadlines.service());
         let given = machine.time_given(&in_log(planned.clone()));

@@ -1,7 +1,8 @@
-//! The reads at the end of a run: everything that clients wrote, through every node. Each round reads a
-//! part of that in the same way.
+//! Performs the reads at the end of a run: everything that clients wrote, through every node. Each
+//! round reads back a part of that in the same way.
 //!
-//! A node may refuse all reads as a standby, or those of other shards. Every read needs an answer somewhere.
+//! A node may refuse all reads because it is a standby, or refuse those of other shards. Every read
+//! needs a response from some node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -20,57 +21,60 @@ use tribunal_workload::{REST_AFTER_FAILURE, ReadProgress};
 
 use crate::recovery;
 
-/// Number of clients that share the final reads of a node.
+/// The number of clients that share the final reads of a node.
 const READERS: usize = 4;
 
-/// A new connection costs about as much as so many reads.
+/// The number of reads that cost about as much as a new connection.
 const READS_PER_CONNECTION: usize = 8;
 
-/// A built-in node has no login, and answers many reads with one round of messages.
+/// The number of readers at a built-in node between rounds. Such a node has no login, and serves
+/// many reads with one round of messages.
 const BUILT_IN_READERS: usize = 12;
 
-/// How long a read is repeated while it lacks an acknowledged write. The cluster is healed and idle
-/// by then, so a copy that is only behind needs a few heartbeats.
+/// The time for which a read is repeated while it lacks an acknowledged write. The cluster is
+/// healed and idle by then, so a copy that is only behind needs a few heartbeats.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 
-/// A node with a few shards seldom refuses so many keys in a row. A standby does, and then gets a rest.
+/// The number of refusals in a row after which a reader pauses. A node with a few shards seldom
+/// refuses that many keys in a row, but a standby does.
 const REFUSALS_UNTIL_REST: usize = 8;
 
-/// A node refuses far quicker than this. A failure that takes so long may be a timeout of its client.
+/// The time above which a failure may be a timeout of the client. A node refuses far more quickly.
 const SLOW_FAILURE: Duration = Duration::from_millis(450);
 
-/// The rule needs three failures after the last success of any reader.
+/// The number of extra timeouts that a hanging read gets. The recovery rule needs three failures
+/// after the last success of any reader.
 const TIMEOUTS_MAX: u32 = 4;
 
-/// The progress of all nodes. Reads and nodes are known by their positions.
+/// The progress of the reads at all nodes. Reads and nodes are identified by their positions.
 struct ReadBoard {
     /// The reads that no node has completed.
     unread: BTreeSet<usize>,
     /// For each node, the reads that it has refused, and not completed since.
     refused: BTreeMap<usize, BTreeSet<usize>>,
-    /// Whether one node has completed all reads.
+    /// True if one node has completed all reads.
     has_whole_node: bool,
 }
 
 impl ReadBoard {
-    /// Whether the nodes serve all keys together, and none of them does alone.
+    /// Returns whether the nodes serve all keys between them, and no single node serves them all.
     fn shows_shards(&self) -> bool {
         self.unread.is_empty() && self.refused.values().all(|reads| !reads.is_empty())
     }
 }
 
-/// The reason why a read has no answer.
+/// The reason why a read has no response.
 enum Unanswered {
-    /// It may be for another shard, so the other reads come first.
+    /// The read may belong to another shard, so the other reads come first.
     Postponed,
     Missed(MissedReads),
 }
 
-/// The answers of a node to all its readers.
+/// The responses of one node to all its readers.
 #[derive(Clone, Copy)]
 struct NodeAnswers {
     count: u64,
-    /// The time of the last one, or else the beginning of the final reads.
+    /// The time of the last response, or else the beginning of the final reads.
     last: Instant,
     /// The number of readers that have performed all their reads.
     finished: usize,
@@ -78,11 +82,11 @@ struct NodeAnswers {
 
 #[derive(Clone, Copy)]
 struct ReadLimits {
-    /// How long a node may answer no read at all.
+    /// The time for which a node may respond to no read at all.
     silence: Duration,
-    /// Until then, a read is repeated if the system has not come to rest.
+    /// The time until which a read is repeated if the system has not come to rest.
     rests_by: Instant,
-    /// Until then, a read is repeated if it lacks an acknowledged write.
+    /// The time until which a read is repeated if it lacks an acknowledged write.
     catches_up_by: Instant,
     /// The number of clients at each node.
     readers: usize,
@@ -112,16 +116,18 @@ struct FinalReader {
     answers: Arc<Mutex<NodeAnswers>>,
     limits: ReadLimits,
     board: Arc<Mutex<ReadBoard>>,
-    /// Once it is closed, the reader only ends its open request, which the history needs.
+    /// The channel for the reader's result. Once it is closed, the reader only finishes its open
+    /// request, which the history needs.
     results: mpsc::UnboundedSender<anyhow::Result<Option<MissedReads>>>,
-    /// The reads of this client that have failed in a row, and the time that they took.
+    /// The number of this client's reads that have failed in a row. `waited` is the time that they
+    /// took.
     failures: u32,
     waited: Duration,
 }
 
 /// Performs the final reads at every node, and returns the nodes that did not complete them. A node
-/// that answers no read for `limit` is skipped. A read is repeated for up to `settles` while the
-/// answer shows that the system has not come to rest.
+/// that responds to no read for `limit` is skipped. A read is repeated for up to `settles` while
+/// the response shows that the system has not come to rest.
 pub async fn read_everything(
     run: &Arc<RunState>,
     limit: Duration,
@@ -180,6 +186,7 @@ pub async fn read_between_rounds(
         is_final: false,
     };
     let missed = read_through(run, reads, &nodes, limits).await?;
+    // Refusals are acceptable, as long as at least one node has served its reads.
     Ok(missed.iter().all(|it| it.refused) && missed.len() < nodes.len().max(1))
 }
 
@@ -217,6 +224,7 @@ async fn read_through(
                 failures: 0,
                 waited: Duration::ZERO,
             };
+            // Deal the reads out to the node's readers in turn.
             let share = reads
                 .iter()
                 .cloned()
@@ -241,6 +249,7 @@ async fn read_through(
     Ok(merge_by_node(missed))
 }
 
+/// Combines the results of each node's readers into one entry, adding up the missed reads.
 fn merge_by_node(mut missed: Vec<MissedReads>) -> Vec<MissedReads> {
     missed.sort_by_key(|reads| reads.node);
     missed.dedup_by(|next, first| {
@@ -258,6 +267,7 @@ impl FinalReader {
         Ok(())
     }
 
+    /// Performs this reader's share of the reads. Returns the reads that it had to give up, if any.
     async fn read_all(
         &mut self,
         mut reads: VecDeque<(usize, Invocation)>,
@@ -286,15 +296,18 @@ impl FinalReader {
                 }
             }
 
-            // Each replica of a shard is asked, also if another one was quicker.
+            // Try every read at least once, so that each replica of a shard is asked even if
+            // another was quicker.
             untried = untried.saturating_sub(1);
             if untried == 0 && self.board.lock().shows_shards() {
                 return Ok(None);
             }
+            // Between rounds, a possible follower may stop once other nodes have served everything.
             let is_done_here = untried == 0 || self.answers.lock().count == 0;
             if is_done_here && self.may_leave_reads() && self.board.lock().unread.is_empty() {
                 return Ok(None);
             }
+            // Back off from a node that keeps refusing, unless it only lacks those shards.
             if refusals >= reads.len().clamp(1, REFUSALS_UNTIL_REST)
                 && !self.board.lock().shows_shards()
             {
@@ -326,7 +339,8 @@ impl FinalReader {
 
     /// Performs a read, and those that must follow it: a log or a queue is read in parts.
     async fn read_to_end(&mut self, mut read: Invocation) -> anyhow::Result<Option<Unanswered>> {
-        // A wrong queue may never run empty. A node that answers late still has the usual time.
+        // Set a deadline, because a faulty queue may never run empty. Double the limit, so that a
+        // node that responds late still has the usual time.
         let deadline = Instant::now() + 2 * self.limits.silence + self.run.promised_settle;
 
         while Instant::now() < deadline {
@@ -343,11 +357,12 @@ impl FinalReader {
         Ok(Some(Unanswered::Missed(self.missed_read(&read))))
     }
 
-    /// Decides what follows an answer. A read is only `Behind` while there is time to repeat it.
+    /// Decides what follows a response. A read is `Behind` only while there is time to repeat it.
     fn judge_answer(&self, read: &Invocation, answer: &Completion) -> ReadProgress {
         let now = Instant::now();
         let workload = self.run.workload();
         if !workload.is_at_rest(answer) {
+            // A queue is drained by repeating the read until it is empty.
             if workload.drains() {
                 return ReadProgress::Continue(read.clone());
             }
@@ -372,8 +387,8 @@ impl FinalReader {
         }
     }
 
-    /// Repeats a read until it has an answer. Gives up when the node has answered none of its
-    /// readers for too long: a node that is busy with the others is not silent.
+    /// Repeats a read until it has a response. Gives up when the node has responded to none of its
+    /// readers for too long: a node that is busy with the other readers is not silent.
     async fn await_answer(
         &mut self,
         read: &Invocation,
@@ -388,6 +403,7 @@ impl FinalReader {
             let done = done.await?;
             let took = sent_at.elapsed();
             self.waited += took;
+            // Count a failure in advance. `count_answer` resets the count after a response.
             self.failures += 1;
 
             let why = match &done {
@@ -414,6 +430,7 @@ impl FinalReader {
                     ..self.missed_read(read)
                 })));
             }
+            // Where refusals are expected, try the other reads first.
             if refused
                 && (self.run.has_standbys
                     || self.may_leave_reads()
@@ -422,6 +439,7 @@ impl FinalReader {
                 return Ok(Err(Unanswered::Postponed));
             }
 
+            // After an unknown outcome, continue as a new process.
             if let Completion::Info(_) = done {
                 (self.process, self.client) = self.run.client(self.index);
             } else {
@@ -430,7 +448,8 @@ impl FinalReader {
         }
     }
 
-    /// A single read that hangs needs a few timeouts before the rule for recovery counts it.
+    /// Returns whether a node has been silent for long enough to give up. A single read that hangs
+    /// gets a few more timeouts, so that the recovery rule counts it.
     fn has_asked_enough(&self, silence: Duration, is_refused: bool) -> bool {
         let (rule, mut limit) = (self.run.recovery(), self.limits.silence);
         let is_owed = !is_refused && rule.has_answered_probe(self.run.plans[self.index].node);
@@ -440,12 +459,13 @@ impl FinalReader {
         silence >= limit
     }
 
-    /// Between rounds, a node that may be a follower is not asked again for what another one has served.
+    /// Returns whether this node may skip reads that another node has served: only between rounds,
+    /// and if it may be a follower.
     fn may_leave_reads(&self) -> bool {
         !self.limits.is_final && self.run.recovery().has_roles()
     }
 
-    /// Whether the node may refuse until the end, because another one serves in its place.
+    /// Returns whether the node may refuse until the end, because another node serves in its place.
     fn may_be_standby(&self) -> bool {
         let is_declared = self.run.has_standbys && self.answers.lock().count == 0;
         let followers = self.run.meter().last_responses.followers();
@@ -555,7 +575,7 @@ mod tests {
         assert_eq!((missed.len(), seconds), (1, 30));
     }
 
-    /// Each of three nodes serves the keys of one shard, if there are that many.
+    /// Reads from three nodes, each of which serves the keys of one shard, if there are that many.
     async fn read_shards(shards: i64, has_standbys: bool) -> (usize, u64) {
         let (mut run, _folder) = testing::fake_run_by_key(move |node, key, _| {
             fail_if(key % shards + 1 != i64::from(node), "elsewhere")

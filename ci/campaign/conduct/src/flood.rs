@@ -1,4 +1,5 @@
-//! Ends a run whose nodes flood each other. It could only fill the disk, and wait for timeouts.
+//! Detects that nodes flood each other with messages, so that the run can end. Such a run could
+//! only fill the disk and wait for timeouts.
 
 use std::time::Duration;
 
@@ -9,10 +10,11 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_plan::system::SystemPlan;
 use tribunal_report::files::JOURNAL;
 
-/// A flood adds about a megabyte to the run's folder in this time.
+/// The interval between checks. A flood adds about a megabyte to the run's folder in this time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits until a node reports a flood, and describes it. Only nodes whose messages are lines can.
+/// Waits until a node reports a flood, and describes it. Only nodes whose messages are lines can
+/// report one.
 pub fn await_flood(
     system: &SystemPlan,
     folder: &RunFolder,
@@ -28,7 +30,7 @@ pub fn await_flood(
         }
         loop {
             for (node, file) in &files {
-                // The file is empty for a moment.
+                // Wait for the text, because the file is briefly empty after it is created.
                 let sign = std::fs::read_to_string(file).unwrap_or_default();
                 if !sign.is_empty() {
                     return format!(

@@ -1,4 +1,5 @@
-//! Finds followers that have stopped following, by the entries that nodes log.
+//! Finds followers that have stopped following, from the applied entries that nodes log. A node's
+//! *gap* is the number of entries that other nodes have applied since it last applied one.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use crate::overtime::RunningLoad;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
-/// A broken node refuses clients as a follower does, but it applies nothing.
+/// Returns a follower that applies no entries. A broken node refuses clients just as a follower
+/// does, so only its log gives it away.
 pub async fn find_idle_follower(load: RunningLoad<'_>) -> Option<Symptom> {
     let run = load.run();
     let followers = run.meter().last_responses.followers();
@@ -24,13 +26,15 @@ pub async fn find_idle_follower(load: RunningLoad<'_>) -> Option<Symptom> {
     None
 }
 
-/// Waits for a node's next line, which closes its gap. Without new entries, its silence says nothing.
+/// Returns whether a node's gap keeps growing until the limit. Any new line of the node closes its
+/// gap. If the others apply no new entries, its silence proves nothing.
 async fn is_left_behind(gap: impl Fn() -> u64, limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
     let first = gap();
     let mut last = first;
     while Instant::now() < deadline {
         let current = gap();
+        // A gap that is small, or has shrunk, shows that the node follows.
         if current < last.max(GAP_MIN) {
             return false;
         }

@@ -27,12 +27,13 @@ pub fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<DoubtTracke
     Some(poller)
 }
 
-/// Waits until everything is decided.
+/// Waits until every transaction is decided.
 pub async fn await_decisions(cluster: &LiveCluster, limit: Duration) -> Termination {
     await_none_open(async || find_open(cluster).await, limit).await
 }
 
-/// Two polls in a row must show it, because the nodes do not answer at the same moment.
+/// Waits until two polls in a row show no open transaction. One is not enough, because the nodes do
+/// not respond at the same instant.
 async fn await_none_open(poll: impl AsyncFn() -> OpenTxns, limit: Duration) -> Termination {
     let began = Instant::now();
     let mut was_clean = false;

@@ -12,39 +12,45 @@ use tribunal_report::roles::{PROBE_GAP_MAX_MS, ProbedRole};
 use tribunal_report::run::Leadership;
 use tribunal_runtime::adapter::{Capability, NodeStatus};
 
-/// Ten polls a second reduced the throughput of a busy cluster by a tenth. With two, most roles during
-/// short faults were unknown.
+/// The shortest pause between polls. Ten polls a second reduced the throughput of a busy cluster by
+/// a tenth. With two, most roles during short faults were unknown.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// If answers are slow, the pause between polls is this many times as long as they take.
+/// The ratio of the pause between polls to the time of one poll, if responses are slow.
 const PAUSE_FACTOR: u32 = 20;
 
-/// Polls that are further apart than the gap show no role. The margin is for timers on a busy host.
+/// The longest pause between polls. Polls that are more than `PROBE_GAP_MAX_MS` apart show no role.
+/// The margin is for timers on a busy host.
 const PAUSE_MAX: Duration = Duration::from_millis(PROBE_GAP_MAX_MS - 200);
 
-/// There are no polls if one takes longer: they would fill more than a fifth of the run.
+/// The longest poll at which polling is still used. Slower polls would fill more than a fifth of
+/// the run.
 const POLL_TIME_MAX: Duration = Duration::from_millis(200);
 
-/// A probe that fails after so long has probably met its time limit, which is at least a second by default.
+/// The duration from which a failed probe has probably hit its time limit, which is at least a
+/// second by default.
 const SLOW_PROBE: Duration = Duration::from_millis(900);
 
+/// The leaderships and roles that the polls have shown so far.
 #[derive(Clone, Default)]
 pub struct RoleLog {
     pub leaders: Vec<Leadership>,
     pub roles: Vec<ProbedRole>,
     /// The nodes whose role comes only from their logs, or from nowhere.
     unasked: Vec<Node>,
-    /// The position in `roles` that the next probe of a node may extend, with the epoch of a leader.
+    /// For each node, the position in `roles` that its next probe may extend, and its epoch if it
+    /// leads.
     open: BTreeMap<Node, (usize, Option<u64>)>,
 }
 
-/// Starts polling if the nodes report who leads.
+/// Starts polling if the nodes report their leader.
 pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<RoleLog>> {
     let capabilities = cluster.run.system.capabilities();
     if !capabilities.contains(&Capability::Leader) {
         return None;
     }
 
+    // Time one poll, to choose the pause between polls.
     let asked = Instant::now();
     cluster.statuses().await;
     let pause = choose_pause(asked.elapsed())?;
@@ -63,7 +69,7 @@ pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<RoleL
     ))
 }
 
-/// The time from one poll to the next. `None` if polls cost too much.
+/// Returns the time from one poll to the next, or `None` if polls cost too much.
 fn choose_pause(poll_time: Duration) -> Option<Duration> {
     if poll_time > POLL_TIME_MAX {
         return None;
@@ -71,12 +77,13 @@ fn choose_pause(poll_time: Duration) -> Option<Duration> {
     Some((PAUSE_FACTOR * poll_time).clamp(POLL_INTERVAL, PAUSE_MAX))
 }
 
-/// Ends the polls. The leaders are in the order of their elections.
+/// Ends the polls, and returns the log with the leaders in the order of their elections.
 pub async fn finish(poller: NodePoller<RoleLog>, cluster: &LiveCluster) -> RoleLog {
     let mut log = poller.state().clone();
     drop(poller);
 
-    // The last operations need a poll after them too, and counterexamples often have a final read.
+    // Poll once more, so that the last operations have a poll after them too. Counterexamples often
+    // include a final read.
     let clock = cluster.run.recorder.started();
     let asked = clock.elapsed();
     let statuses = timeout(SLOW_PROBE, cluster.statuses()).await;
@@ -85,6 +92,7 @@ pub async fn finish(poller: NodePoller<RoleLog>, cluster: &LiveCluster) -> RoleL
     }
 
     log.leaders.sort_by_key(|it| it.from_ms);
+    // If every leader has an epoch, sort by that. The sort is stable, so time breaks ties.
     if log.leaders.iter().all(|it| it.epoch > 0) {
         log.leaders.sort_by_key(|it| it.epoch);
     }
@@ -92,7 +100,7 @@ pub async fn finish(poller: NodePoller<RoleLog>, cluster: &LiveCluster) -> RoleL
 }
 
 impl RoleLog {
-    /// A node without a status is down.
+    /// Adds the result of one poll. A node without a status is down.
     fn add(&mut self, node: Node, time: Range<Duration>, status: Option<NodeStatus>) {
         let leader = status.as_ref().filter(|it| it.leads);
         if status.is_none() || self.unasked.contains(&node) {
@@ -100,7 +108,8 @@ impl RoleLog {
         } else if time.end - time.start < SLOW_PROBE {
             self.add_role(node, time.start, leader.map(|it| it.epoch));
         } else if leader.is_none() {
-            // A paused leader fails its probe too.
+            // Ignore a slow probe that shows no leader, because a paused leader fails its probe
+            // too.
             return;
         }
 
@@ -108,6 +117,7 @@ impl RoleLog {
         on_poll(&mut self.leaders, node, time.start, leads);
     }
 
+    /// Extends the node's current period in a role, or begins a new one after a change or a gap.
     fn add_role(&mut self, node: Node, at: Duration, leads_in: Option<u64>) {
         let at_ms = at.as_millis() as u64;
         if let Some(&(position, led_in)) = self.open.get(&node)
@@ -128,12 +138,14 @@ impl RoleLog {
     }
 }
 
-/// Processes an answer: the epoch in which the node leads, and for how long.
+/// Updates the leaderships with one response. `leads` is the epoch in which the node leads, and for
+/// how long it has led.
 fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u64, Duration)>) {
     let (node, at_ms) = (node_name(node), at.as_millis() as u64);
     let mut last = all.iter_mut().rfind(|it| it.node == node);
 
-    // A probe may pass before the line with its term has been read, or after it was forgotten.
+    // Epoch 0 means unknown, and continues the open leadership. A probe may pass before the line
+    // with its term has been read, or after the term was forgotten.
     if let (Some(last), Some((epoch, _))) = (&mut last, leads)
         && last.until_ms.is_none()
         && last.epoch.min(epoch) == 0
@@ -153,7 +165,8 @@ fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u
     all.extend(leads.map(|(epoch, led_for)| Leadership {
         node,
         epoch,
-        // A leader that was paused includes the pause in its time.
+        // If the same epoch resumes, start at this poll, because a leader that was paused counts
+        // the pause in its time.
         from_ms: if goes_on {
             at_ms
         } else {

@@ -8,8 +8,8 @@
 //!                         └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
 //! ```
 //!
-//! Nothing here judges, and [`LiveCheck`] is the only way to a checker. An error is a mistake of the
-//! harness or of the user, and says nothing about the system.
+//! This crate decides no verdict, and [`LiveCheck`] is its only way to a checker. An error is a
+//! mistake of the harness or of the user, and says nothing about the system.
 //!
 //! | module | holds |
 //! |---|---|
@@ -86,9 +86,10 @@ use self::machine::MachineWatch;
 use self::own_tests::OwnTests;
 use self::shares::SharePoller;
 
-/// A run that is under way.
+/// Takes one run through its phases, and collects the record of what happens.
 pub struct Conductor<'a> {
-    /// The start adds what it has shown to the plan, and the load its faults to the schedule.
+    /// The plan of the run. The start adds its observations to the plan, and the load adds its
+    /// faults to `schedule`.
     plan: Plan,
     schedule: Schedule,
     folder: &'a RunFolder,
@@ -102,7 +103,8 @@ pub struct Conductor<'a> {
     calls: CallWatch,
     machine: MachineWatch,
     recovery_watch: JoinSet<()>,
-    /// It comes last, so that it is dropped after everything that uses the nodes.
+    /// The cluster. This field comes last, so that it is dropped after everything that uses the
+    /// nodes.
     running: RunningCluster,
 }
 
@@ -165,6 +167,7 @@ impl<'a> Conductor<'a> {
         if serves && !interrupt.is_set() {
             // Faults on other machines would outlast the harness, so their heal is never abandoned.
             let is_local = !self.plan.system.info.is_remote();
+            // Only a local run gives up on the load when the interrupt is overdue.
             let overdue = interrupt.overdue();
             tokio::select! {
                 done = self.run_load(interrupt) => done?,
@@ -175,6 +178,7 @@ impl<'a> Conductor<'a> {
         }
         self.course.interrupted |= interrupt.is_set();
 
+        // The phases after the heal stop early on an interrupt or a flood of output.
         if serves && !self.course.has_ended_early() {
             let flood = flood::await_flood(&self.plan.system, self.folder);
             tokio::select! {
@@ -187,12 +191,13 @@ impl<'a> Conductor<'a> {
         Ok(())
     }
 
-    /// Whether a node has ended without being asked to.
+    /// Returns whether a node has exited unexpectedly.
     pub fn has_lost_node(&self) -> bool {
         !self.course.exits.is_empty()
     }
 
-    /// Returns the record, and the cluster, which is stopped unless it is to keep running.
+    /// Ends the run, and returns its record and the cluster. Stops the cluster unless
+    /// `keeps_running`.
     pub async fn finish(mut self, keeps_running: bool) -> (RunRecord, RunningCluster) {
         self.end_clients();
         let finished_jobs = self.finished_jobs();
@@ -256,12 +261,15 @@ impl<'a> Conductor<'a> {
         (record, self.running)
     }
 
-    /// Ends the readers that Ctrl-C has left, and keeps a lapse that has come after the rounds.
+    /// Aborts the readers that are still running after Ctrl-C. Records a lapse in service that came
+    /// after the rounds.
     fn end_clients(&mut self) {
         let run = &self.running.live.run;
         run.side_clients.lock().abort_all();
         self.recovery_watch.abort_all();
 
+        // Record the lapse only if no fault excuses it, and no earlier lapse or stuck step is on
+        // record.
         if let Some(lapse) = run.recovery().take_lapse()
             && !lapse.is_under_fault
             && self.course.lapse().is_none()
@@ -272,7 +280,8 @@ impl<'a> Conductor<'a> {
         }
     }
 
-    /// Returns false if the cluster failed to start, which the judge holds against the system.
+    /// Waits until the cluster serves. Returns false if it failed to start, which the judge holds
+    /// against the system.
     async fn await_service(&mut self) -> anyhow::Result<bool> {
         match readiness::await_service(&mut self.running).await? {
             FirstService::Serves => {
@@ -285,8 +294,8 @@ impl<'a> Conductor<'a> {
         Ok(false)
     }
 
-    /// Runs the user's tests and the commands for maintenance once. What fails now says nothing about
-    /// faults.
+    /// Runs the user's tests and the maintenance commands once, before any fault. A failure at this
+    /// stage says nothing about faults.
     async fn try_without_faults(&mut self) -> anyhow::Result<()> {
         if !self.schedule.faults.is_empty() {
             side_services::await_jobs(&self.running.live).await;

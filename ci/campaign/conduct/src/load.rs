@@ -1,4 +1,4 @@
-//! The load: clients and faults at the same time, and then the heal.
+//! Runs the load, in which clients and faults run at the same time, and then the heal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,9 +27,11 @@ use super::scenarios::tally::ScenarioTally;
 use super::shares::SharePoller;
 use super::{Conductor, flood, in_doubt, leaders, pressure, shard_writes};
 
+/// Mixed into the seed, to give the workers' pace its own stream of random numbers. It spells
+/// "pace".
 const PACE_STREAM: u64 = 0x7061_6365;
 
-/// Everything that works on the cluster during the load.
+/// The tasks that work on the cluster during the load.
 struct LoadTasks {
     workers: Workers,
     /// The user's tests.
@@ -39,9 +41,10 @@ struct LoadTasks {
     errors: mpsc::UnboundedReceiver<anyhow::Error>,
 }
 
+/// The reason why the load has ended.
 enum LoadEnd {
     AfterRounds,
-    /// The phases after the heal still follow.
+    /// A violation ended the load. The phases after the heal still follow.
     Violation,
     Stopped,
     Interrupted,
@@ -95,11 +98,12 @@ impl Conductor<'_> {
         Ok(())
     }
 
-    /// The clients of the workload, if it has any.
+    /// Starts the clients of the workload, if it has any.
     pub(super) fn spawn_workers(&self) -> Workers {
         let (live, load) = (&self.running.live, &self.plan.load);
 
-        // A client that gets a lock late must still be there to release it.
+        // Wait for the full timeout with locks, because a client that gets a lock late must still
+        // be there to release it.
         let patience = match load.workload.object {
             ObjectKind::Locks => load.timeout.0,
             _ => load.patience.0,
@@ -155,6 +159,7 @@ impl Conductor<'_> {
         tasks: &mut LoadTasks,
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<(FaultJournal, ScenarioTally)> {
+        // Move the course out, so that the rounds can change it while `self` is borrowed.
         let mut course = std::mem::take(&mut self.course);
         let live = &*self.running.live;
         let (run, exits) = (&live.run, &self.running.exits);
@@ -170,7 +175,7 @@ impl Conductor<'_> {
             done = Box::pin(rounds.run(&mut stage, &mut supply)) => done.map(|()| LoadEnd::AfterRounds)?,
             () = live.maintenance.run_during_load() => unreachable!("it never ends"),
 
-            // The run ends early.
+            // These events end the run early.
             flood = flood => LoadEnd::Flood(flood),
             end = await_violation(load, self.live_check, &mut seen) => end,
             () = run.await_own_failure() => LoadEnd::Stopped,
@@ -183,12 +188,13 @@ impl Conductor<'_> {
                 LoadEnd::Stopped
             }
 
-            // The harness has failed.
+            // These events are failures of the harness.
             error = live.damage_reads.run_during_load(run) => return Err(error),
             error = tasks.workers.await_failure() => return Err(error),
             Some(error) = tasks.errors.recv() => return Err(error),
         };
-        // The loop may be holding the clients back.
+        // Stop the workers first, because the round loop may be holding the clients back until it
+        // is dropped.
         tasks.workers.stop();
         drop(rounds);
 
@@ -206,7 +212,8 @@ impl Conductor<'_> {
         Ok(records)
     }
 
-    /// Heals all faults. Open operations and tests may need that to come to their end.
+    /// Heals all faults, and then waits for open operations and tests, which may need the heal to
+    /// finish.
     async fn heal(
         &mut self,
         tasks: &mut LoadTasks,
@@ -217,7 +224,7 @@ impl Conductor<'_> {
             tests.end_load();
         }
 
-        // A heal that has failed in the last round has had its time.
+        // Do not repeat a heal that failed in the last round. It has had its time.
         if self.course.healing.complete() {
             self.course.healing = tasks.nemesis.heal_all().await;
         }
@@ -237,7 +244,8 @@ impl Conductor<'_> {
         let Some(tests) = &self.tests else {
             return Ok(());
         };
-        // A test may wait for a crashed node until its time limit.
+        // After a crash, do not wait, because a test may wait for the crashed node until its time
+        // limit.
         if !self.course.has_ended_early() && self.running.exits.is_empty() {
             tests.end_heal(false);
             tokio::select! {
@@ -246,7 +254,7 @@ impl Conductor<'_> {
             }
         }
 
-        // The run has its result, so the set-up is no longer in question.
+        // The run has its result, so ignore errors about the tests' set-up.
         tests.end_heal(true);
         while let Err(error) = join_all(drivers).await {
             if !is_usage(&error) {
@@ -257,8 +265,8 @@ impl Conductor<'_> {
     }
 }
 
-/// Shows the first violation when it is seen, and notes its time. Returns only if the load is to stop
-/// there, within its round.
+/// Prints the first violation when it is seen, and notes its time. Returns only if the load is to
+/// stop there, within its round.
 async fn await_violation(
     load: RunningLoad<'_>,
     live_check: &dyn LiveCheck,
@@ -282,7 +290,7 @@ async fn await_violation(
         return LoadEnd::Stopped;
     }
     if load.plan.faults.playlist.is_some() {
-        // The first wrong read does not show its kind. The final reads do.
+        // After a wrong read, continue to the final reads, which show what kind of violation it is.
         return place.map_or(LoadEnd::Stopped, |_| LoadEnd::Violation);
     }
 
@@ -294,7 +302,7 @@ async fn await_violation(
     std::future::pending().await
 }
 
-/// The receiver gets errors from recording the notices of the nemesis.
+/// Creates the nemesis of a cluster. The receiver gets the errors from recording its notices.
 pub(super) fn create_nemesis(
     cluster: &Arc<LiveCluster>,
 ) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
@@ -302,7 +310,7 @@ pub(super) fn create_nemesis(
     let recording = Arc::clone(&cluster.run);
     let sink = move |notice: Notice| {
         if let Err(error) = recording.record_notice(&notice) {
-            // Without a receiver, the run is over.
+            // If the receiver is gone, the run is over.
             let _ = errors.send(error);
         }
     };
@@ -315,7 +323,7 @@ pub(super) fn create_nemesis(
     (nemesis, receiver)
 }
 
-/// The nemesis waits as long as the system may take.
+/// Returns time limits with which the nemesis waits as long as the system may take.
 fn nemesis_limits(system: &dyn System) -> Limits {
     let (default, patience) = (Limits::default(), system.patience());
     let mut limits = Limits {
@@ -324,6 +332,7 @@ fn nemesis_limits(system: &dyn System) -> Limits {
         all: default.all + 2 * patience.restart.saturating_sub(default.ready),
         ..default
     };
+    // Faults on other hosts go through commands, which need time of their own.
     if system.is_elsewhere() {
         limits.process += command::LIMIT;
         limits.all = limits.all.max(3 * command::LIMIT);

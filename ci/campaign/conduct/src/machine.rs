@@ -1,8 +1,8 @@
-//! Samples whether the machine gives the nodes and the harness their time.
+//! Samples whether the host gives the nodes and the harness the processor time that they need.
 //!
-//! A timer alone cannot tell: the scheduler prefers a thread that has slept, so timers are punctual
-//! on a machine where real work takes thirty times as long. Linux counts for each thread how long it
-//! ran and how long it waited for a processor, and those counts are sampled here.
+//! A timer is not enough to show that. The scheduler prefers a thread that has slept, so timers are
+//! punctual on a host where real work takes thirty times as long. Linux counts for each thread how
+//! long it ran and how long it waited for a processor, and this module samples those counts.
 
 #[cfg_attr(target_os = "linux", path = "machine/linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "machine/unsupported.rs")]
@@ -19,13 +19,14 @@ use tribunal_record::machine::{MachineLog, MachineSample};
 
 use self::scheduler::SchedulerCounters;
 
-/// A timer that is later than this has been stalled.
+/// The length of one test sleep, and also the lateness above which it counts as stalled.
 const TICK: Duration = Duration::from_millis(50);
 
-/// A sample reads three files for each thread, which takes milliseconds for a cluster in Java.
+/// The interval between samples. A sample reads three files for each thread, which takes
+/// milliseconds for a cluster in Java.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Samples the machine until it is finished or dropped.
+/// Samples the host until it is finished or dropped.
 pub struct MachineWatch {
     pub(crate) log: Arc<Mutex<MachineLog>>,
     _sampling: JoinSet<()>,
@@ -61,9 +62,10 @@ async fn sample_forever(log: Arc<Mutex<MachineLog>>) {
             return;
         };
         counters = advanced;
+        // A reading that takes longer than a whole interval is a stall too.
         stalled += asked.elapsed().saturating_sub(SAMPLE_INTERVAL);
 
-        // The first reading has all that happened before the run.
+        // Discard the first reading, which covers everything before the run.
         let now = Instant::now();
         if let Some(since) = since.replace(now) {
             log.lock().samples.push(MachineSample {
@@ -81,6 +83,7 @@ async fn sleep_and_measure_stall(until: Instant) -> Duration {
     while Instant::now() < until {
         let began = Instant::now();
         sleep(TICK).await;
+        // Subtract the sleep itself, and one more tick of tolerance.
         stalled += began.elapsed().saturating_sub(2 * TICK);
     }
     stalled

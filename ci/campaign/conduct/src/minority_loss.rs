@@ -14,18 +14,19 @@ use tribunal_record::recovery::{Absence, OperationKind};
 use crate::recovery;
 use crate::shard_writes::ShardWrites;
 
-/// Below so many operations per second, clients hurry, so that a result comes soon.
+/// The rate, in operations per second, below which clients are sped up, so that a result comes
+/// soon.
 const RATE_MIN: f64 = 100.0;
 
-/// How many kinds of operations must take effect: the most frequent ones, usually a read and a
-/// write. Waiting for a rare one would take too long.
+/// The number of kinds of operation that must take effect: the most frequent ones, usually a read
+/// and a write. Waiting for a rare kind would take too long.
 const OPERATION_KINDS: usize = 2;
 
-/// Holds the other nodes to the rule for recovery, while this fault lasts.
+/// Applies the recovery rule to the nodes that this fault has spared, while the fault lasts.
 pub async fn await_survivors(plan: &Plan, run: &Arc<RunState>, last: LastFault) -> MinorityLoss {
     let _burst = (plan.load.rate < RATE_MIN).then(|| run.gate.begin_burst());
     let began = run.now();
-    // At least ten election timeouts.
+    // Allow at least ten election timeouts.
     let limit = plan.recovery_limit().max(5 * plan.system.blocked_after());
 
     let operations = run.meter().most_frequent(OPERATION_KINDS);
@@ -52,7 +53,7 @@ pub async fn await_survivors(plan: &Plan, run: &Arc<RunState>, last: LastFault) 
     }
 }
 
-/// Waits until every shard has taken a write. Describes one that has not at the limit.
+/// Waits until every shard has accepted a write. At the limit, describes a key that has not.
 async fn await_shards(run: &Arc<RunState>, away: &[Node], limit: Duration) -> Option<String> {
     // If no write has ever worked, this fault is not to blame.
     if !run.recovery().has_served(&OperationKind::Write) {

@@ -1,4 +1,5 @@
-//! The load of `tribunal up`: it lasts until the user ends it, and has the faults that the user asks for.
+//! Runs the load of `tribunal up`. It lasts until the user ends it, and has the faults that the
+//! user asks for.
 //!
 //! ```text
 //!   start ── up ── heal ── quiet ── final reads ── digests ── stop
@@ -37,13 +38,14 @@ use self::socket::ControlSocket;
 use super::load::create_nemesis;
 use super::{Conductor, flood, in_doubt, leaders, spawn_ticker};
 
-/// After the heal, every open request has its answer at once. This only bounds a client that hangs.
+/// The time to wait for the last replies. After the heal, every open request is answered at once,
+/// so this only bounds a client that hangs.
 const LAST_REPLIES: Duration = Duration::from_secs(2);
 
-/// Tells the user that the system is up.
+/// A callback that tells the user that the system is up.
 pub type Announce<'a> = &'a dyn Fn(&SystemOutline) -> anyhow::Result<()>;
 
-/// Everything that works on the cluster while it is up.
+/// The tasks that work on the cluster while it is up.
 struct SessionTasks {
     session: Arc<Session>,
     requests: JoinSet<()>,
@@ -53,8 +55,8 @@ struct SessionTasks {
 }
 
 impl Conductor<'_> {
-    /// Like [`Conductor::run_phases`]. Once the system is up, Ctrl-C is the usual end, and cuts nothing
-    /// short.
+    /// Goes through the phases of `tribunal up`, like [`Conductor::run_phases`]. Once the system is
+    /// up, Ctrl-C is the usual way to end it, and skips no phase.
     pub async fn run_on_demand(
         &mut self,
         socket: ControlSocket,
@@ -78,7 +80,7 @@ impl Conductor<'_> {
         let _ticker = self.plan.has_clients().then(|| spawn_ticker(&run));
         let taken = self.take_requests(socket, &mut tasks, interrupt).await;
 
-        // Faults on other machines would outlast the harness, so even an error waits for the heal.
+        // Heal before returning an error, because faults on other hosts would outlast the harness.
         let healed = self.end_session(tasks).await;
         taken.and(healed)?;
 
@@ -103,7 +105,7 @@ impl Conductor<'_> {
         }
     }
 
-    /// Returns when the user ends the run, or something else does.
+    /// Serves requests until the user, a flood or a failure ends the run.
     async fn take_requests(
         &mut self,
         socket: ControlSocket,
@@ -132,7 +134,7 @@ impl Conductor<'_> {
                     self.course.exits.push(event);
                 }
 
-                // The run ends.
+                // These events end the run.
                 () = session.await_down() => return Ok(()),
                 () = interrupt.wait() => return Ok(()),
                 flood = &mut flood => {
@@ -144,7 +146,7 @@ impl Conductor<'_> {
                     return Ok(());
                 }
 
-                // The harness has failed.
+                // These events are failures of the harness.
                 error = &mut damage_reads => return Err(error),
                 error = tasks.workers.await_failure() => return Err(error),
                 Some(error) = tasks.errors.recv() => return Err(error),

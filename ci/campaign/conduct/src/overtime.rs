@@ -1,5 +1,5 @@
-//! The end of the load. It comes later than planned if the run has tested too little: a slow machine
-//! does little in a second.
+//! Decides when the load ends. It ends later than planned if the run has tested too little, as
+//! happens on a slow host.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::own_tests::OwnTests;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A load that is running.
+/// Borrowed handles on everything that belongs to a running load.
 #[derive(Clone, Copy)]
 pub struct RunningLoad<'a> {
     pub plan: &'a Plan,
@@ -27,7 +27,7 @@ pub struct RunningLoad<'a> {
     pub live: &'a LiveCluster,
     pub nemesis: &'a Nemesis,
     pub tests: Option<&'a OwnTests>,
-    /// Nodes that have crashed. After a crash, more time changes no verdict.
+    /// The exits of nodes that have crashed. After a crash, more time changes no verdict.
     pub exits: &'a UnboundedReceiver<ExitEvent>,
     pub began: Instant,
 }
@@ -43,10 +43,12 @@ impl<'a> RunningLoad<'a> {
         let planned_end = Instant::now().max(self.began + self.plan.time.length.0);
         sleep_until(planned_end).await;
 
+        // First overtime: for faults, operations and nodes that have had no effect yet.
         while self.lacks_effect() && planned_end.elapsed() < self.plan.deadlines.overtime() {
             sleep(POLL_INTERVAL).await;
         }
 
+        // Second overtime: until the system has been up for enough of the load.
         while !self.uptime().is_enough()
             && self.can_gain_from_time()
             && planned_end.elapsed() < self.plan.deadlines.recovery_overtime()
@@ -55,7 +57,7 @@ impl<'a> RunningLoad<'a> {
         }
     }
 
-    /// Whether a kind of fault, a kind of operation or a node has yet to take effect.
+    /// Returns whether a kind of fault, a kind of operation or a node has yet to take effect.
     fn lacks_effect(&self) -> bool {
         if self.nemesis.awaits_effect() {
             return true;
@@ -67,6 +69,8 @@ impl<'a> RunningLoad<'a> {
         (lacks_operation || !failing.is_empty()) && self.can_gain_from_time()
     }
 
+    /// Returns whether overtime could help: no node has crashed, and at least one more operation
+    /// would fit.
     pub fn can_gain_from_time(&self) -> bool {
         let expected_operations =
             self.plan.load.rate * self.plan.deadlines.overtime().as_secs_f64();

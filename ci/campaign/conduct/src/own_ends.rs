@@ -1,4 +1,5 @@
-//! Waits until the traces show what a protocol promises for the end, when faults and requests have stopped.
+//! Waits until the nodes' traces show the properties that a protocol promises for the end, when
+//! faults and requests have stopped.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,11 +12,11 @@ use tribunal_own::RunProperties;
 use tribunal_plan::system::SystemPlan;
 use tribunal_terminal::units::HumanTime;
 
-/// The election timeouts before the first look, as in a simulation. By then, every timer that was set has
-/// expired. The pause then doubles, because each look replays the whole traces.
+/// The number of election timeouts before the first check, as in a simulation. By then, every timer
+/// that was set has expired. The pause then doubles, because each check replays the whole traces.
 const FIRST_PAUSE_TIMEOUTS: u32 = 3;
 
-/// Returns whether each property of the end has held within `limit`.
+/// Returns whether every property for the end has held within `limit`.
 pub async fn await_ends(
     cluster: &LiveCluster,
     system: &SystemPlan,
@@ -40,7 +41,7 @@ pub async fn await_ends(
         let is_last_look = Instant::now() >= deadline;
         pause *= 2;
 
-        // A node writes its trace out before it tells its status.
+        // Ask for the statuses, because a node flushes its trace before it reports its status.
         cluster.statuses().await;
         let traces = traces.clone();
         let look = move || (own.check_run)(server, &traces, RunProperties::OfEnd);
@@ -56,6 +57,7 @@ pub async fn await_ends(
             return Ok(have_held);
         }
 
+        // Print the notice only once.
         if let Some(unmet) = found
             .violation
             .filter(|_| !std::mem::replace(&mut is_told, true))

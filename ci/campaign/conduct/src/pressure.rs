@@ -1,4 +1,5 @@
-//! A stretch without faults in which many clients race for few keys, as fast as they can.
+//! Runs the phase of pressure: a burst of contention without faults, in which many clients race for
+//! a few keys as fast as they can.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use tribunal_plan::Plan;
 use tribunal_record::live_check::LiveCheck;
 use tribunal_report::phase::Phase;
 
-/// Returns when the last operation has ended.
+/// Runs the phase, if the plan has one. Returns when the last operation has ended.
 pub async fn apply(
     plan: &Plan,
     run: &Arc<RunState>,
@@ -21,7 +22,8 @@ pub async fn apply(
     }
     run.enter_phase(Phase::Pressure);
 
-    // Clients wait for their answers: more of them would only lengthen the queues of a busy node.
+    // Clients wait for their responses until the timeout. Replacing slow ones would only lengthen
+    // the queues of a busy node.
     let pace = LoadPace {
         seed: plan.seed,
         rate: f64::INFINITY,
@@ -31,7 +33,7 @@ pub async fn apply(
     let mut workers = Workers::spawn(run, &all, pace);
     tokio::select! {
         () = sleep(load.pressure.0) => {}
-        // The load then ends the run at once.
+        // After a failure, stop early. The load then ends the run at once.
         () = run.await_own_failure() => {}
         _ = live_check.await_violation(), if plan.faults.playlist.is_some() => {}
     }

@@ -1,7 +1,7 @@
-//! Compares the replicas of a third-party system by what its `digest` command prints.
+//! Compares the replicas of a third-party system by the state that its `digest` command prints.
 //!
-//! Such a state has no position, so a replica that lags looks like one that is wrong. It is blamed only
-//! when no replica has changed for a long time.
+//! A printed state has no log position, so a replica that lags looks like one that is wrong. A
+//! replica is blamed only when no replica has changed for a long time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -21,17 +21,17 @@ use tribunal_terminal::units::HumanTime;
 
 use super::settling::poll_interval;
 
-/// The file in a node's folder that has its last state.
+/// The file in a node's folder that holds its last printed state.
 const STATE_FILE: &str = "digest";
 
-/// Replicas that keep changing get so many times the patience of those that stand still: they may
-/// be catching up, but a `digest` with a clock in it must not hold the run for ever.
+/// The factor by which the wait grows while replicas keep changing. They may be catching up, but a
+/// `digest` with a clock in it must not hold the run forever.
 const CHANGING_FACTOR: u32 = 4;
 
-/// A report shows so many characters of a line.
+/// The number of characters of a line that a report shows.
 const LINE_LENGTH_MAX: usize = 200;
 
-/// A node whose state is compared.
+/// A node whose state is compared, with the command that prints the state.
 #[derive(Clone)]
 struct Printer {
     node: Node,
@@ -40,11 +40,11 @@ struct Printer {
     file: PathBuf,
 }
 
-/// The hash of each node's state, or why it has none.
+/// The hash of each node's state, or the reason why it has none.
 type Round = BTreeMap<Node, Result<u64, String>>;
 
 /// Compares the nodes within each service, for a run that [`has_replicas`]. `patience` is how long
-/// different states may stand still.
+/// different states may stay unchanged.
 pub async fn compare(run: &RunState, patience: Duration) -> Digests {
     let mut count = 0;
     for printers in find_replicas(run) {
@@ -76,12 +76,12 @@ async fn await_states(
     Ok(())
 }
 
-/// Whether any service has replicas that print their states.
+/// Returns whether any service has replicas that print their states.
 pub fn has_replicas(run: &RunState) -> bool {
     !find_replicas(run).is_empty()
 }
 
-/// The nodes of each service that has a `digest` and several nodes.
+/// Returns the nodes of each service that has a `digest` and several nodes.
 fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
     let mut by_service: BTreeMap<Option<&str>, Vec<Printer>> = BTreeMap::new();
     for plan in run.plans.iter() {
@@ -100,6 +100,8 @@ fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
     by_service.into_values().filter(|it| it.len() > 1).collect()
 }
 
+/// Polls the states until they are equal, stay different for `patience`, or keep changing for too
+/// long.
 async fn await_equal_states(
     printers: &[Printer],
     ask: impl AsyncFn(&[Printer]) -> Round,
@@ -115,7 +117,7 @@ async fn await_equal_states(
             return Digests::Agree(printers.len());
         }
 
-        // The words of an error may differ each time.
+        // Compare only the hashes, because the text of an error may differ each time.
         let hashes = |round: &Round| Vec::from_iter(round.values().map(|it| it.clone().ok()));
         let is_new = hashes(&round) != hashes(&last);
         if is_new {
@@ -139,8 +141,9 @@ async fn await_equal_states(
     }
 }
 
-/// Whether all nodes have printed one state, in this round or an earlier one: changes in the background
-/// may fall between the answers of a round. `holders` has the nodes that have printed each state.
+/// Returns whether all nodes have printed the same state, in this round or an earlier one. Earlier
+/// rounds count because background changes may fall between the responses of a round. `holders` has
+/// the nodes that have printed each state.
 fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Round) -> bool {
     for (node, state) in round {
         if let Ok(hash) = state {
@@ -175,6 +178,7 @@ fn judge_still_states(printers: &[Printer], round: &Round, still: Duration) -> D
     };
     let answered = || printers.iter().filter(|it| state_of(it).is_some());
 
+    // `max_by_key` returns the last maximum, so `rev` makes the first node win a tie.
     let usual = answered().rev().max_by_key(count_alike);
     let odd = answered().filter(|it| state_of(it) != usual.and_then(state_of));
     if let (Some(usual), Some(odd)) = (usual, odd.min_by_key(count_alike)) {
@@ -184,6 +188,7 @@ fn judge_still_states(printers: &[Printer], round: &Round, still: Duration) -> D
         };
     }
 
+    // The printed states are equal, so some command must have failed.
     Digests::NotCompared(describe_failure(round).unwrap_or_default())
 }
 
@@ -196,6 +201,7 @@ fn describe_failure(round: &Round) -> Option<String> {
     failures.next()
 }
 
+/// Finds the first line in which the states of two nodes differ.
 fn find_difference(odd: &Printer, usual: &Printer, still: Duration) -> io::Result<StateDifference> {
     let (mut odd_lines, mut usual_lines) = (lines_of(&odd.file)?, lines_of(&usual.file)?);
     let mut number = 0;
@@ -220,7 +226,8 @@ fn find_difference(odd: &Printer, usual: &Printer, still: Duration) -> io::Resul
     })
 }
 
-/// A state may be larger than the memory, and need not be UTF-8.
+/// Reads a file line by line as bytes, because a state may be larger than the memory, and need not
+/// be UTF-8.
 fn lines_of(file: &Path) -> io::Result<io::Split<BufReader<File>>> {
     Ok(BufReader::new(File::open(file)?).split(b'\n'))
 }
@@ -237,8 +244,8 @@ fn hash_file(file: &Path) -> io::Result<u64> {
 mod tests {
     use super::*;
 
-    /// Compares three nodes, each of which prints its `state` at a time since the start. Returns the
-    /// whole seconds of that too.
+    /// Compares three nodes, each of which prints its `state` at a time since the start. Also
+    /// returns the whole seconds that the comparison took.
     async fn compare_states(state: fn(Node, Duration) -> Result<String, String>) -> (Digests, u64) {
         let folder = tempfile::tempdir().unwrap();
         let printers = [1, 2, 3].map(|node| Printer {

@@ -1,4 +1,7 @@
-//! Applies [the rule for recovery](tribunal_record::recovery) while a run lasts, and waits until it is met.
+//! Applies [the recovery rule](tribunal_record::recovery) during a run, and waits until it is met.
+//!
+//! A *debt* is a kind of operation that a node has yet to serve again. A debt that outlasts the
+//! recovery limit is a *lapse*.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +17,19 @@ use tribunal_record::recovery::{Request, Response, WaitStart};
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A busy load reaches every node within this time, and then no probe is needed.
+/// The shortest pause before a probe. A busy load reaches every node within this time, and then no
+/// probe is needed.
 const PROBE_INTERVAL: Duration = Duration::from_millis(30);
 
-/// A probe that is sent during an election may hang until its timeout. So it is given up early, and the
-/// next one gets twice the time.
+/// The time limit of the first probe. A probe that is sent during an election may hang until its
+/// timeout. So it is abandoned early, and the next probe gets twice the time.
 const FIRST_PROBE_WITHIN: Duration = Duration::from_millis(300);
 
-/// A healthy node needs no longer. One that is only slow becomes known through its clients.
+/// The time limit for a probe before the first fault. A healthy node needs no longer, and the
+/// clients' requests will reveal a node that is only slow.
 const GREETING_WITHIN: Duration = Duration::from_secs(1);
 
-/// Clients go on for so long after the limit, so that the rule sees them fail beyond it.
+/// The time for which clients continue after the limit, so that the rule sees them fail beyond it.
 const REQUEST_GRACE: Duration = Duration::from_millis(500);
 
 /// Applies the rule until the returned set is dropped.
@@ -39,7 +44,7 @@ async fn watch(run: Arc<RunState>, deadlines: Deadlines) {
         let asleep = Instant::now();
         sleep(WATCH_INTERVAL).await;
 
-        // The clients of a harness that was suspended have not been asking.
+        // If the harness was suspended, its clients sent no requests, so restart the rule's clock.
         if asleep.elapsed() > WATCH_INTERVAL + deadlines.usual_recovery() {
             run.recovery().begin_stretch();
         }
@@ -48,7 +53,8 @@ async fn watch(run: Arc<RunState>, deadlines: Deadlines) {
     }
 }
 
-/// Lets a system that is late work off its queue, or get below its rate limit.
+/// Reduces the load for a system that is slow to recover, so that it can work off its queue or get
+/// below its rate limit.
 fn choose_relief(run: &RunState, deadlines: Deadlines) -> Relief {
     let usual = deadlines.usual_recovery();
     let mut late = run.recovery().debts(run.now());
@@ -57,8 +63,8 @@ fn choose_relief(run: &RunState, deadlines: Deadlines) -> Relief {
         return Relief::default();
     };
 
-    // The clients of one node can starve another. But a node may also need their writes to catch up, so
-    // they wait only for a while.
+    // Hold back the clients of the healthy nodes, because they can starve the late node. Do so only
+    // for a while, because that node may also need their writes to catch up.
     let mut spared = Vec::new();
     if (2 * usual..4 * usual).contains(&age) {
         spared.extend(run.client_plans().iter().map(|it| it.node));
@@ -70,7 +76,7 @@ fn choose_relief(run: &RunState, deadlines: Deadlines) -> Relief {
     }
 }
 
-/// How long a client asks a node that serves it nothing.
+/// Returns the time for which a client keeps asking a node that serves nothing.
 pub fn request_limit(run: &RunState) -> Duration {
     run.recovery().limit() + REQUEST_GRACE
 }
@@ -91,7 +97,7 @@ pub async fn await_service(run: &Arc<RunState>) {
         probes.spawn(Box::pin(probing) as BoxFuture<'static, ()>);
     }
 
-    // At a very low rate, the failures may never be enough for a lapse.
+    // Limit the wait, because at a very low rate the failures may never be enough for a lapse.
     let (began, limit) = (Instant::now(), 2 * run.recovery().limit());
     while began.elapsed() < limit && !is_decided(run, start) {
         sleep(retry_interval(began.elapsed()).min(WATCH_INTERVAL)).await;
@@ -103,7 +109,8 @@ fn is_decided(run: &RunState, start: WaitStart) -> bool {
     rule.lapse().is_some() || rule.awaited(start, run.now()).is_empty()
 }
 
-/// Shows the rule how the nodes respond that no client has asked yet.
+/// Probes the nodes that no client has asked yet, so that the rule learns how they respond before
+/// any fault.
 async fn greet_nodes(run: &RunState) {
     for (index, plan) in run.client_plans().iter().enumerate() {
         if !run.recovery().has_answered_probe(plan.node) {
@@ -112,7 +119,7 @@ async fn greet_nodes(run: &RunState) {
     }
 }
 
-/// Never ends.
+/// Probes one node whenever the rule is waiting for it. Never returns.
 async fn probe_while_awaited(run: Arc<RunState>, index: usize, start: WaitStart) {
     let began = Instant::now();
     let mut limit = FIRST_PROBE_WITHIN.max(3 * run.meter().usual_latency());
@@ -127,7 +134,8 @@ async fn probe_while_awaited(run: Arc<RunState>, index: usize, start: WaitStart)
     }
 }
 
-/// A probe is not in the history, so it can be given up at any point.
+/// Sends one probe, and reports its outcome to the rule. A probe is not in the history, so it can
+/// be cancelled at any point.
 async fn probe(run: &RunState, index: usize) {
     let (invocation, sent_at) = (run.workload().probe(), Instant::now());
     let request = run.recovery().note_probe(run.plans[index].node, run.now());
@@ -142,6 +150,7 @@ async fn probe(run: &RunState, index: usize) {
     }
 }
 
+/// A guard that reports a probe as unanswered if the probe is cancelled.
 struct OpenProbe<'a> {
     run: &'a RunState,
     request: Option<Request>,

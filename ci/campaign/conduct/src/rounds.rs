@@ -1,4 +1,5 @@
-//! The one loop of a load. A `Supply` only hands it scripts, and the name of a script decides nothing:
+//! Runs the loop of rounds that makes up every load. A `Supply` only hands it scripts, and the name
+//! of a script decides nothing:
 //!
 //! ```text
 //!   ┌─> play ── heal ── wait for the recovery ── read back ── check ─┐
@@ -6,8 +7,8 @@
 //!   └────────────────── while the supply has a script ───────────────┘
 //! ```
 //!
-//! If the system does not work again, no later fault may cure it: the load ends, and the phases after the
-//! heal collect the evidence. The loop knows the processes only through [`RoundStage`].
+//! If the system does not recover, no later fault may cure it: the load ends, and the phases after
+//! the heal collect the evidence. The loop reaches the processes only through [`RoundStage`].
 //!
 //! Not every round needs every step. A round without faults has no test, background work or replicas to wait
 //! for. The last round may leave its reads and its check to the end of the run. No request follows the last
@@ -48,32 +49,35 @@ use crate::{convergence, recovery};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Whether a round counts.
+/// `Ok` if a round counts, or else the step that it missed.
 pub type RoundResult = Result<(), MissedStep>;
 
+/// One playing of a script.
 pub struct Round {
     pub script: Script,
     /// The position of the script in the campaign file, if it comes from there.
     pub index: Option<usize>,
-    /// These two seed its choice of nodes, and its calm.
+    /// With `turn`, the seed for the round's choice of nodes and for its calm, the pause before the
+    /// first step.
     pub label: String,
     pub turn: usize,
     pub timing: Timing,
-    /// The time at which it is given up, if it has one of its own.
+    /// The time at which the round is abandoned, if it has its own deadline.
     pub deadline: Option<Instant>,
 }
 
+/// The point at which a round begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Timing {
     Now,
-    /// When clients have worked for a moment.
+    /// After clients have worked for a moment.
     AfterCalm,
     At(Instant),
-    /// When every cluster has had the same leader for a while.
+    /// After every cluster has had the same leader for a while.
     AfterElections,
-    /// Its faults have their times in the load.
+    /// At once, with each fault at its written time in the load.
     AsWritten,
-    /// The same, and it ends with the planned time of the load.
+    /// Like `AsWritten`, and the round ends with the planned time of the load.
     RestOfLoad,
 }
 
@@ -85,19 +89,19 @@ pub trait Supply<S> {
         let _ = (stage, result);
     }
 
-    /// False only if no later round has a fault.
+    /// Returns false only if no later round has a fault.
     fn has_more_faults(&self, stage: &S) -> bool;
 }
 
 /// The parts of a round that need the nodes' processes.
 pub trait RoundStage {
-    /// Takes the steps. The player heals their faults, unless the end of the load comes first.
+    /// Takes the steps of a round. The player heals their faults, unless the load ends first.
     async fn play(&mut self, round: &Round) -> anyhow::Result<RoundResult>;
 
-    /// Heals what the player has left.
+    /// Heals the faults that the player has left in place.
     async fn heal(&mut self, round: &Round);
 
-    /// Whether the verdict is decided, as after the crash of a node.
+    /// Returns whether the verdict is decided, as after the crash of a node.
     fn has_failed(&self) -> bool;
 
     async fn await_ready_nodes(&self) -> Option<Symptom>;
@@ -105,13 +109,15 @@ pub trait RoundStage {
     /// Waits until the user's test passes, if only that shows a recovery.
     async fn await_test(&self) -> Option<Symptom>;
 
-    /// Waits for what no request shows: the entries of followers, and the workers of a queue.
+    /// Waits for the work that no request shows: followers applying entries, and the workers of a
+    /// queue.
     async fn await_background_work(&self) -> anyhow::Result<Option<Symptom>>;
 
     async fn compare_replicas(&self) -> Option<Symptom>;
 }
 
-/// It outlives the future that drives it, which Ctrl-C or a violation may drop at any point.
+/// The state of the loop of rounds. It outlives the future that drives it, which Ctrl-C or a
+/// violation may drop at any point.
 pub struct RoundLoop<'a> {
     plan: &'a Plan,
     run: &'a Arc<RunState>,
@@ -119,11 +125,12 @@ pub struct RoundLoop<'a> {
     course: &'a mut Course,
     pub ends_at_violation: bool,
     reader: KeyReader<'a>,
-    /// The last round with faults, in words.
+    /// A description of the last round with faults.
     cause: Option<String>,
     /// The time of the history at which the current step began.
     step_began: Duration,
-    /// After a failed round, the clients stay back, because their writes would cover the evidence.
+    /// Keeps the clients paused during a check. It stays set after a failed round, because their
+    /// writes would cover the evidence.
     pause: Option<PauseGuard>,
 }
 
@@ -131,7 +138,7 @@ pub struct RoundLoop<'a> {
 enum LoopEnd {
     Breakdown(Symptom),
     Violation,
-    /// The stage or the rule for recovery has the evidence.
+    /// The run has failed, and the stage or the recovery rule has the evidence.
     Decided,
     Error(anyhow::Error),
 }
@@ -143,7 +150,7 @@ impl From<anyhow::Error> for LoopEnd {
 }
 
 impl Round {
-    /// A round of a script that is in no file, and chooses no nodes.
+    /// Returns a round of a script that is in no file, and chooses no nodes.
     pub fn new(script: Script, timing: Timing) -> Round {
         Round {
             script,
@@ -176,7 +183,7 @@ impl<'a> RoundLoop<'a> {
         }
     }
 
-    /// Returns when the load can end.
+    /// Plays rounds until the load can end, and records in the course why it ended.
     pub async fn run<S: RoundStage>(
         &mut self,
         stage: &mut S,
@@ -238,14 +245,15 @@ impl<'a> RoundLoop<'a> {
         }
     }
 
-    /// The steps after the heal.
+    /// Takes the steps after the heal: waits for the recovery, reads back, and checks.
     async fn inspect(
         &mut self,
         stage: &impl RoundStage,
         round: &Round,
         is_last: bool,
     ) -> Result<(), LoopEnd> {
-        // A request could wake up a queue that has lost its last jobs.
+        // Send nothing after a quiet script or the last fault on a job queue. A request could wake
+        // up a queue that has lost its last jobs.
         let has_faults = round.script.has_faults();
         if round.script.is_quiet || has_faults && is_last && self.run.entry.has_jobs() {
             return Ok(());
@@ -264,7 +272,8 @@ impl<'a> RoundLoop<'a> {
             return Ok(());
         }
 
-        // The requests that are still open overlap the reads, which is harmless.
+        // Pause the clients without waiting. Requests that are still open overlap the reads, which
+        // is harmless.
         self.pause = Some(self.run.gate.close(Duration::ZERO).await.0);
         self.run.meter().note_pause();
         let read = self.read_back().await?;
@@ -276,8 +285,8 @@ impl<'a> RoundLoop<'a> {
             self.require(self.await_eventual_reads().await?)?;
         }
 
-        // Only the counterexample of a register has the first wrong read of its key, so that all earlier
-        // ones are known to be right.
+        // After a violation, record the read-back only for registers. Only their counterexample has
+        // the first wrong read of its key, so that all earlier reads are known to be right.
         if self.course.violation_seen.is_none() || self.run.entry.is_register() {
             self.course.read_backs.push(read);
         }
@@ -307,6 +316,7 @@ impl<'a> RoundLoop<'a> {
     }
 
     async fn check_history(&mut self) -> Result<(), LoopEnd> {
+        // The run already has its violation and continues anyway, so another check adds nothing.
         if self.course.violation_seen.is_some() && !self.ends_at_violation {
             return Ok(());
         }
@@ -323,7 +333,7 @@ impl<'a> RoundLoop<'a> {
         self.require(None)
     }
 
-    /// Repeats the reads that may only be behind.
+    /// Checks the round, and repeats the reads of keys that may only be behind.
     async fn await_finding(&mut self) -> Result<RoundFinding, LoopEnd> {
         let limit = self.plan.load.settle;
         let (began, mut last_read) = (Instant::now(), Duration::ZERO);
@@ -339,7 +349,8 @@ impl<'a> RoundLoop<'a> {
         }
     }
 
-    /// Whether the run has seen only stale reads. A file of scripts is a test, which any violation fails.
+    /// Returns whether the run has seen only stale reads, and so continues to look for lost writes.
+    /// A file of scripts is a test, which any violation fails.
     async fn may_hide_loss(&mut self, finding: RoundFinding) -> anyhow::Result<bool> {
         let RoundFinding::WrongRegisters { keys, severity } = finding else {
             return Ok(false);
@@ -351,7 +362,7 @@ impl<'a> RoundLoop<'a> {
             return Ok(true);
         }
 
-        // Only a later read tells a register that has lost a write from one that is behind.
+        // Only a later read distinguishes a register that has lost a write from one that is behind.
         sleep(CATCH_UP_TIME).await;
         self.reader.read_keys(&keys).await?;
         Ok(match self.live_check.check_round().await {
@@ -374,7 +385,7 @@ impl<'a> RoundLoop<'a> {
         Ok(Some(Symptom::StalledWork))
     }
 
-    /// Ends a step that has had this symptom. It has also failed if the rule for recovery says so.
+    /// Ends a step. Fails if the step had a symptom, or if the recovery rule has found a lapse.
     fn require(&mut self, symptom: Option<Symptom>) -> Result<(), LoopEnd> {
         if has_lapse(self.run) {
             return Err(LoopEnd::Decided);
@@ -387,7 +398,8 @@ impl<'a> RoundLoop<'a> {
     }
 }
 
-/// One under a fault belongs to the step that waits for the survivors.
+/// Returns whether the recovery rule has found a lapse without a fault. A lapse under a fault
+/// belongs to the step that waits for the survivors.
 fn has_lapse(run: &RunState) -> bool {
     run.recovery().lapse().is_some_and(|it| !it.is_under_fault)
 }

@@ -1,4 +1,5 @@
-//! The two sides of [the loop](crate::rounds) in a real run: the supply of scripts, and the stage for them.
+//! Provides the two sides of [the loop](crate::rounds) in a real run: the *supply*, which hands out
+//! scripts, and the *stage*, on which the player carries out their steps.
 //!
 //! | module | holds |
 //! |---|---|
@@ -61,33 +62,35 @@ use crate::jobs::JobWatch;
 use crate::overtime::RunningLoad;
 use crate::rounds::{Round, RoundResult, RoundStage, Timing};
 
-/// The time that a node gets to begin with a request of a test suite.
+/// The time that a node gets to begin work on a request of a test suite.
 const SUITE_CALM: Duration = Duration::from_millis(25);
 
-/// It outlives the future that drives it, which Ctrl-C or a violation may drop at any point.
+/// Carries out scripts on the running cluster, and records their results. It outlives the future
+/// that drives it, which Ctrl-C or a violation may drop at any point.
 pub struct LiveStage<'a> {
     load: RunningLoad<'a>,
     journal: FaultJournal,
     operator: LiveOperator<'a>,
-    /// The time at which the current round is given up.
+    /// The time at which the current round is abandoned.
     deadline: Option<Instant>,
-    /// Whether a round on fresh nodes has steps left.
+    /// True if a round on fresh nodes has steps left.
     is_halfway: bool,
-    /// Set if it will never take them. It holds the clients back.
+    /// Set if that round will never take its remaining steps. The guard keeps the clients paused.
     abandonment: Option<PauseGuard>,
     contention: Option<Contention>,
     tally: ScenarioTally,
-    /// It is printed when another scenario follows, because its last round has been checked by then.
+    /// The progress line of the current scenario. It is printed when another scenario follows,
+    /// because its last round has been checked by then.
     summary: Option<SummaryLine>,
     survivors: Option<MinorityLoss>,
     missed_failovers: Vec<MissedFailover>,
-    /// Set if a replica has not gained on the others.
+    /// Set if a lagging replica has not gained on the others.
     straggler: Option<Breakdown>,
     /// The number of the next write of ballast.
     next_ballast: u64,
-    /// Set from a heal of everything until the next fault.
+    /// The result of healing everything. It is set from that heal until the next fault.
     healing: Option<Healing>,
-    /// The time of the schedule at which the current round began, and its faults by id.
+    /// The time of the schedule at which the current round began. `handles` has its faults by id.
     round_began: Duration,
     handles: BTreeMap<u64, HeldFault>,
     seen: RoundSightings,
@@ -135,7 +138,7 @@ impl<'a> LiveStage<'a> {
         }
     }
 
-    /// Adds what only the stage has seen to the course.
+    /// Adds the stage's own observations to the course, and returns the journal and the tally.
     pub fn finish(mut self, course: &mut Course) -> (FaultJournal, ScenarioTally) {
         course.is_abandoned = self.abandonment.is_some() || self.must_abandon();
         if course.is_abandoned {
@@ -144,7 +147,8 @@ impl<'a> LiveStage<'a> {
         self.record_round(false);
         self.print_summary();
         course.unmet = self.operator.unmet;
-        // The rest of its script may have been meant to undo some commands.
+        // Stop after an unmet expectation, because the rest of its script may have been meant to
+        // undo some commands.
         course.stopped |= course.unmet.is_some();
 
         course.survivors = self.survivors;
@@ -163,15 +167,16 @@ impl<'a> LiveStage<'a> {
         (self.journal, self.tally)
     }
 
-    /// Whether the system is left in a state that no script has meant. A heal might start two clusters
-    /// then, or a check accuse one that still demands a password.
+    /// Returns whether the system is left in a state that no script intended. A heal might then
+    /// start two clusters, or a check might blame a cluster that still demands a password.
     fn must_abandon(&self) -> bool {
         let mut late = self.load.plan.late_nodes().into_iter();
         late.any(|node| self.load.live.is_unstarted(node))
             || self.is_halfway && self.operator.has_intervened()
     }
 
-    /// A round of a file may outlast the time of its run, but only by that of a recovery.
+    /// Returns the deadline for a round from a file. Such a round may outlast the time of its run,
+    /// but only by the recovery limit.
     fn find_deadline(&self) -> Option<Instant> {
         let plan = self.load.plan;
         self.load
@@ -179,7 +184,7 @@ impl<'a> LiveStage<'a> {
             .checked_add(plan.time.limit().checked_add(plan.recovery_limit())?)
     }
 
-    /// Returns false if the round will meet no request.
+    /// Waits until the round may begin. Returns false if the round will meet no request.
     async fn await_start(&mut self, round: &Round) -> bool {
         match round.timing {
             Timing::Now | Timing::AsWritten | Timing::RestOfLoad => {}
@@ -219,6 +224,7 @@ impl<'a> LiveStage<'a> {
             .nemesis
             .set_exact_targets(is_from_file && !script.has_drawn_nodes);
 
+        // A generated script gets its index when it is added to the campaign file.
         if index.is_none() && script.has_faults() {
             index = self.journal.save_script(script, self.load.folder)?;
         }
@@ -234,7 +240,7 @@ impl<'a> LiveStage<'a> {
         Ok(())
     }
 
-    /// Does nothing between rounds.
+    /// Adds the current round to the summary line and the journal. Does nothing between rounds.
     fn record_round(&mut self, is_missed: bool) {
         let commands = self.operator.end_round();
         if let Some(summary) = &mut self.summary
@@ -265,7 +271,8 @@ impl<'a> LiveStage<'a> {
             return playing.await;
         }
 
-        // The judge reports the faults that have had no effect.
+        // This round lasts until the load ends, whatever its steps return. The judge reports the
+        // faults that had no effect.
         tokio::select! {
             biased;
             _ = playing => load.await_end().await,
@@ -331,8 +338,8 @@ impl RoundStage for LiveStage<'_> {
     }
 
     async fn await_ready_nodes(&self) -> Option<Symptom> {
-        // A heal of everything has just asked them, and a needless probe could pass for a request of the
-        // user's tests.
+        // Skip the probe if nothing needs one, as when a heal has just probed the nodes. A needless
+        // probe could pass for a request of the user's tests.
         let mut faults = self
             .handles
             .keys()

@@ -6,9 +6,9 @@
 //! unpaid → 2    unpaid → 1    …    `limits.settle`    unpaid → 1, final      a violation
 //! ```
 //!
-//! Only an eventual read that is sent after the limit is final, and only final ones are judged. So
-//! the history alone decides, wherever the run ends. The limit begins again whenever a key becomes
-//! right or gives a new response: a backlog that still shrinks is not a loss.
+//! Only an eventual read that is sent after the limit is final, and only final reads are checked.
+//! So the history decides by itself, wherever the run ends. The limit begins again whenever a key
+//! becomes right or gives a new response: a backlog that still shrinks is not a loss.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,34 +21,39 @@ use tribunal_record::live_check::{Backlog, LiveCheck};
 use super::extra_time::ExtraTime;
 use super::final_reads::{read_at_answering_nodes, read_between_rounds};
 
-/// Most reads are right within moments. One that stays wrong must not fill the history.
+/// The bounds on the pause between reads. Most reads are right within moments, and a read that
+/// stays wrong must not fill the history.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-/// A backlog that still shrinks gets so many times the limit. The verdict is then unknown.
+/// The multiple of the limit that a backlog gets while it still shrinks. The verdict is then
+/// unknown.
 pub(crate) const BACKLOG_FACTOR: u32 = 4;
 
-/// A worker that is stuck may still finish what it had begun.
+/// The time before which a shrinking backlog is not yet progress. A worker that is stuck may still
+/// finish what it had begun.
 const PROGRESS_AFTER: Duration = Duration::from_secs(1);
 
+/// The settings of one wait for reads to become right.
 pub struct Settling<'a> {
     pub run: &'a Arc<RunState>,
     pub live_check: &'a dyn LiveCheck,
     /// The time in which the reads must become right.
     pub limit: Duration,
-    /// How long a node may answer no read at all.
+    /// The time for which a node may respond to no read at all.
     pub silence: Duration,
-    /// Eventual reads are only sent to a cluster that is healed, and serves.
+    /// True if the cluster is healed and serves. Eventual reads are sent only then.
     pub is_well: bool,
 }
 
-/// The pause before reads are repeated that have been wrong for so long.
+/// Returns the pause before repeating reads that have been wrong for `waited`.
 pub fn poll_interval(waited: Duration) -> Duration {
     (waited / 4).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
 }
 
 impl Settling<'_> {
-    /// Nodes that have `missed` reads are left out, and others may join them.
+    /// Repeats the reads until they are right or the time is up. Skips the nodes that have `missed`
+    /// reads, and adds further ones to that list.
     pub async fn await_right(
         &self,
         missed: &mut Vec<MissedReads>,
@@ -73,7 +78,8 @@ impl Settling<'_> {
             sleep_until(next_look).await;
             reads.retain(|read| backlog.keys.contains(&read.key));
 
-            // A slow check must not use up the time of the nodes: the last reads begin after it.
+            // The final reads begin only after the deadline, so that a slow check cannot use up the
+            // nodes' time.
             if Instant::now() >= deadline && !extra.extends(deadline - self.limit..deadline) {
                 run.set_settle_time_up(true);
                 read_at_answering_nodes(run, &reads, silence, missed).await?;
@@ -99,8 +105,8 @@ impl Settling<'_> {
         Ok(Settlement::Right)
     }
 
-    /// Stops the clients during the load, until the eventual reads are right or the
-    /// backlog shrinks. Returns false if neither happens within the limit.
+    /// Pauses the clients during the load, until the eventual reads are right or the backlog
+    /// shrinks. Returns false if neither happens within the limit.
     pub async fn await_progress(&self) -> anyhow::Result<bool> {
         let run = self.run;
         if run.workload().eventual_reads().is_empty() {
@@ -132,11 +138,12 @@ impl Settling<'_> {
             sleep(poll_interval(look)).await;
         };
 
+        // Keep the keys that are still wrong for the next round.
         run.unsettled_keys().extend(backlog.keys);
         Ok(has_progress)
     }
 
-    /// Returns whether the latest reads show progress.
+    /// Refreshes the backlog, and returns whether the latest reads show progress.
     async fn update(&self, backlog: &mut Backlog) -> anyhow::Result<bool> {
         let latest = self
             .live_check
@@ -160,7 +167,7 @@ mod tests {
     use super::*;
     use crate::testing::{busy_host, fake_run};
 
-    /// Does one job every ten seconds, but never the lost ones.
+    /// A worker that does one job every ten seconds, but never the lost ones.
     struct SlowWorker {
         began: Instant,
         jobs: i64,
@@ -197,7 +204,7 @@ mod tests {
         settle_on_host(0, jobs, keys, lost).await.0
     }
 
-    /// Also returns whether the wait was made up for.
+    /// Settles the jobs on a busy host. Also returns whether the wait was made up for.
     async fn settle_on_host(
         withheld_ms: u64,
         jobs: i64,

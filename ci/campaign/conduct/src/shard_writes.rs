@@ -1,7 +1,8 @@
 //! Finds out whether every shard takes writes while some nodes are away.
 //!
-//! The load cannot tell: it uses few keys at a time, and soon leaves those that fail. So the remaining
-//! nodes are asked to write a sample of keys, until each key is acknowledged by one of them.
+//! The load cannot show that: it uses few keys at a time, and soon leaves those that fail. So the
+//! remaining nodes are asked to write a sample of keys, until each key is acknowledged by one of
+//! them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,10 +17,12 @@ use tribunal_cluster::workers::join_all;
 use tribunal_nemesis::Node;
 use tribunal_workload::REST_AFTER_FAILURE;
 
-/// The rest after a failure doubles up to this. Each write with an unknown outcome burdens the checker.
+/// The longest pause after a failure. The pause doubles, because each write with an unknown outcome
+/// burdens the checker.
 const REST_MAX: Duration = Duration::from_millis(400);
 
-/// Its clients begin no more writes once all its copies are dropped.
+/// A handle on the writes of a sample of keys. Its clients begin no more writes once all copies are
+/// dropped.
 #[derive(Clone)]
 pub struct ShardWrites {
     unwritten: watch::Receiver<BTreeSet<i64>>,
@@ -28,7 +31,7 @@ pub struct ShardWrites {
 
 struct NodeWriter {
     run: Arc<RunState>,
-    /// The position of its node in the run's list.
+    /// The position of the writer's node in the run's list.
     index: usize,
     away: Vec<Node>,
     unwritten: watch::Sender<BTreeSet<i64>>,
@@ -58,6 +61,7 @@ impl ShardWrites {
             };
             let writing: BoxFuture<'static, _> = Box::pin(writer.write_all(keys.clone()));
             run.side_clients.lock().spawn(writing);
+            // Let each node begin with different keys.
             keys.rotate_left(share);
         }
         ShardWrites {
@@ -66,7 +70,7 @@ impl ShardWrites {
         }
     }
 
-    /// Waits until all keys are written. Returns the longest time in which none was.
+    /// Waits until all keys are written. Returns the longest time in which no key was.
     pub async fn await_all(&mut self) -> Duration {
         let mut longest = Duration::ZERO;
         while !self.unwritten.borrow_and_update().is_empty() {
@@ -80,7 +84,8 @@ impl ShardWrites {
         longest
     }
 
-    /// Returns a key that is left when none has been written for this time.
+    /// Waits until all keys are written, or none has been for `limit`. Returns a key that is still
+    /// unwritten.
     pub async fn find_stalled_key(&mut self, limit: Duration) -> Option<i64> {
         while self.first_unwritten().is_some()
             && matches!(timeout(limit, self.unwritten.changed()).await, Ok(Ok(())))
@@ -88,7 +93,7 @@ impl ShardWrites {
         self.first_unwritten()
     }
 
-    /// Whether a node has taken a write for a key at which it had failed.
+    /// Returns whether a node has accepted a write for a key at which it had failed before.
     pub fn has_key_moved(&self) -> bool {
         self.has_moved.load(Ordering::Relaxed)
     }
@@ -98,12 +103,13 @@ impl ShardWrites {
     }
 }
 
-/// A built-in leader has all keys. The probe of a third party may name a controller, which has none.
+/// Returns whether a system may divide its keys among nodes. A built-in leader has all keys, but a
+/// third party's probe may name a controller, which has none.
 fn may_have_shards(system: &dyn System) -> bool {
     system.described_in().is_some() || !system.capabilities().contains(&Capability::Leader)
 }
 
-/// Waits for the writes that were still open, because the history needs their ends.
+/// Waits for the writes that are still open, because the history needs their completions.
 pub async fn finish(run: &RunState) -> anyhow::Result<()> {
     let mut writers = std::mem::take(&mut *run.side_clients.lock());
     join_all(&mut writers).await
@@ -126,6 +132,7 @@ impl NodeWriter {
             let write = self.run.workload().write_to(key);
             let done = self.run.perform(process, &mut *client, &write).await?;
             self.run.workload().observe(self.index, &write, &done);
+            // A write counts only if it was not redirected to a node that is meant to be away.
             if matches!(done, Completion::Ok(_)) && !self.away.contains(&client.answered_by()) {
                 self.has_moved
                     .fetch_or(failed.contains(&key), Ordering::Relaxed);
@@ -136,7 +143,8 @@ impl NodeWriter {
 
             failed.insert(key);
 
-            // A client may stay with the node to which it was redirected.
+            // Use a new client, because the old one may stay with the node to which it was
+            // redirected.
             (process, client) = self.run.client(self.index);
             let _ = timeout(rest, self.unwritten.closed()).await;
             rest = REST_MAX.min(2 * rest);

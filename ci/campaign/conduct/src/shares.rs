@@ -13,7 +13,8 @@ use tribunal_nemesis::Node;
 use tribunal_runtime::client::Connection;
 use tribunal_runtime::service::one_field;
 
-/// A node's count begins again at each start, so a kill loses what it has served since the last poll.
+/// The interval between polls. A node's count begins again at each start, so a kill loses the
+/// requests since the last poll.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The latest count of each node and incarnation.
@@ -25,7 +26,7 @@ pub struct SharePoller {
 }
 
 impl SharePoller {
-    /// `None` if the nodes report no counts. They must be up.
+    /// Starts polling, or returns `None` if the nodes report no counts. The nodes must be up.
     pub async fn spawn(run: &RunState) -> Option<SharePoller> {
         if run.system.described_in().is_some() {
             return None;
@@ -50,7 +51,7 @@ impl SharePoller {
         })
     }
 
-    /// The sum for each node.
+    /// Polls once more, and returns each node's total over all its incarnations.
     pub async fn finish(self, run: &RunState) -> BTreeMap<Node, u64> {
         for plan in run.plans.iter() {
             poll(plan, &self.counts).await;
@@ -64,7 +65,7 @@ impl SharePoller {
     }
 }
 
-/// `None` if the node does not answer with a count.
+/// Records a node's current count. Returns `None` if the node does not respond with one.
 async fn poll(plan: &NodePlan, counts: &Counts) -> Option<()> {
     let asking = async {
         let mut connection = Connection::open(plan.client_listen).await.ok()?;

@@ -1,4 +1,4 @@
-//! A run of three nodes that are only a function, for tests on tokio's paused clock.
+//! A fake run whose three nodes are simulated by a function, for tests on tokio's paused clock.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -23,7 +23,7 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_plan::testing::resolved;
 use tribunal_record::machine::{MachineLog, MachineSample, ThreadTimes};
 
-/// The response of a node, at a time since the start.
+/// A function that gives the response of a node, at a time since the start.
 pub type Responder = fn(Node, Duration) -> Completion;
 
 pub type RespondTo = dyn Fn(Node, &Invocation, Duration) -> Completion + Send + Sync;
@@ -33,7 +33,7 @@ pub fn fake_run(respond: Responder) -> (RunState, TempDir) {
     fake_run_by_key(move |node, _, time| respond(node, time))
 }
 
-/// The same for nodes whose responses also depend on the key.
+/// Like `fake_run`, for nodes whose responses also depend on the key.
 pub fn fake_run_by_key(
     respond: impl Fn(Node, i64, Duration) -> Completion + Send + Sync + 'static,
 ) -> (RunState, TempDir) {
@@ -46,7 +46,7 @@ pub fn fake_run_by_key(
     fake_run_of(&plan, Arc::new(by_key))
 }
 
-/// The same for any plan of three nodes, which see the whole request.
+/// Like `fake_run`, for any plan of three nodes. The nodes see the whole request.
 pub fn fake_run_of(plan: &Plan, respond: Arc<RespondTo>) -> (RunState, TempDir) {
     let out = tempfile::tempdir().unwrap();
     let folder = RunFolder::create(out.path(), plan).unwrap();
@@ -75,7 +75,8 @@ pub fn fake_run_of(plan: &Plan, respond: Arc<RespondTo>) -> (RunState, TempDir) 
     (run.unwrap(), out)
 }
 
-/// A host on which a thread waits so long for a processor in each of the next thousand seconds.
+/// Returns the log of a host on which a thread waits `withheld_ms` for a processor in each of the
+/// next thousand seconds.
 pub fn busy_host(withheld_ms: u64) -> Mutex<MachineLog> {
     let (began, queued) = (
         Instant::now().into_std(),

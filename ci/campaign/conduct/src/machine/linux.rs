@@ -1,6 +1,7 @@
-//! The scheduler's counters in `/proc` (proc(5), and the kernel's `scheduler/sched-stats.rst`).
+//! Reads the scheduler's counters in `/proc` (proc(5), and the kernel's
+//! `scheduler/sched-stats.rst`).
 //!
-//! A process can end between any two reads. Whatever cannot be read counts as no waiting.
+//! A process can end between any two reads. A counter that cannot be read counts as no waiting.
 
 use std::collections::HashMap;
 use std::fs;
@@ -15,7 +16,7 @@ const STAT_TICK: Duration = Duration::from_millis(10);
 /// The counters at the last reading.
 #[derive(Default)]
 pub struct SchedulerCounters {
-    /// By the folder of the thread.
+    /// The counters of each thread, by its folder in `/proc`.
     threads: HashMap<PathBuf, ThreadCounters>,
     stolen: Duration,
 }
@@ -79,14 +80,15 @@ fn read_counters(thread: &Path) -> Option<ThreadCounters> {
     })
 }
 
-/// The state follows the thread's name, which is in parentheses and may contain any character.
+/// Returns whether a thread is in state `D`. The state follows the thread's name, which is in
+/// parentheses and may contain any character.
 fn is_waiting_for_disk(thread: &Path) -> bool {
     let text = fs::read_to_string(thread.join("stat")).unwrap_or_default();
     text.rsplit_once(") ")
         .is_some_and(|(_, rest)| rest.starts_with('D'))
 }
 
-/// The stolen time since the machine started, for each core.
+/// Returns the time that a hypervisor has stolen since the host booted, averaged over the cores.
 fn read_stolen() -> Option<Duration> {
     const STEAL_FIELD: usize = 8;
     let text = fs::read_to_string("/proc/stat").ok()?;

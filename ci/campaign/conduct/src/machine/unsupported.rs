@@ -1,4 +1,5 @@
-//! Other operating systems do not report how long a thread waited. Only stalls are measured there.
+//! A stand-in for operating systems that do not report how long a thread waited. Only stalls are
+//! measured there.
 
 use tribunal_record::machine::ThreadTimes;
 

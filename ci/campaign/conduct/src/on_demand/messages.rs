@@ -11,35 +11,36 @@ use tribunal_scripts::fault_order::FaultOrder;
 pub enum Request {
     List,
     Fault(FaultOrder),
-    /// Without ids, all faults that are in place.
+    /// Heals the faults with these ids, or all faults in place if the list is empty.
     Heal(Vec<u64>),
-    /// Comes with the listener whose connections are to be forwarded.
+    /// Forwards a port. The request comes with the listener whose connections are to be forwarded.
     Port {
         target: String,
         port: Option<u16>,
     },
-    /// Has the failures of the user's tests.
+    /// Ends the run, with the failures of the user's tests.
     Down(Vec<String>),
 }
 
-/// A reply, or the user's mistake.
+/// A reply, or a description of the user's mistake.
 pub type Answer = Result<Reply, String>;
 
-/// The output of a command in both formats. Only the run knows the names that it needs.
+/// The output of a command, as JSON and as text. The run formats it, because only the run knows the
+/// names that it needs.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Reply {
     pub fields: Json,
     pub text: String,
-    /// Why the verdict is unknown, if it is.
+    /// The reason why the verdict is unknown, if it is.
     pub doubt: Option<String>,
 }
 
-/// A system that is up.
+/// A description of a system that is up.
 #[derive(Debug, Serialize)]
 pub struct SystemOutline {
-    /// An absolute path.
+    /// The absolute path of the run's folder.
     pub run: PathBuf,
-    /// It exists when the run is over.
+    /// The path of the HTML report, which exists when the run is over.
     pub page: PathBuf,
     pub system: String,
     pub seed: u64,
@@ -49,9 +50,9 @@ pub struct SystemOutline {
 #[derive(Debug, Serialize)]
 pub struct NodeOutline {
     pub name: String,
-    /// `None` in a system without services.
+    /// The node's service. `None` in a system without services.
     pub service: Option<String>,
-    /// The port for clients, if its description names one.
+    /// The port for clients, if the system's description names one.
     pub port: Option<u16>,
     pub log: PathBuf,
 }

@@ -1,4 +1,4 @@
-//! The faults that the user has asked for, and the words for them.
+//! Tracks and describes the faults that the user has asked for under `tribunal up`.
 
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use super::messages::Reply;
 
 #[derive(Clone)]
 pub struct OrderedFault {
-    /// Its position among all faults of the run.
+    /// The fault's position among all faults of the run.
     pub id: u64,
-    /// Without its length, which is not known in advance.
+    /// The fault as scheduled, without its length, which is not known in advance.
     pub scheduled: ScheduledFault,
     pub held: HeldFault,
     pub is_optional: bool,
@@ -34,7 +34,7 @@ pub struct FaultStatus {
     optional: bool,
     /// The whole status in words.
     pub says: String,
-    /// Set if it is over, and leaves the verdict unknown.
+    /// The problem that leaves the verdict unknown, if the fault is over and had one.
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<FaultProblem>,
 }
@@ -48,7 +48,7 @@ enum FaultProblem {
 }
 
 impl OrderedFault {
-    /// `None` while it waits for its targets.
+    /// Returns the fault's status, or `None` while it waits for its targets.
     pub fn status(
         &self,
         in_place: bool,
@@ -73,7 +73,7 @@ impl OrderedFault {
         })
     }
 
-    /// The fault with the time for which it was in place.
+    /// Returns the fault with the time for which it was in place.
     pub fn as_carried_out(&self, reports: &[FaultReport]) -> ScheduledFault {
         let lasted = self
             .report_in(reports)
@@ -100,14 +100,15 @@ impl OrderedFault {
     }
 }
 
-/// The target whose log is most likely to say why a fault was not healed.
+/// Returns the target whose log is most likely to say why a fault was not healed.
 fn node_to_blame(report: &FaultReport, live: &LiveCluster) -> Option<Node> {
     let nodes = Vec::from_iter(report.targets.iter().filter_map(|name| parse_node(name)));
     let is_down = |node: &&Node| matches!(live.host.state(**node), ProcessState::Exited { .. });
     nodes.iter().find(is_down).or(nodes.first()).copied()
 }
 
-/// `fault 2 (healed): worker was killed: worker (pid 7) was killed by SIGKILL; …`
+/// Describes a fault in one line, such as `fault 2 (healed): worker was killed: worker (pid 7) was
+/// killed by SIGKILL; …`.
 fn describe(report: &FaultReport, in_place: bool) -> String {
     let FaultReport { id, fault, .. } = report;
     let reason = report.reason.as_deref().unwrap_or_default();
@@ -132,7 +133,7 @@ fn describe(report: &FaultReport, in_place: bool) -> String {
     }
 }
 
-/// The reply of a command about these faults. `if_none` is its text without any.
+/// Returns the reply of a command about these faults. `if_none` is its text if there are none.
 pub fn reply_about(faults: &[FaultStatus], if_none: &str) -> Reply {
     let mut text = joined(faults.iter().map(|fault| &fault.says), "\n");
     if faults.is_empty() {

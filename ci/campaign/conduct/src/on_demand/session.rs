@@ -1,4 +1,5 @@
-//! Answers the requests to a system that is up. Each has a task of its own, so a slow heal delays no other.
+//! Answers the requests to a system that is up. Each request has its own task, so a slow heal
+//! delays no other request.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -32,6 +33,7 @@ use super::messages::{NodeOutline, Reply, Request, SystemOutline};
 use super::ordered_faults::{FaultStatus, OrderedFault, reply_about};
 use super::socket::Connection;
 
+/// The state of one `tribunal up`: the faults, forwarded ports and crashes so far.
 pub struct Session {
     plan: Plan,
     live: Arc<LiveCluster>,
@@ -41,7 +43,7 @@ pub struct Session {
     began: Duration,
     faults: Mutex<Vec<OrderedFault>>,
     ports: Mutex<JoinSet<()>>,
-    /// The nodes that have ended by themselves, in words.
+    /// Descriptions of the nodes that have exited by themselves.
     crashes: Mutex<Vec<String>>,
     failures: Mutex<Vec<String>>,
     down: Notify,
@@ -166,7 +168,7 @@ impl Session {
         fault.held.await_in_place().await;
 
         if let Some(lasts) = order.lasts {
-            // Another command may heal it sooner.
+            // Another command may heal the fault sooner.
             let _ = timeout(lasts, fault.held.await_end()).await;
             fault.held.release();
             fault.held.await_end().await;
@@ -174,6 +176,7 @@ impl Session {
         Ok(self.report(&[fault]))
     }
 
+    /// Refuses a fault that needs a virtual network, if the system has none.
     fn check_network(&self, fault: &ScheduledFault) -> anyhow::Result<()> {
         let alone = Schedule {
             faults: vec![fault.clone()],
@@ -189,6 +192,7 @@ impl Session {
         }
     }
 
+    /// Starts a fault, unless it conflicts with a fault that is in place.
     fn begin(
         &self,
         mut scheduled: ScheduledFault,
@@ -230,7 +234,8 @@ impl Session {
             faults.retain(|fault| ids.contains(&fault.id));
         }
 
-        // A node may become ready only when the other faults are healed too.
+        // Release all faults before waiting for any. A node may become ready only when the other
+        // faults are healed too.
         for fault in &faults {
             fault.held.release();
         }
@@ -240,7 +245,7 @@ impl Session {
         Ok(self.report(&faults))
     }
 
-    /// Describes faults that have changed, also in the output of `up`.
+    /// Returns a reply about faults that have changed, and prints them in the output of `up` too.
     fn report(&self, faults: &[OrderedFault]) -> Reply {
         let statuses = self.statuses(faults);
         for status in &statuses {
@@ -250,7 +255,8 @@ impl Session {
     }
 
     fn statuses(&self, faults: &[OrderedFault]) -> Vec<FaultStatus> {
-        // In this order, a fault that counts as over has its final report.
+        // Read the states before the reports, so that a fault that counts as over has its final
+        // report.
         let in_place = Vec::from_iter(faults.iter().map(|fault| !fault.held.is_over()));
         let reports = self.nemesis.reports();
 
@@ -281,7 +287,7 @@ impl Session {
         })
     }
 
-    /// The name of the node, and the address of the port in the network of the run.
+    /// Returns the name of the node, and the address of the port in the network of the run.
     fn find_port(&self, target: &str, port: Option<u16>) -> anyhow::Result<(String, SocketAddr)> {
         let system = &self.plan.system;
         if system.info.is_remote() {

@@ -1,8 +1,9 @@
-//! The Unix socket of a system that is up. It lies in a folder that only its user can enter, and
-//! refuses every other user, even root.
+//! Both ends of the Unix socket that controls a system that is up. The socket is in a folder that
+//! only its user can enter, and refuses every other user, even root.
 //!
-//! A connection has one request and one answer, both in JSON. One byte comes before the request, and can
-//! carry a listener. The nodes have a network of their own, so only the client can open a port outside.
+//! A connection has one request and one response, both in JSON. One byte comes before the request,
+//! and can carry a listener's file descriptor. The nodes have a network of their own, so only the
+//! client can open a port outside it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, IoSlice, IoSliceMut, Read, Write};
@@ -28,15 +29,16 @@ use super::messages::{Answer, Reply, Request};
 
 const SOCKET: &str = "socket";
 
-/// A client sends its whole request as soon as it has connected.
+/// The time limit for receiving a request. A client sends its whole request as soon as it has
+/// connected.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Linux allows less than this for all words of a command line.
+/// The largest request. Linux allows less than this for all words of a command line.
 const REQUEST_SIZE_MAX: u64 = 16 << 20;
 
 const ONLY_ITS_USER: &str = "only the user who has started the system can control it";
 
-/// Removes its folder when it is dropped.
+/// The listening end of the socket. Removes its folder when it is dropped.
 pub struct ControlSocket {
     listener: UnixListener,
     folder: PathBuf,
@@ -45,7 +47,7 @@ pub struct ControlSocket {
 pub struct Connection(UnixStream);
 
 impl ControlSocket {
-    /// Requests wait from now on, until they are accepted.
+    /// Creates the socket in a run's folder. Requests queue up until they are accepted.
     pub fn open(run: &RunFolder) -> anyhow::Result<ControlSocket> {
         let folder = run.absolute().join(CONTROL);
         let created = DirBuilder::new().mode(0o700).create(&folder);
@@ -109,11 +111,12 @@ impl Connection {
 
     pub async fn reply(mut self, answer: &Answer) {
         let bytes = serde_json::to_vec(answer).expect("an answer is plain data");
-        // A client that has gone needs no answer.
+        // A client that has gone needs no response.
         let _ = self.0.write_all(&bytes).await;
     }
 }
 
+/// Reads the byte before a request, and returns the file descriptor that came with it, if any.
 fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
     let mut byte = [0];
     let mut buffers = [IoSliceMut::new(&mut byte)];
@@ -128,7 +131,7 @@ fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
         for descriptor in descriptors {
             // SAFETY: the kernel has just created this descriptor for this process.
             let owned = unsafe { OwnedFd::from_raw_fd(descriptor) };
-            // A node that is restarted must not inherit it.
+            // A node that is restarted must not inherit the descriptor.
             fcntl(&owned, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
             received = Some(owned);
         }
@@ -136,7 +139,8 @@ fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
     Ok(received)
 }
 
-/// Whether a system is up in this folder. A harness that was killed has left its socket, but not its lock.
+/// Returns whether a system is up in this folder. Checks the folder's lock too, because a killed
+/// harness leaves its socket behind.
 pub fn is_up(run: &Path) -> bool {
     run.join(CONTROL).is_dir() && File::open(run).is_ok_and(|it| it.try_lock_shared().is_err())
 }
@@ -194,8 +198,8 @@ fn connect_error(run: &Path, error: &io::Error) -> anyhow::Error {
     })
 }
 
-/// The address of a Unix socket has about 100 bytes, which is too few for many folders. Linux has a
-/// short path for every open folder.
+/// Calls `open` with a short path to the socket. The address of a Unix socket has about 100 bytes,
+/// which is too few for many folders. Linux has a short path for every open folder.
 fn with_short_path<T>(folder: &Path, open: fn(PathBuf) -> io::Result<T>) -> io::Result<T> {
     if !cfg!(target_os = "linux") {
         return open(folder.join(SOCKET));

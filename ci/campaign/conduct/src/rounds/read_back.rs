@@ -1,4 +1,5 @@
-//! Reads what a round has written, and a sample of older keys, at every node that serves.
+//! Reads back the keys that a round has written, and a sample of older keys, at every node that
+//! serves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,10 +13,11 @@ use tribunal_record::course::ReadBack;
 
 use crate::final_reads;
 
-/// The sample has as many reads as the load sends in this time, so a low `--rate` stays low.
+/// The sample has as many reads as the load sends in this time, so that a low `--rate` stays low.
 const SAMPLE_TIME: Duration = Duration::from_millis(100);
 
-/// The larger sample sees a loss of one key in five in 97 of 100 rounds.
+/// The bounds on the size of the sample. The larger sample detects a loss of one key in five in 97
+/// of 100 rounds.
 const SAMPLE_MIN: usize = 8;
 const SAMPLE_MAX: usize = 16;
 
@@ -27,7 +29,7 @@ pub struct KeyReader<'a> {
 
 impl<'a> KeyReader<'a> {
     pub fn new(plan: &Plan, run: &'a Arc<RunState>) -> KeyReader<'a> {
-        // No round has written the many keys of the contention, so they count as older ones.
+        // Treat the many keys of the contention as older keys, because no round has written them.
         run.written_keys().clear();
 
         let affordable = plan.load.rate * SAMPLE_TIME.as_secs_f64();
@@ -38,7 +40,7 @@ impl<'a> KeyReader<'a> {
         }
     }
 
-    /// `None` if a node has left a read unanswered.
+    /// Reads back one round. Returns `None` if a node has left a read without a response.
     pub async fn read_round(&mut self) -> anyhow::Result<Option<ReadBack>> {
         let written = std::mem::take(&mut *self.run.written_keys());
         let (mut reads, older) = self.split_reads(&written);
@@ -65,7 +67,7 @@ impl<'a> KeyReader<'a> {
             .map(drop)
     }
 
-    /// The reads of these keys, and those of all others.
+    /// Splits the final reads into the reads of these keys and the reads of all others.
     fn split_reads(&self, keys: &BTreeSet<Value>) -> (Vec<Invocation>, Vec<Invocation>) {
         let entry = self.run.entry;
         if !entry.can_be_read_back() {
@@ -76,8 +78,8 @@ impl<'a> KeyReader<'a> {
     }
 }
 
-/// Half of a sample are the newest items, because a crash mostly takes the end of a log. The others are
-/// spread over the rest, at other places in each round.
+/// Chooses a sample of about `size` items. Half are the newest items, because a crash mostly loses
+/// the end of a log. The others are spread over the rest, at different places in each round.
 fn sample<T>(mut oldest_first: Vec<T>, size: usize, round: usize) -> Vec<T> {
     let mut chosen = oldest_first.split_off(oldest_first.len().saturating_sub(size / 2));
     let step = oldest_first.len().div_ceil(size / 2).max(1);

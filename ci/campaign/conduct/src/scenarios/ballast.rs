@@ -1,5 +1,5 @@
-//! Writes that only make a system large. They go to keys of their own, and are neither recorded nor
-//! read, so a large state costs the checkers nothing.
+//! Writes *ballast*: data that only makes a system large. The writes go to keys of their own, and
+//! are neither recorded nor read, so a large state costs the checkers nothing.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,10 +20,10 @@ use super::LiveStage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// More clients with large values would only time out in the queues.
+/// The number of clients that write large values. More would only time out in the queues.
 const LARGE_CLIENTS: u16 = 2;
 
-/// What the clients of one step share.
+/// The state that the ballast clients of one step share.
 struct BallastWriters {
     run: Arc<RunState>,
     load: LoadPlan,
@@ -59,6 +59,7 @@ impl LiveStage<'_> {
             written: 0.into(),
             last_error: Mutex::default(),
         });
+        // Generate one write, to find out whether the workload supports ballast.
         if writers.next_write().is_none() {
             return Err(Miss::NotApplicable(match ballast {
                 Ballast::Keys(_) => "needs a workload with keys to spare",
@@ -91,7 +92,8 @@ impl LiveStage<'_> {
         )))
     }
 
-    /// The nodes that get the writes. Others would mostly pass them on to a leader, or refuse them.
+    /// Returns the nodes that get the writes: the leaders, if any are known. Other nodes would
+    /// mostly forward the writes to a leader, or refuse them.
     async fn choose_homes(&self, away: &[Node]) -> Vec<NodePlan> {
         let mut homes = self.load.run().client_plans().to_vec();
         homes.retain(|plan| !away.contains(&plan.node));

@@ -1,4 +1,5 @@
-//! What comes before the steps of a turn: what its script gets to know, and the moment to begin.
+//! Prepares a turn of a generated scenario: gathers the facts from which its script is written, and
+//! waits for the right time to begin. A *turn* is one round of a scenario at one service or edge.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -21,35 +22,38 @@ use super::LiveStage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The shortest sleep of tokio. A fault must follow the data before its node is done with them.
+/// The time for which traffic is measured: tokio's shortest sleep. A fault must follow the data
+/// before its node is done with them.
 const FORWARDING_TIME: Duration = Duration::from_millis(1);
 
-/// Clients wait while a round is checked. They all come back at once, to catch up with their rate.
+/// The range of the pause before a round, in milliseconds. Clients wait while a round is checked.
+/// They all come back at once, to catch up with their rate.
 const CALM_MS: Range<u64> = 15..40;
 
-/// The system has just served, but its probe may also wait until the leader has a possible successor.
-/// One that has never passed gets less time.
+/// The time to wait for a leader. The system has just served, but its probe may also wait until the
+/// leader has a possible successor. A probe that has never passed gets the shorter time.
 const LEADER_WITHIN: Duration = Duration::from_secs(10);
 const FIRST_LEADER_WITHIN: Duration = Duration::from_secs(2);
 
-/// A leader is steady after this part of the time that its system may take to recover. That time covers
-/// several leases.
+/// A leader is steady once it has lasted for the system's recovery time divided by this. The
+/// recovery time covers several leases.
 const STEADY_PART: u32 = 10;
 
-/// A probe may start a process at each node.
+/// The interval between leader probes. A probe may start a process at each node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A small cluster has its leader so long after a heal, even after a split vote.
+/// The time after a heal within which a small cluster has a leader, even after a split vote.
 const ELECTION: Duration = Duration::from_secs(2);
 
-/// A call is rare if another one is so many times as frequent.
+/// A call is rare if another call is at least this many times as frequent.
 const RARE_FACTOR: usize = 3;
 
-/// At this rate, a fault that waits for a few calls comes within two seconds. Of each node, at most ten
-/// calls a second are counted.
+/// The rate from which a call is frequent. At this rate, a fault that waits for a few calls comes
+/// within two seconds. At most ten calls a second are counted for each node.
 const FREQUENT_PER_SECOND: f64 = 3.0;
 
-/// Steps of the golden ratio spread any number of faults evenly over a suite.
+/// The step between the offsets of faults in a test suite. Steps of the golden ratio spread any
+/// number of faults evenly.
 const OFFSET_STEP: f64 = 0.618_034;
 
 pub fn first_offset(seed: u64) -> f64 {
@@ -102,8 +106,9 @@ impl LiveStage<'_> {
         writer.write()
     }
 
-    /// A cluster that is still recovering from one fault has not promised to survive the next. A node that
-    /// was just cut off may claim to lead although its lease has run out, so a leader must also last.
+    /// Waits until every cluster has a steady leader. A cluster that is still recovering from one
+    /// fault has not promised to survive the next. A node that was just cut off may claim to lead
+    /// although its lease has run out, so a leader must also last.
     pub async fn await_leaders(&self) {
         let recovery = self.load.plan.system.promised_recovery();
         for service in self.layout.services.iter().filter(|it| it.leader.is_some()) {
@@ -119,13 +124,14 @@ impl LiveStage<'_> {
         NodeOrder { nodes, turn }
     }
 
-    /// The time without faults before the first step.
+    /// Returns a random time without faults before the first step.
     pub(super) fn draw_calm(&self, label: &str, turn: usize) -> Duration {
         let mut rng = stream(self.load.plan.seed, &format!("{label}/{turn}/calm"));
         Duration::from_millis(rng.random_range(CALM_MS))
     }
 
-    /// The rarest files with the call that a fault waits for, if its own have only been awaited in vain.
+    /// Returns a pattern for the rarest files with the call that a fault waits for, if every
+    /// earlier wait for the fault's own files was in vain.
     pub(super) fn find_other_files(&self, fault: &ScheduledFault) -> Option<String> {
         let mut earlier = self.load.nemesis.reports();
         earlier.retain(|it| (it.after, &it.file) == (fault.after, &fault.file));
@@ -140,13 +146,15 @@ impl LiveStage<'_> {
         let calls = self.file_calls(&self.layout.services[self.layout.service_of(nodes)]);
         let rare = calls.iter().filter(|it| it.is_worth_a_crash(action));
         let patterns = Vec::from_iter(rare.map(|it| format!("{FILE_KIND_PREFIX}{}", it.files)));
+        // The fault's files do get this call, so keep them.
         if patterns.contains(fault.file.as_ref()?) {
             return None;
         }
         patterns.into_iter().next()
     }
 
-    /// The calls of a start or an election are left out: waiting does not bring them back.
+    /// Returns the file calls of a service, rarest first. Leaves out the calls of a start or an
+    /// election, because waiting does not bring them back.
     fn file_calls(&self, service: &ServiceLayout) -> Vec<FileCall> {
         let mut calls = self.load.live.counted_calls();
         calls.retain(|call| service.nodes.contains(&call.node));
@@ -164,6 +172,7 @@ impl LiveStage<'_> {
         } else {
             Duration::ZERO
         });
+        // Count a call only if it came after the first start, and outside every disturbed time.
         let is_in_service = |at: &&Duration| {
             let earlier = &disturbed[..disturbed.partition_point(|it| it.start <= **at)];
             **at > served && !earlier.last().is_some_and(|it| it.contains(at))
@@ -177,6 +186,7 @@ impl LiveStage<'_> {
         let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count > 0));
         counts.sort_by_key(|(_, count)| *count);
 
+        // Find the total undisturbed time, from which the rates follow.
         let now = timeline.origin.elapsed();
         let lost = disturbed
             .iter()
@@ -194,7 +204,7 @@ impl LiveStage<'_> {
         calls.collect()
     }
 
-    /// The times of the faults with their aftermath, in order and without overlaps.
+    /// Returns the times of the faults with their aftermath, in order and without overlaps.
     fn disturbed_times(&self, aftermath: Duration) -> Vec<Range<Duration>> {
         let mut times: Vec<Range<Duration>> = Vec::new();
         for report in self.load.nemesis.reports().iter().filter(|it| it.effective) {
@@ -208,8 +218,9 @@ impl LiveStage<'_> {
         times
     }
 
-    /// Waits for the moment of the next fault. In a test suite, that is the first request after another
-    /// offset each time. Returns false if the suite is seen to send none.
+    /// Waits for the trigger point of the next fault. In a test suite, that is the first request
+    /// after an offset, which differs each time. Returns false if the suite is seen to send no
+    /// request.
     pub(super) async fn await_traffic(&mut self, calm: Duration) -> bool {
         let tests = match self.load.tests {
             Some(tests) if !self.layout.has_workload => tests,
@@ -226,7 +237,7 @@ impl LiveStage<'_> {
         let Some(before) = self.bytes_from_clients() else {
             return true;
         };
-        // The rest of this execution, all of the next one, and a second for its start.
+        // Allow for the rest of this execution, all of the next one, and a second for its start.
         let deadline =
             Instant::now() + 2 * (suite_time + tests.interval()) + Duration::from_secs(1);
         while !tests.runs_in_container() && self.bytes_from_clients() == Some(before) {
@@ -241,7 +252,8 @@ impl LiveStage<'_> {
         true
     }
 
-    /// Waits until a client writes to one of these nodes, or they get data while a write is under way.
+    /// Waits until a client writes to one of these nodes, or they receive data while a write is
+    /// under way.
     pub(super) async fn await_part_in_write(&self, nodes: &[Node]) {
         let (run, live) = (self.load.run(), self.load.live);
         let mut senders = live.nodes();

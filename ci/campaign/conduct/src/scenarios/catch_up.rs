@@ -1,7 +1,7 @@
-//! The wait for replicas to catch up while clients go on writing.
+//! Waits for replicas to catch up while clients continue to write.
 //!
-//! A replica that needs a snapshot, and then another because the log has moved on, is level a moment
-//! after the last write. So no check after the load can find it.
+//! A replica may need a snapshot, and then another because the log has moved on. It still catches
+//! up just after the last write, so no check after the load can find it.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::LiveStage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A replica has caught up once it has what the others had so long ago.
+/// A replica has caught up once it has reached the position that the others had this long ago.
 const LAG_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The polls of one replica.
@@ -38,8 +38,9 @@ impl LagSeries {
         last.position >= goal.unwrap_or(last).front
     }
 
-    /// The last lag, if the others have moved on, and the replica has not gained on them. Each snapshot
-    /// shortens a lag for a moment, so the least lags of the last two thirds of the time are compared.
+    /// Returns the last lag, if the others have advanced and the replica has not gained on them.
+    /// Each snapshot shortens a lag briefly, so this compares the smallest lags in the middle and
+    /// the last third of the time.
     fn lasting_lag(&self, limit: Duration) -> Option<u64> {
         let in_third = |third: u32| {
             let time = limit * third / 3..limit * (third + 1) / 3;
@@ -50,7 +51,7 @@ impl LagSeries {
 
         let last = self.0.last()?;
         let have_others_moved = last.front > in_third(2).next()?.front;
-        // A tenth may be chance.
+        // A gain of up to a tenth may be chance.
         (have_others_moved && 10 * end >= 9 * middle).then_some(lag(last))
     }
 }
@@ -97,7 +98,8 @@ impl LiveStage<'_> {
         statuses.values().any(|status| status.digest.is_some())
     }
 
-    /// The position of a node, and that of the most advanced one. `None` if it does not answer.
+    /// Returns the position of a node, and that of the most advanced node. `None` if the node does
+    /// not respond.
     async fn progress_of(&self, node: Node) -> Option<(u64, u64)> {
         let run = self.load.run();
         if run.system.described_in().is_some() {
@@ -114,7 +116,8 @@ impl LiveStage<'_> {
 mod tests {
     use super::*;
 
-    /// A minute of polls, with the position of the replica and the front at each second.
+    /// Returns the outcome of a minute of polls, given the position of the replica and the front at
+    /// each second.
     fn outcome(progress: impl Fn(u64) -> (u64, u64)) -> &'static str {
         let mut series = LagSeries::default();
         for second in 0..60 {
@@ -146,7 +149,7 @@ mod tests {
 
         assert_eq!(beside_front(&|_| 0), "stays behind");
         assert_eq!(beside_front(&|it| 50 * it), "stays behind");
-        // Snapshot after snapshot, each five seconds old.
+        // The replica installs snapshot after snapshot, each five seconds old.
         assert_eq!(beside_front(&|it| front(it / 5 * 5) - 500), "stays behind");
     }
 }

@@ -1,4 +1,5 @@
-//! `await failover`: the keys that stalled are written again, or another node takes the role.
+//! Carries out the step `await failover`: waits until the keys that stalled are written again, or
+//! another node takes the leader's role.
 //!
 //! A single write proves neither. It may have gone to another shard, or may not need this service.
 
@@ -19,22 +20,23 @@ use super::LiveStage;
 use super::failover_limits::Failover;
 use crate::shard_writes::ShardWrites;
 
-/// A probe may start a program for each node.
+/// The interval between leader probes. A probe may start a program for each node.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Writes have stalled if none succeeds for this time, and for that of so many usual operations. A busy
-/// host causes shorter gaps by itself.
+/// Writes have stalled if none succeeds for `STALL_MIN` plus the time of `STALL_OPERATIONS` usual
+/// operations. A busy host causes shorter gaps by itself.
 const STALL_MIN: Duration = Duration::from_secs(1);
 const STALL_OPERATIONS: f64 = 20.0;
 
-/// Below the shortest usual election timeout (Raft paper, §9.3).
+/// A time below the shortest usual election timeout (Raft paper, §9.3).
 const ELECTION_MIN: Duration = Duration::from_millis(100);
 
-/// Fewer writes say nothing by their failures: a `cas` often fails for good reason.
+/// The number of failed writes that shows an outage. Fewer prove nothing, because a `cas` often
+/// fails for good reason.
 const WRITES_MIN: u64 = 10;
 
-/// A failover that the system has promised. `minority-down` takes the same nodes away once more, and
-/// judges that.
+/// A failover that the system promised and did not deliver. `minority-down` takes the same nodes
+/// away again, and that round decides the verdict.
 pub struct MissedFailover {
     pub fault: LastFault,
     pub time: Span,
@@ -56,6 +58,8 @@ enum Pending {
 }
 
 impl LiveStage<'_> {
+    /// Waits until the other nodes have taken over from those that are `away`. Records a promised
+    /// failover that does not come.
     pub(super) async fn await_takeover(
         &mut self,
         wait: &Wait,
@@ -79,6 +83,7 @@ impl LiveStage<'_> {
         // Two faults may have hit both copies of a shard.
         let may_lack_copy = self.has_shards(away) && self.handles.len() > 1;
         let mut promise = None;
+        // Hold the system to its promise only if the wait is required and gets its full time.
         if !wait.is_optional && limit >= usual && !may_lack_copy {
             promise = only_fault.and_then(|it| plan.promised_survival(it));
         }
@@ -91,6 +96,7 @@ impl LiveStage<'_> {
             }
             promise = self.await_deadline(limit, promise) => promise,
         };
+        // The time budget cut the wait short, so the miss says nothing about the system.
         if limit < wanted {
             return Err(Miss::NoTime);
         }
@@ -114,10 +120,12 @@ impl LiveStage<'_> {
         })
     }
 
-    /// Has no limit of its own. `pending` says how far it has come.
+    /// Waits for a takeover, with no time limit of its own. Keeps `pending` up to date with the
+    /// part that is still missing.
     async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
         let began = Instant::now();
-        // With few clients, none may write to the new leader, so the sample must not wait for them forever.
+        // With few clients, none may write to the new leader, so the sample of keys must not wait
+        // for them forever.
         let limit = if self.load.plan.has_writers_everywhere() || !self.layout.has_workload {
             Duration::MAX
         } else {
@@ -132,6 +140,7 @@ impl LiveStage<'_> {
         *pending = Pending::Shards(writes.clone());
         let longest_gap = began.elapsed().max(writes.await_all().await);
         let has_moved = self.has_shards(away) && writes.has_key_moved();
+        // A key that moved, or a stall that ended, shows a takeover.
         if has_moved || self.is_stall(longest_gap, STALL_MIN) || away.is_empty() {
             return Takeover::Seen;
         }
@@ -144,15 +153,16 @@ impl LiveStage<'_> {
             return Takeover::Seen;
         }
 
-        // If every node leads a shard, roles show nothing.
+        // If every node leads a shard, roles show nothing. Then a pause as long as an election is
+        // enough.
         if self.leaders.lock().is_any_leader(away) && self.is_stall(longest_gap, ELECTION_MIN) {
             return Takeover::Seen;
         }
         Takeover::Unnoticed
     }
 
-    /// The time of a promise begins when the nodes of the other faults are back. Returns the promise if
-    /// it has had that time.
+    /// Waits out the limit. The time of a promise begins when the nodes of the other faults are
+    /// back. Returns the promise if it has had that time.
     async fn await_deadline(
         &self,
         limit: Duration,
@@ -177,7 +187,8 @@ impl LiveStage<'_> {
         open.any(|(id, _)| self.journal.schedule.faults[*id as usize].targets != last.targets)
     }
 
-    /// A test suite has gaps of its own.
+    /// Returns whether a gap between writes is long enough to be a stall. Never true for a test
+    /// suite, which has gaps of its own.
     fn is_stall(&self, gap: Duration, least: Duration) -> bool {
         let latency = self.load.run().meter().usual_latency().as_secs_f64();
         let usual = STALL_OPERATIONS * (latency + self.load.plan.load.rate.recip());
@@ -231,7 +242,7 @@ impl Pending {
     }
 }
 
-/// Whether the last wait has seen many writes fail, although earlier ones worked.
+/// Returns whether the last wait has seen many writes fail, although earlier writes worked.
 fn have_writes_stopped(run: &RunState, away: &[Node]) -> bool {
     run.recovery().has_served(&OperationKind::Write)
         && run.observations().sent_writes(away) >= WRITES_MIN

@@ -1,4 +1,4 @@
-//! How long a script waits until the nodes that are left acknowledge a write.
+//! Decides how long a script waits until the remaining nodes acknowledge a write.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,24 +6,26 @@ use std::time::Duration;
 use tribunal_plan::Plan;
 use tribunal_scripts::scenarios::Layout;
 
-/// How long a failover may take that the system does not promise: if its nodes report a leader, and if
-/// nothing suggests that it has any.
+/// The limits for a failover that the system does not promise. The first applies if its nodes
+/// report a leader, and the second if nothing suggests that it has one.
 const LIMIT_WITH_PROBE: Duration = Duration::from_secs(20);
 const LIMIT_WITHOUT_PROBE: Duration = Duration::from_secs(4);
 
-/// After a wait in vain, the next ones of its kind get this part of the limit. They mostly fail, too.
+/// After a wait in vain, the limit for later waits of its kind is divided by this. They mostly fail
+/// too.
 const AFTER_MISS_DIVISOR: u32 = 4;
 
-/// A kind of wait at the service with this position.
+/// A kind of wait for a failover, with the position of its service.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Failover {
-    /// The goal of a scenario.
+    /// A failover that is the goal of a scenario.
     Required(usize),
-    /// A correct system may refuse it, and that says nothing about its usual failovers. It gets half
-    /// of the limit.
+    /// A failover that a correct system may refuse, which says nothing about its usual failovers.
+    /// It gets half of the limit.
     Optional(usize),
 }
 
+/// Adapts the limits to the failovers that the run has seen and missed so far.
 #[derive(Default)]
 pub struct FailoverLimits {
     missed: BTreeSet<Failover>,
@@ -55,7 +57,8 @@ impl FailoverLimits {
             Failover::Required(_) => whole,
         };
 
-        // A split vote can double the time of an election.
+        // Allow twice the longest failover so far, because a split vote can double the time of an
+        // election.
         (2 * self.longest).clamp(least, whole)
     }
 }

@@ -1,4 +1,7 @@
-//! Lets the usual scenarios write their scripts, each just before its round.
+//! Supplies the rounds of the usual scenarios. Each writes its script just before its round.
+//!
+//! An *attempt* is a scenario at one service or edge, and a *turn* is one round of an attempt. An
+//! attempt's rank decides its order and its claim to time. A *pass* goes once through all attempts:
 //!
 //! ```text
 //!   ┌─> crash, failover ── a turn of each other ── random faults ── the rest ─┬── everything restarts
@@ -26,33 +29,37 @@ use super::time_budget::TimeBudget;
 use super::timed::TimedScripts;
 use crate::rounds::{Round, RoundResult, Supply, Timing};
 
-/// Slow checks must not leave an attempt only one try, so with them it may take so many times its time.
+/// The factor by which an attempt may exceed its time when its checks are counted. Slow checks must
+/// not leave it only one turn.
 const STRETCH_MAX: u32 = 3;
 
-/// The walks are over when the other rounds of a pass have taken so long. Most bugs show by then.
+/// The time of a pass's other rounds over which the walks are spread. Most bugs show by then.
 const WALKS_AMONG: Duration = Duration::from_secs(20);
 
-/// Half of a usual round, so that a short walk does not come first.
+/// Half the time of a walk's usual round. It is added to the time played, so that a short walk does
+/// not come first.
 const WALK_ROUND: Duration = Duration::from_secs(2);
 
+/// The agenda of generated rounds that are still to come.
 #[derive(Default)]
 pub struct GeneratedScripts {
     agenda: VecDeque<AgendaItem>,
-    /// The walks of the current pass. The one at the front comes next, or has the current round.
+    /// The walks of the current pass. The walk at the front comes next, or has the current round.
     walks: VecDeque<AttemptTurns>,
     is_walking: bool,
-    /// The time at which the current round began, and that of all rounds of this pass but the walks.
+    /// The time at which the current round began. `time_of_others` is the total of this pass's
+    /// rounds, without the walks.
     round_began: Option<Instant>,
     time_of_others: Duration,
     /// The time of the walks in all passes, with their checks.
     time_of_walks: Duration,
-    /// The attempts whose clock nobody reads, or whose edge nobody uses.
+    /// The attempts whose clock no node reads, or whose edge has no traffic.
     unused: Vec<Attempt>,
 }
 
 enum AgendaItem {
     Attempt(Box<AttemptTurns>),
-    /// The random faults of this pass are drawn when their time is known.
+    /// The random faults of this pass, which are generated only when their time is known.
     Draw(u64),
     Random {
         scripts: TimedScripts,
@@ -64,15 +71,16 @@ enum AgendaItem {
     },
 }
 
+/// The progress of one attempt through its turns.
 struct AttemptTurns {
     planned: PlannedAttempt,
-    /// After the first pass, every attempt is a spare one.
+    /// The rank in this pass. After the first pass, every attempt is a spare one.
     rank: Rank,
     turn: usize,
-    /// Its script is written as if it had had so many more turns.
+    /// An offset to `turn`. The script is written as if the attempt had had this many more turns.
     skipped_turns: usize,
     is_over: bool,
-    /// The time of its turns so far, without and with the checks after them.
+    /// The time of the turns so far. `time_taken` also includes the checks after them.
     time_played: Duration,
     time_taken: Duration,
     turn_began: Option<Instant>,
@@ -89,7 +97,8 @@ impl GeneratedScripts {
             .progress
             .print_line(&stage.budget.describe_end());
 
-        // Kinds that no script has must not depend on the time that is left.
+        // Play the random faults first if some kinds have no script, so that those do not depend on
+        // the time that is left.
         let faults = &stage.load.plan.faults;
         if faults.has_unscripted_kinds() && !faults.is_only_walk {
             scripts
@@ -125,7 +134,8 @@ impl GeneratedScripts {
         self.agenda.extend(all.map(AgendaItem::Attempt));
     }
 
-    /// Each walk spreads its time over the first rounds of the others, and has the rest at the end of a pass.
+    /// Returns whether a walk has the next round. Each walk spreads its time among the first rounds
+    /// of the other attempts, and takes the rest at the end of a pass.
     fn is_walk_due(&self, budget: &TimeBudget) -> bool {
         let Some(walk) = self.walks.front() else {
             return false;
@@ -136,7 +146,8 @@ impl GeneratedScripts {
 
         match self.agenda.front() {
             Some(AgendaItem::EndOfPass { .. }) => true,
-            // A walk needs the time of a failover, and random faults have times of their own.
+            // The essential attempts come first, because a walk needs the time of a failover.
+            // Random faults have times of their own.
             Some(AgendaItem::Attempt(turns)) if turns.planned.attempt.rank == Rank::Essential => {
                 false
             }
@@ -147,7 +158,7 @@ impl GeneratedScripts {
         }
     }
 
-    /// The scenarios that have not had any turn yet.
+    /// Counts the scenarios that have not had any turn yet.
     fn count_first_turns(&self) -> usize {
         let is_first = |item: &&AgendaItem| match item {
             AgendaItem::Attempt(turns) => turns.rank == Rank::First && turns.turn == 0,
@@ -157,7 +168,7 @@ impl GeneratedScripts {
         self.agenda.iter().filter(is_first).count()
     }
 
-    /// The attempt of the current round.
+    /// Returns the attempt of the current round.
     fn current(&mut self) -> Option<&mut AttemptTurns> {
         match self.agenda.front_mut() {
             _ if self.is_walking => self.walks.front_mut(),
@@ -199,6 +210,7 @@ impl GeneratedScripts {
                 let has_effect = reports.any(|it| it.effective);
                 stage.tally.add(RANDOM, require_effect(has_effect));
             }
+            // Begin another pass if this one has injected any fault. Otherwise the time is used up.
             Some(AgendaItem::EndOfPass { pass, first_fault })
                 if first_fault < stage.journal.len() =>
             {
@@ -287,15 +299,16 @@ fn plan_turns(
     let mut all = plan_pass(&stage.layout, stage.load.plan.seed, pass);
     all.retain(|it| ranks.contains(&it.attempt.rank));
     if stage.load.plan.faults.is_only_walk {
-        // The first failover shows how long the walk must wait for one.
+        // Keep the essential attempts of the first pass, because the first failover shows how long
+        // the walk must wait for one.
         all.retain(|it| match it.attempt.rank {
             Rank::Essential => pass == 0,
             rank => rank == Rank::Walk,
         });
     }
 
-    // The themes of a walk have a fixed order, and a slow system has time for only the first ones. So
-    // every walk but the first of a whole run begins somewhere else.
+    // The themes of a walk have a fixed order, and a slow system has time for only the first ones.
+    // So every walk except the first of a whole run begins at a random theme.
     let mut first_walk_turn = 0;
     if pass > 0 || stage.load.plan.faults.is_only_walk {
         let mut rng = stream(stage.load.plan.seed, &format!("walk/{pass}"));
@@ -369,7 +382,8 @@ impl AttemptTurns {
                 label: label.clone(),
                 turn: self.turn,
                 timing: Timing::AfterCalm,
-                // Every wait of a walk is optional, so none of them ends it.
+                // Give a walk a deadline, because all its waits are optional and none of them ends
+                // it.
                 deadline: stage
                     .budget
                     .deadline()
@@ -398,7 +412,8 @@ impl AttemptTurns {
         self.time_played += self.turn_began.map_or(Duration::ZERO, |it| it.elapsed());
         self.is_over = match result {
             Err(Miss::NoTime) => true,
-            // The next turn waits for another output, or for a call that the first wait has shown.
+            // Try again only if the next turn waits for another output, or for a call that the
+            // first wait has revealed.
             Err(Miss::NotApplicable(_)) => {
                 let attempt = &self.planned.attempt;
                 let has_other_aim = attempt.kind == FaultKind::CrashAt
@@ -408,7 +423,8 @@ impl AttemptTurns {
             _ => false,
         };
 
-        // Nobody was promised a spare attempt, or one more repetition.
+        // Do not report a miss of a spare attempt or of an extra repetition, since neither was
+        // promised.
         let is_extra = is_repetition || self.rank == Rank::Spare;
         if result.is_ok() || !is_extra {
             let has_timeout = stage.load.run().meter().timeouts > self.timeouts_before;
@@ -416,6 +432,8 @@ impl AttemptTurns {
         }
     }
 
+    /// Returns whether this attempt has the same edge, or the same service and kind, as an unused
+    /// one.
     fn is_among(&self, unused: &[Attempt]) -> bool {
         let attempt = &self.planned.attempt;
         unused.iter().any(|other| match &other.edge {
@@ -426,8 +444,8 @@ impl AttemptTurns {
 }
 
 impl LiveStage<'_> {
-    /// The rank by which a turn gets its time. No run should end without an essential scenario, or
-    /// without the first restart.
+    /// Returns the rank by which a turn gets its time. No run should end without an essential
+    /// scenario, or without the first restart.
     fn urgency(&self, planned: &PlannedAttempt, rank: Rank, turn: usize) -> Rank {
         let is_needed = match rank {
             Rank::Basic => {
@@ -443,6 +461,7 @@ impl LiveStage<'_> {
         if is_needed { Rank::Essential } else { rank }
     }
 
+    /// Adds the result of a turn to the tally, with the evidence that its scenario needs.
     fn count_turn(
         &mut self,
         planned: &PlannedAttempt,
@@ -458,6 +477,7 @@ impl LiveStage<'_> {
         let turns = self.tally.at(&planned.scenario, attempt.service);
         let seen = std::mem::take(&mut self.seen);
 
+        // A failover is counted by the takeover that was seen, whatever the later steps did.
         if planned.scenario.essential == Some(Essential::Failover)
             && let Some(takeover) = seen.takeover
             && result != Err(Miss::NoTime)
@@ -470,7 +490,8 @@ impl LiveStage<'_> {
                     "no key stalled, and no role moved".to_owned(),
                 ))),
             }
-            // If no client has asked the old leader afterwards, there still was a failover.
+            // Add a later miss as well. The failover still counts if no client asked the old leader
+            // afterwards.
             if result.is_err() {
                 turns.add(result);
             }
@@ -481,6 +502,7 @@ impl LiveStage<'_> {
             (None, _) | (_, Err(Miss::NoTime)) => {}
             (Some(Evidence::WriteTraffic), Ok(())) => {
                 turns.add_evidence(Evidence::WriteTraffic, seen.has_write_traffic);
+                // A turn that met no write traffic does not count as reached.
                 if !seen.has_write_traffic {
                     return;
                 }

@@ -1,5 +1,5 @@
-//! The record of a load. `campaign.toml` gets each script before it is played, and `schedule.json` gets
-//! the faults as they were carried out.
+//! Keeps the record of a load. `campaign.toml` gets each script before it is played, and
+//! `schedule.json` gets the faults as they were carried out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,18 +15,20 @@ use tribunal_terminal::units::{Time, whole_millis};
 
 use crate::overtime::RunningLoad;
 
-/// The whole schedule is written each time, so quick rounds share one write.
+/// The shortest interval between saves. The whole schedule is written each time, so quick rounds
+/// share one write.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The scripts, rounds and faults that a load has played so far.
 pub struct FaultJournal {
-    /// The faults that were drawn or read before the load.
+    /// The faults that were generated or read before the load.
     pub planned: Vec<ScheduledFault>,
     pub schedule: Schedule,
     plan: Plan,
     generated: Vec<Script>,
     rounds: Vec<RoundReport>,
     open_round: Option<RoundReport>,
-    /// For each step of that round, the time that `--at` gives it.
+    /// For each step of the open round, the time that `--at` gives it.
     step_times: Vec<Option<Duration>>,
     rounds_by_scenario: BTreeMap<String, u32>,
     /// The faults whose length is not known yet.
@@ -61,7 +63,7 @@ impl FaultJournal {
         self.schedule.faults.len()
     }
 
-    /// The present time of the schedule.
+    /// Returns the current time of the schedule.
     pub fn now(&self) -> Duration {
         whole_millis(self.began.elapsed())
     }
@@ -78,6 +80,7 @@ impl FaultJournal {
         }
 
         let is_first = self.generated.is_empty();
+        // A script that repeats the last one only adds a round to it.
         match self.generated.last_mut() {
             Some(last) if (&last.name, &last.steps) == (&script.name, &script.steps) => {
                 last.rounds += 1;
@@ -93,7 +96,8 @@ impl FaultJournal {
         Ok(Some(self.generated.len() - 1))
     }
 
-    /// `index` is that of the script in the campaign file. Returns the number of the round.
+    /// Opens the report of a round, and returns the round's number within its scenario. `index` is
+    /// the script's position in the campaign file.
     pub fn begin_round(&mut self, script: &Script, index: usize) -> u32 {
         let from_ms = self.history_ms();
         let count = self.rounds_by_scenario.entry(script.name.clone());
@@ -132,7 +136,7 @@ impl FaultJournal {
         }
     }
 
-    /// The rounds that have ended.
+    /// Returns the rounds that have ended.
     pub fn rounds(&self) -> &[RoundReport] {
         &self.rounds
     }
@@ -147,7 +151,7 @@ impl FaultJournal {
         }
     }
 
-    /// Does nothing between rounds.
+    /// Ends the open round and marks it as cut short. Does nothing between rounds.
     pub fn cut_round_short(&mut self) {
         if let Some(round) = &mut self.open_round {
             round.cut_short = true;
@@ -167,7 +171,8 @@ impl FaultJournal {
         }
     }
 
-    /// Returns the id of the fault.
+    /// Adds a fault to the schedule, and returns its id. A held fault gets its length when it is
+    /// released.
     pub fn add(&mut self, fault: ScheduledFault, is_held: bool) -> u64 {
         let id = self.len() as u64;
         if is_held {
@@ -177,7 +182,7 @@ impl FaultJournal {
         id
     }
 
-    /// Learns that the next fault is the one that a schedule has as its `last`.
+    /// Notes that the next fault is the schedule's `last`: the fault of `minority-down`.
     pub fn note_last(&mut self, last: LastFault) {
         self.schedule.last = Some(last);
         self.last_id = Some(self.len());
@@ -206,14 +211,15 @@ impl FaultJournal {
         nemesis: &Nemesis,
         folder: &RunFolder,
     ) -> anyhow::Result<(Schedule, Vec<RoundReport>)> {
-        // A schedule has that fault only once, and the ids of its faults are their positions.
+        // A schedule lists the fault of `minority-down` only once, and fault ids are positions. So
+        // keep it as `last` only if no other fault followed it.
         match self.last_id {
             Some(id) if id + 1 < self.len() => self.schedule.last = None,
             Some(id) => self.schedule.faults.truncate(id),
             None => {}
         }
 
-        // A load that has ended at once leaves the faults that it would have had.
+        // If the load ended at once, save the faults that it would have had.
         let has_scripts = self.plan.faults.playlist.is_some() || !self.generated.is_empty();
         if self.schedule.faults.is_empty() && !has_scripts {
             self.schedule.faults = std::mem::take(&mut self.planned);
@@ -235,13 +241,14 @@ impl FaultJournal {
         Ok((self.schedule, self.rounds))
     }
 
+    /// Returns the plan that replays the load as it was played.
     fn recorded_plan(&self) -> Plan {
         if !self.generated.is_empty() {
             let playlist = Playlist::new(self.generated.clone());
             return self.plan.with_playlist(playlist, None);
         }
 
-        // Clients go on for a moment after the last fault, as they did here.
+        // Let clients continue briefly after the last fault, as they did in this run.
         let mut plan = self.plan.clone();
         let end = self.schedule.end();
         if end > plan.time.length.0 && plan.faults.is_drawn() {

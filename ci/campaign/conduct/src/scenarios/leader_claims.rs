@@ -1,4 +1,5 @@
-//! The nodes that have said that they lead, and the question whether another has taken such a role.
+//! Tracks which nodes claim to lead, and decides whether another node has taken over a leader's
+//! role.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +7,10 @@ use tribunal_nemesis::{Leader, Node};
 
 #[derive(Default)]
 pub struct LeaderClaims {
-    /// The leaders when this round last named one.
+    /// The nodes that claimed to lead when this round last chose a leader.
     named: Vec<Node>,
-    /// Whether the service at a position had several leaders at first. Later, two may claim one role.
+    /// For each service by position, true if it had several leaders at first. Several leaders later
+    /// on may be claiming the same role.
     has_shards: BTreeMap<usize, bool>,
 }
 
@@ -17,7 +19,8 @@ impl LeaderClaims {
         self.named.clear();
     }
 
-    /// The leader for a step. Of several in one epoch, that is a successor if there is one.
+    /// Chooses the leader for a step: the one with the highest epoch. In a tie, prefers a node that
+    /// was not leading before.
     pub fn choose(&mut self, service: usize, leaders: &[Leader]) -> Option<Node> {
         let chosen = leaders
             .iter()
@@ -27,7 +30,8 @@ impl LeaderClaims {
         Some(chosen.node)
     }
 
-    /// The leader of each shard. Without shards, a claim counts only if it is the one newest.
+    /// Returns the leader of each shard. Without shards, a claim counts only if no other claim is
+    /// as new.
     pub fn current(&mut self, service: usize, mut leaders: Vec<Leader>) -> Vec<Node> {
         self.choose(service, &leaders);
         if !self.has_shards(service) {
@@ -52,13 +56,14 @@ impl LeaderClaims {
         nodes.iter().any(|it| self.named.contains(it))
     }
 
-    /// Whether a role is vacant without the nodes that are `away`, and one of the `rest` could show
-    /// that it has taken it.
+    /// Returns whether a role is vacant without the nodes that are `away`, and one of the `rest`
+    /// could show that it has taken that role.
     pub fn expects_successor(&self, away: &[Node], rest: &[Node]) -> bool {
         self.is_any_leader(away) && rest.iter().any(|it| !self.named.contains(it))
     }
 
-    /// Whether one of the remaining leaders has the vacant role, and not only that of its own shard.
+    /// Returns whether one of the remaining leaders has the vacant role, and not only that of its
+    /// own shard.
     pub fn has_successor(&self, service: usize, leaders: &[Leader]) -> bool {
         let has_shards = self.has_shards(service);
         leaders

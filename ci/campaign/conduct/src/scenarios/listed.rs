@@ -1,4 +1,4 @@
-//! The scripts that a plan lists: those of a user, a replay, or a drill.
+//! Supplies the rounds of the scripts that a plan lists: those of a user, a replay, or a drill.
 
 use tokio::time::Instant;
 use tribunal_cluster::run_state::RunState;
@@ -12,7 +12,7 @@ use tribunal_terminal::units::plural;
 
 use crate::rounds::{Round, RoundResult, Supply, Timing};
 
-/// The rounds of one script in all passes.
+/// The results of one script's rounds in all passes through the list.
 #[derive(Clone, Default)]
 struct ScriptProgress {
     played: usize,
@@ -27,7 +27,7 @@ pub struct ListedScripts<'a> {
     run: &'a RunState,
     began: Instant,
     progress: Vec<ScriptProgress>,
-    /// The current script, and its rounds in this pass.
+    /// The index of the current script. `count` has its rounds in this pass.
     index: usize,
     count: RoundCount,
     finished_passes: u32,
@@ -51,7 +51,7 @@ impl<'a> ListedScripts<'a> {
         &self.playlist.scripts[self.index]
     }
 
-    /// The reason why rounds that have all passed are no test of the scripts.
+    /// Returns the reason why the scripts count as untested, although no round has failed.
     pub fn describe_untested(
         &self,
         faults: &[FaultReport],
@@ -65,9 +65,11 @@ impl<'a> ListedScripts<'a> {
             .or_else(|| describe_skipped(&self.playlist.scripts, rounds))
     }
 
-    /// Optional faults may all have been skipped, and `--time` may have left out rounds that a script needs.
+    /// Describes a run that tested too little: optional faults may all have been skipped, and
+    /// `--time` may have left out rounds that a script needs.
     fn describe_too_little(&self, faults: &[FaultReport]) -> Option<String> {
-        // A clock that has jumped and is not read shows that the system does not depend on it.
+        // A clock jump counts even if no node read the clock, because that shows that the system
+        // does not depend on it.
         let has_counted = faults.iter().any(|it| {
             it.effective || (it.fault, it.outcome) == (FaultKind::Clock, Outcome::Installed)
         });
@@ -84,12 +86,13 @@ impl<'a> ListedScripts<'a> {
     }
 
     fn is_over(&self) -> bool {
-        // Its next round needs a run of its own.
+        // A script on fresh nodes has one round here. Its next round needs a run of its own.
         if self.current().is_fresh {
             return self.progress[self.index].played > 0;
         }
 
         let time = self.plan.time;
+        // After a script has been given up, finish this pass but begin no other.
         let is_stuck = self.index == 0 && self.progress.iter().any(|it| it.is_given_up);
         if time.can_grow {
             return is_stuck
@@ -97,7 +100,7 @@ impl<'a> ListedScripts<'a> {
                 || self.finished_passes >= self.playlist.repeat.max(1);
         }
 
-        // However short the time is, it has room for one round.
+        // Play at least one round, however short the time is.
         is_stuck || self.progress[0].played > 0 && self.began.elapsed() >= time.length.0
     }
 
@@ -114,7 +117,8 @@ impl<S> Supply<S> for ListedScripts<'_> {
             return None;
         }
 
-        // Damage may stay, so `any` keeps to its nodes as long as their rounds count.
+        // Damage to files may persist. So keep the turn, and with it the nodes that `any` chooses,
+        // as long as the rounds count.
         let own = &self.progress[self.index];
         let mut turn = own.played;
         if self.current().corrupts_files() {
@@ -152,7 +156,8 @@ impl<S> Supply<S> for ListedScripts<'_> {
                     missed.miss = Miss::Goal(why);
                     own.is_given_up = true;
                 }
-                // Its output was wrong until then.
+                // Give up if the time ran out at an expectation, because its output was wrong until
+                // then.
                 own.is_given_up |=
                     missed.miss == Miss::NoTime && script.steps[missed.position].is_expectation();
                 own.last_miss = Some(missed);
@@ -169,7 +174,8 @@ impl<S> Supply<S> for ListedScripts<'_> {
     }
 }
 
-/// The reason why the run has not tested what its scripts say. If all are optional, one must count.
+/// Returns the reason why the run has not tested what its scripts say. If all scripts are optional,
+/// at least one must count.
 fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option<String> {
     let is_any_met = progress.iter().any(|it| it.met > 0);
     let mut all = scripts.iter().zip(progress);
@@ -191,7 +197,8 @@ fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option
     })
 }
 
-/// Names a fault that no round has had. On a slow host, the test of a bug would otherwise pass without it.
+/// Names a fault that every round has skipped. On a slow host, the test of a bug would otherwise
+/// pass without that fault.
 fn describe_skipped(scripts: &[Script], rounds: &[RoundReport]) -> Option<String> {
     let mut needed = (1..).zip(scripts).filter(|(_, it)| !it.is_optional);
     needed.find_map(|(number, script)| {
@@ -223,7 +230,7 @@ mod tests {
 
     use super::*;
 
-    /// Each round says which of two steps it has skipped.
+    /// Describes a script of two steps. Each of the `rounds` says which steps it has skipped.
     fn described(is_optional: bool, rounds: &[[bool; 2]]) -> Option<String> {
         let steps = ["n1", "n2"].map(|node| format!("kill {node} --within 50ms --optional"));
         let script = json!({"name": "walk", "optional": is_optional, "steps": steps});

@@ -1,11 +1,12 @@
-//! The lines for which `await log` waits.
+//! Collects the log lines for which the step `await log` waits.
 
 use tribunal_adapter::log_kinds::without_colours;
 use tribunal_adapter::readiness::{Pattern, without_marker};
 use tribunal_cluster::outputs::rotation::LogFollower;
 use tribunal_nemesis::{LogPattern, Node};
 
-/// It lasts for the whole load, so that no round reads the lines of earlier ones again.
+/// Matches the nodes' new log lines against the patterns of a round. It lasts for the whole load,
+/// so that no round reads the lines of earlier rounds again.
 pub struct LogWatch {
     logs: Vec<(Node, LogFollower)>,
     patterns: Vec<(LogPattern, Pattern)>,
@@ -22,6 +23,7 @@ impl LogWatch {
         }
     }
 
+    /// Begins to watch for these patterns, ignoring all lines that were written before.
     pub fn begin(&mut self, patterns: &[LogPattern]) {
         self.patterns.clear();
         self.matches.clear();
@@ -34,6 +36,7 @@ impl LogWatch {
         }
     }
 
+    /// Consumes one matching line of these nodes. Returns whether there was one.
     pub fn take(&mut self, pattern: LogPattern, nodes: &[Node]) -> bool {
         self.read_new_lines();
         let found = self

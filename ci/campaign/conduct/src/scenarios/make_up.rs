@@ -1,5 +1,5 @@
-//! Scripts that make up for random faults that have tested too little. Every kind must take effect, and
-//! an operation must succeed under a fault.
+//! Supplies scripts that make up for random faults that have tested too little. Every kind of fault
+//! must take effect, and an operation must succeed under a fault.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +13,22 @@ use tribunal_scripts::scenarios::{RANDOM, generated_step};
 use super::LiveStage;
 use crate::rounds::{Round, Supply, Timing};
 
-/// Outlasts an election on a busy machine, and the timeout of an operation.
+/// The time limit for the goal. It outlasts an election on a busy host, and the timeout of an
+/// operation.
 const GOAL_WITHIN: &str = "8s";
 
-/// Under one fault, the system may have no way to serve.
+/// The number of faults tried for each goal. Under one fault, the system may have no way to serve.
 const TRIES: usize = 2;
 
-/// Repeats faults that were too short for the goal or had no turn, and holds each until it is reached.
+/// Repeats faults that were too short for their goal or had no turn, and holds each until the goal
+/// is reached.
 #[derive(Default)]
 pub struct MakeUpScripts {
     tries: BTreeMap<Lack, usize>,
 }
 
+/// A goal that the load has not reached: an effect of a kind of fault, or a success under any
+/// fault.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Lack {
     Effect(FaultKind),
@@ -68,6 +72,7 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
         let line = format!("{why}, so the load goes on with a {}", fault.fault);
         stage.load.run().progress.print_line(&line);
 
+        // Drop the trigger point, so that the fault begins at once.
         (fault.after, fault.since, fault.file) = (None, None, None);
         let wait = generated_step(&format!("await {condition} --within {GOAL_WITHIN}"));
         let steps = vec![FaultStep::held(&fault).into(), wait];
@@ -80,7 +85,8 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
 }
 
 impl LiveStage<'_> {
-    /// A fault of a kind that has had no turn, or has been on an edge while its caller was resting.
+    /// Returns a fault of a kind without effect: one that has had no turn, or that hit an edge
+    /// while its caller was idle.
     fn fault_without_effect(&self, kind: FaultKind, turn: usize) -> Option<ScheduledFault> {
         let plan = self.load.plan;
         let mut reports = self.load.nemesis.reports();
@@ -92,12 +98,14 @@ impl LiveStage<'_> {
         let is_named = !plan.faults.is_default && !plan.faults.has_all_kinds;
         let mut faults = plan.load_schedule().ok()?.faults;
         faults.retain(|it| it.fault == kind);
+        // Retry a fault on an edge, or a kind that the user named and that never ran.
         faults
             .retain(|it| matches!(it.targets, Targets::Edge(_)) || is_named && reports.is_empty());
         faults.get(turn.checked_rem(faults.len())?).cloned()
     }
 
-    /// One of the faults under which an operation could have succeeded, if none did under any.
+    /// Returns one of the faults under which an operation could have succeeded, if none succeeded
+    /// under any fault.
     fn fault_without_success(&self, turn: usize) -> Option<ScheduledFault> {
         let (system, reports) = (&self.load.plan.system, self.load.nemesis.reports());
         let untested: Vec<&FaultReport> = match self.load.tests {

@@ -1,4 +1,5 @@
-//! Carries out the commands and starts of scripts, and keeps their record.
+//! Carries out the `start` steps and the commands of scripts, as a human operator would, and keeps
+//! their record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,26 +23,26 @@ use super::log_watch::LogWatch;
 use super::step_process::StepProcess;
 use crate::overtime::RunningLoad;
 
-/// The id under which the rule for recovery knows the steps of an operator. No fault gets it.
+/// The fault id under which the recovery rule tracks an operator's steps. No real fault gets it.
 const INTERVENTION: u64 = u64::MAX;
 
 pub struct LiveOperator<'a> {
     load: RunningLoad<'a>,
-    /// The number of rounds with commands so far, and the position of the current step.
+    /// The number of rounds with commands so far. `position` is that of the current step.
     rounds: usize,
     pub position: usize,
     /// The commands of this round. Their ids are their indices.
     reports: Vec<CommandReport>,
     running: BTreeMap<usize, (CommandStep, Result<StepProcess, String>)>,
     logs: LogWatch,
-    /// The settings that each node has got from a `start`.
+    /// The settings that each node has received from a `start`.
     settings: BTreeMap<Node, Settings>,
     /// The late nodes that have started, until they are seen ready or meet a fault.
     newcomers: BTreeSet<Node>,
     /// The time of the history at which this round first changed something.
     intervened: Option<Duration>,
     pub unmet: Option<(Duration, UnmetExpectation)>,
-    /// A command that cannot work. That is the user's mistake.
+    /// A command that cannot work, which is the user's mistake.
     pub mistake: Option<WrongStep>,
 }
 
@@ -71,7 +72,8 @@ impl<'a> LiveOperator<'a> {
         self.intervened.is_some()
     }
 
-    /// Kills the commands that still run, and returns all of this round.
+    /// Kills the commands that are still running, and returns the reports of all commands of this
+    /// round.
     pub fn end_round(&mut self) -> Vec<CommandReport> {
         let (run, now) = (self.load.run(), self.load.run().now());
         for id in std::mem::take(&mut self.running).into_keys() {
@@ -86,7 +88,7 @@ impl<'a> LiveOperator<'a> {
         std::mem::take(&mut self.reports)
     }
 
-    /// Learns that the next start of a late node is a restart.
+    /// Notes that the next start of a late node is a restart.
     pub fn end_first_start(&mut self, node: Node) {
         if self.newcomers.remove(&node)
             && let Err(why) = self.load.live.use_restart_command(self.plan_of(node))
@@ -98,7 +100,8 @@ impl<'a> LiveOperator<'a> {
         }
     }
 
-    /// A command may stop the service on purpose, so the system owes nothing until the round's end.
+    /// Suspends the recovery rule until the round's end, because a command may stop the service on
+    /// purpose.
     fn intervene(&mut self) {
         self.intervened.get_or_insert(self.load.run().now());
         self.load.run().recovery().note_fault(INTERVENTION);
@@ -108,7 +111,8 @@ impl<'a> LiveOperator<'a> {
         &self.load.run().plans[usize::from(node) - 1]
     }
 
-    /// The plan fills in the settings that the node shares with the run.
+    /// Fills in the settings that a `start` gave to this node. The plan fills in those that the
+    /// node shares with the run.
     fn with_own_settings(&self, node: Node, words: &[String]) -> Vec<String> {
         let mut words = words.to_vec();
         for (name, value) in self.settings.get(&node).into_iter().flatten() {
@@ -119,7 +123,7 @@ impl<'a> LiveOperator<'a> {
         words
     }
 
-    /// Another try of a command keeps its id.
+    /// Adds a report for a command, and returns its id. A retry of a command keeps its id.
     fn add_report(&mut self, node: Node, command: &CommandStep) -> usize {
         let (step, node) = (self.position + 1, node_name(node));
         if self
@@ -206,6 +210,7 @@ impl<'a> LiveOperator<'a> {
             .now()
             .saturating_sub(ended.elapsed())
             .as_millis() as u64;
+        // A background command that had to be stopped has not failed.
         span.ok =
             outcome.satisfies(&step) || step.is_background && outcome.end == CommandEnd::Stopped;
         Ok(outcome)

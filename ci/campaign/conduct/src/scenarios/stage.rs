@@ -1,4 +1,5 @@
-//! A running load as the stage of the player.
+//! Implements `Stage` for a running load. The player of scripts injects faults and waits for the
+//! system through that trait.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -19,13 +20,14 @@ use crate::contention::{Contention, ContestPace, limit_rate};
 use crate::minority_loss;
 use crate::rounds::RoundStage;
 
-/// How long a fault with a length waits for its call, or for its nodes.
+/// The time for which a fault with a length waits for its trigger call, or for its nodes.
 const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 
-/// A client that has timed out sends its next request within this time.
+/// The time within which a client that has timed out sends its next request.
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
 impl LiveStage<'_> {
+    /// Switches the late nodes that a fault may hit to their restart command.
     fn end_first_starts(&mut self, fault: &ScheduledFault) {
         let nodes = match &fault.targets {
             Targets::Nodes(nodes) => nodes.clone(),
@@ -72,6 +74,7 @@ impl Stage for LiveStage<'_> {
 
     async fn note_end_of_steps(&mut self, are_met: bool) {
         self.contention = None;
+        // The round stays halfway if it missed a step or has failed.
         self.is_halfway &= !are_met || self.has_failed();
         if self.is_halfway && self.must_abandon() {
             self.load.nemesis.keep_nodes_down();
@@ -144,7 +147,8 @@ impl Stage for LiveStage<'_> {
             fault.lasts = HeldFault::ENDLESS;
             usual_wait = HeldFault::TARGET_TIMEOUT;
         }
-        // The player has waited already for a fault that may be skipped.
+        // Ignore `within` for a fault that may be skipped, because the player has already waited
+        // that long.
         let within = step.within.filter(|_| !step.may_be_skipped());
         let wait = within.unwrap_or(usual_wait);
         let handle = self.load.nemesis.begin(fault, id, wait);
@@ -159,6 +163,7 @@ impl Stage for LiveStage<'_> {
         for mut fault in faults {
             self.end_first_starts(&fault);
             fault.at += self.round_began;
+            // A fault whose time has passed begins at once, and is recorded with that time.
             if plan.is_recorded_as_scripts() {
                 fault.at = fault.at.max(now);
             }
@@ -166,7 +171,8 @@ impl Stage for LiveStage<'_> {
             self.journal.add(fault, false);
         }
 
-        // Without checks in between, a fault may wait until the load ends.
+        // Without checks in between, a fault may wait until the load ends. Otherwise these faults
+        // get a window of their own.
         let mut window = plan.fault_window();
         if plan.is_paced() || end > window.quiet {
             let quiet = end + within.unwrap_or(MOMENT_WITHIN);
@@ -264,7 +270,8 @@ impl Stage for LiveStage<'_> {
     }
 
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
-        // The judge knows if a schedule has gone beyond the contract.
+        // Take the schedule's last fault without asking the contract. The judge knows if a schedule
+        // has gone beyond it.
         let last =
             self.journal.schedule.last.clone().filter(|it| {
                 self.load.plan.faults.playlist.is_none() || it.targets == fault.targets

@@ -1,4 +1,4 @@
-//! The process of one command of a script.
+//! Runs the process of one command of a script.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,14 +14,16 @@ use tribunal_nemesis::process::{
 use tribunal_scripts::command_step::Expectation;
 use tribunal_scripts::player::{CommandEnd, CommandOutcome};
 
-/// With these, a shell or `env` says that it cannot run a program (POSIX, Shell Command Language, §2.8.2).
+/// The exit codes with which a shell or `env` says that it cannot run a program (POSIX, Shell
+/// Command Language, §2.8.2).
 const NOT_EXECUTABLE: i32 = 126;
 const NOT_FOUND: i32 = 127;
 
-/// A command that ends by itself gets this time for that, even if its output has decided its step.
+/// The interval between reads of the output. A command gets this time to exit by itself, even if
+/// its output has already decided its step.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// It is killed when this is dropped.
+/// A running command. Dropping this value kills it.
 pub struct StepProcess {
     task: JoinSet<io::Result<(process::CommandEnd, Instant)>>,
     stop: oneshot::Sender<()>,
@@ -29,7 +31,8 @@ pub struct StepProcess {
 }
 
 impl StepProcess {
-    /// Returns when it runs, or has failed to. Its output replaces that of an earlier try.
+    /// Starts a command, and returns once it runs or has failed to start. Its output replaces that
+    /// of an earlier try.
     pub async fn spawn(command: NodeCommand) -> StepProcess {
         let (stop, stopped) = oneshot::channel();
         let (started, start) = oneshot::channel::<()>();
@@ -40,7 +43,8 @@ impl StepProcess {
             fs::create_dir_all(command.log.with_file_name(""))?;
             fs::write(&command.log, "")?;
 
-            // The runner first looks at this when the process exists.
+            // The runner first polls this future once the process exists, so dropping `started`
+            // signals the start.
             let until = Box::pin(async move {
                 drop(started);
                 let _ = stopped.await;
@@ -55,7 +59,8 @@ impl StepProcess {
         StepProcess { task, stop, output }
     }
 
-    /// Returns how and when it has ended. An error says nothing about the system.
+    /// Waits for the command, and returns how and when it ended. Stops it at the limit, or once its
+    /// output is as expected. An error says nothing about the system.
     pub async fn end(
         mut self,
         limit: Duration,
@@ -92,7 +97,7 @@ impl StepProcess {
     }
 }
 
-/// A command such as a watch never ends by itself.
+/// Waits until the output is as expected. A command such as a watch never ends by itself.
 async fn await_pattern(output: &Path, expected: Option<&Expectation>) {
     let Some(expected) = expected else {
         return std::future::pending().await;

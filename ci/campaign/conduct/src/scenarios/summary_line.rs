@@ -1,4 +1,5 @@
-//! The line of progress for a scenario: its name, what its rounds in a row did, and their time.
+//! Formats the progress line of a scenario: its name, the faults and commands of its consecutive
+//! rounds, and their time.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use tribunal_report::circumstances::cut;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::plural;
 
-/// With the time of the run before them, and that of the scenario after them, these fill 80 columns.
+/// The widths of the name and of the whole text. With the run's time before the text and the
+/// scenario's time after it, a line fills 80 columns.
 const NAME_WIDTH: usize = 15;
 const TEXT_WIDTH: usize = 62;
 
@@ -54,6 +56,7 @@ impl SummaryLine {
             .iter()
             .map(|(kind, targets)| format!("{kind} {targets}"));
         let mut text = self.describe(each.collect());
+        // If the list of faults is too long, or covers several rounds, count them by kind.
         if text.chars().count() > TEXT_WIDTH || self.rounds > 1 {
             text = self.describe(self.count_kinds());
         }

@@ -1,4 +1,4 @@
-//! The order in which a load gets its scripts.
+//! Decides the order in which a load gets its scripts.
 //!
 //! ```text
 //!   warm-up ── scenarios, a file or a schedule ── rest of the time ── make-up ── minority down ── last jobs
@@ -20,23 +20,27 @@ use super::make_up::MakeUpScripts;
 use super::timed::TimedScripts;
 use crate::rounds::{Round, RoundResult, Supply, Timing};
 
-/// Before the first fault, the nodes must have data to lose, and must have shown their usual calls.
+/// The time of load before the first fault. The nodes must have data to lose, and must have shown
+/// their usual file calls.
 const WARM_UP: Duration = Duration::from_millis(700);
 
-/// Each takes the whole limit for a recovery.
+/// The number of missed failovers after which a file's scripts end. Each takes the whole recovery
+/// limit.
 const MISSED_FAILOVERS_MAX: usize = 3;
 
+/// Supplies all rounds of a load, from one source after another.
 pub struct LoadSupply<'a> {
     sources: VecDeque<Source<'a>>,
     repeated_failovers: usize,
     /// The reason why a script of the plan has not had its rounds.
     pub unreached: Option<String>,
-    /// Set when the minority goes down, which is no part of the planned load.
+    /// The uptime of the load. It is taken when the minority goes down, which is no part of the
+    /// planned load.
     pub uptime: Option<LoadUptime>,
 }
 
 enum Source<'a> {
-    /// One round without faults, until it is taken.
+    /// One round without faults. `None` once it has been taken.
     Calm(Option<Round>),
     Generated(Box<GeneratedScripts>),
     Listed(ListedScripts<'a>),
@@ -72,7 +76,7 @@ impl<'a> LoadSupply<'a> {
             )),
         });
 
-        // Nothing may follow the last fault that could wake up a queue.
+        // With jobs, nothing that could wake up the queue may follow the last fault.
         let ends_with_fault = has_jobs && !faults.has_scripts() && !planned.is_empty();
         if is_paced && !ends_with_fault {
             sources.push_back(Source::Calm(Some(calm_round(
@@ -99,6 +103,8 @@ impl<'a> LoadSupply<'a> {
     }
 
     fn take_minority_down(&mut self, stage: &mut LiveStage<'_>, last: LastFault) -> Round {
+        // As the last source, this is the closing phase, and not the repetition of a missed
+        // failover.
         if self.sources.len() == 1 {
             self.uptime = Some(stage.load.uptime());
             stage.load.run().enter_phase(Phase::MinorityDown);
@@ -110,7 +116,8 @@ impl<'a> LoadSupply<'a> {
 }
 
 fn warm_up(stage: &LiveStage<'_>) -> Round {
-    // Services have had their clients already, to show their edges. A schedule begins with a calm.
+    // Skip the warm-up where it is not needed. Services have already had clients, to reveal their
+    // edges, and a schedule begins with a calm.
     let plan = stage.load.plan;
     let has_had_clients =
         !plan.load.pressure.0.is_zero() || stage.layout.is_composed() && plan.faults.is_drawn();
@@ -137,6 +144,7 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
                 return round;
             }
 
+            // The source is used up. If it was a list whose scripts are untested, end the load.
             if let Some(Source::Listed(scripts)) = self.sources.pop_front() {
                 self.unreached = scripts
                     .describe_untested(&stage.load.nemesis.reports(), stage.journal.rounds());
@@ -165,10 +173,12 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
             _ => {}
         }
 
+        // After a missed failover, take the same nodes down again in the next round.
         if let Some(missed) = stage.missed_failovers.get(self.repeated_failovers) {
             self.repeated_failovers += 1;
 
-            // If the others serve this time, the run is unknown, unless a later round of a file fails.
+            // If the other nodes serve this time, the verdict is unknown, unless a later round of a
+            // file fails.
             if stage.load.plan.faults.playlist.is_none()
                 || self.repeated_failovers >= MISSED_FAILOVERS_MAX
             {

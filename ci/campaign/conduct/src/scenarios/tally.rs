@@ -1,4 +1,4 @@
-//! The result of each scenario, from the turns that it has had at each service.
+//! Works out the result of each scenario, from the turns (rounds) that it has had at each service.
 //!
 //! A scenario counts only for the service that it hit, so each service has its own tally. Without a `leader`
 //! probe, a fault that stalls no write may have hit a follower. Such rounds count as one failover once every
@@ -17,15 +17,17 @@ use tribunal_scripts::scenarios::{
 
 const ENDED_EARLY: &str = "the run ended early";
 
-/// By scenario, and then by the position of a service. A script of the whole system has none.
+/// The turns by scenario, and then by the position of a service. A script of the whole system has
+/// no position.
 #[derive(Default)]
 pub struct ScenarioTally(BTreeMap<String, BTreeMap<Option<usize>, Turns>>);
 
+/// The results of one scenario's turns at one service.
 #[derive(Default)]
 pub struct Turns {
     essential: Option<Essential>,
     reached: u64,
-    /// The nodes that were away without anybody noticing, as long as others have yet to go.
+    /// The number of nodes that were away without any stall, until every node has had its turn.
     unnoticed: usize,
     miss_at_leader: Option<String>,
     first_miss: Option<String>,
@@ -48,7 +50,8 @@ impl Turns {
         reason.get_or_insert(miss.reason().to_owned());
     }
 
-    /// Without a probe, the leader has surely been hit only when each of the nodes has.
+    /// Counts a failover that caused no stall. Without a probe, the leader has surely been hit only
+    /// when every node has.
     pub fn add_unnoticed_failover(&mut self, nodes: usize) {
         self.unnoticed += 1;
         if self.unnoticed == nodes {
@@ -62,6 +65,8 @@ impl Turns {
         self.has_evidence |= is_seen;
     }
 
+    /// Returns how often the goal was reached. After a miss at the leader, rounds at other nodes
+    /// prove nothing.
     fn times(&self) -> u64 {
         if self.miss_at_leader.is_some() {
             0
@@ -80,6 +85,7 @@ impl Turns {
         self.times() == 0 && self.miss().is_some()
     }
 
+    /// Returns whether this service has missed a crash or a failover that every run must have.
     fn lacks_essential(&self, plan: &Plan, layout: &Layout, position: usize) -> bool {
         let service = &layout.services[position];
         match self.essential {
@@ -133,7 +139,7 @@ impl ScenarioTally {
         turns
     }
 
-    /// Whether a service has yet to reach a scenario, and may do so in another turn.
+    /// Returns whether a service has yet to reach a scenario's goal, and may do so in another turn.
     pub fn is_open(&self, scenario: &str, service: usize) -> bool {
         self.find(scenario, service)
             .is_none_or(|it| it.reached == 0 && it.miss_at_leader.is_none())
@@ -162,9 +168,11 @@ impl ScenarioTally {
         describe_unreached(&Vec::from_iter(reports))
     }
 
-    /// Empty for a run without faults, or with a schedule from a file.
+    /// Returns a report for each scenario. Empty for a run without faults, or with a schedule from
+    /// a file.
     pub fn into_reports(mut self, plan: &Plan, course: &Course) -> Vec<ScenarioReport> {
         let layout = plan.layout();
+        // A file's scripts are reported under their own names, each name once.
         if let Some(playlist) = &plan.faults.playlist {
             let mut known = BTreeSet::new();
             let names = playlist.scripts.iter().map(|it| &it.name);
@@ -175,6 +183,7 @@ impl ScenarioTally {
             return Vec::new();
         }
 
+        // Give a reason for each scenario that could not be tried.
         for scenario in &SCRIPTED {
             match ((scenario.attempts)(&layout), plan.faults.only_random) {
                 (Err(obstacle), _) => self.rule_out(scenario.name, obstacle),
@@ -250,6 +259,7 @@ impl ScenarioTally {
         }
 
         let mut report = ScenarioReport::of_services(name, services);
+        // An essential scenario must be reached at every service.
         if all
             .values()
             .any(|it| it.essential.is_some() && it.is_missed())

@@ -1,4 +1,5 @@
-//! Decides which attempts there is time for.
+//! Divides the time of a load among the generated scenarios. A *turn* is one round of a scenario,
+//! and its `Rank` says how strong its claim to time is. A *pass* goes once through all scenarios.
 
 use std::time::Duration;
 
@@ -7,26 +8,27 @@ use tribunal_plan::Plan;
 use tribunal_scripts::scenarios::Rank;
 use tribunal_terminal::units::HumanTime;
 
-/// Without `--time`, the first pass may last so long. Only the turns that every run must have come later.
+/// The longest first pass without `--time`. Only the turns that every run must have come later.
 const FIRST_PASS_MAX: Duration = Duration::from_secs(100);
 
-/// The random faults of one round take a tenth of the load, within these limits.
+/// The bounds on the time for one round of random faults, which is otherwise a tenth of the load.
 const RANDOM_MIN: Duration = Duration::from_secs(3);
 const RANDOM_MAX: Duration = Duration::from_secs(20);
 
-/// The closing restarts take about as long as so many other turns.
+/// The time of the closing restarts, as a number of average turns.
 const CLOSING_TURNS: u32 = 2;
 
-/// A stall that begins at the last moment overruns the budget by so much. The restarts still follow it.
+/// The time by which a stall at the last moment may overrun the budget. The closing restarts still
+/// follow it.
 const CLOSING_GRACE: Duration = Duration::from_secs(8);
 
 pub struct TimeBudget {
     began: Instant,
-    /// Rounds are repeated until then.
+    /// The time until which rounds are repeated.
     length: Duration,
     limit: Duration,
     can_grow: bool,
-    /// From then on, only the essential turns are guaranteed.
+    /// The time after which only the essential turns are guaranteed.
     most: Duration,
     /// The rank of the current turn.
     rank: Rank,
@@ -56,7 +58,8 @@ impl TimeBudget {
         }
     }
 
-    /// No scenario waits for a failover beyond this. One that has begun may use half of the reserve.
+    /// Returns the longest time for which a scenario may wait for a failover. A turn that has begun
+    /// may use half of the reserve.
     pub fn time_for_waits(&self) -> Duration {
         if self.is_guaranteed(self.rank) {
             return Duration::MAX;
@@ -64,8 +67,10 @@ impl TimeBudget {
         self.end_of_waits().saturating_sub(self.began.elapsed())
     }
 
-    /// The same as a time. `None` for a turn that every run must have.
+    /// Returns the instant at which `time_for_waits` runs out. `None` for a turn that every run
+    /// must have.
     pub fn deadline(&self) -> Option<Instant> {
+        // For a guaranteed turn, adding `Duration::MAX` overflows and gives `None`.
         Instant::now().checked_add(self.time_for_waits())
     }
 
@@ -86,7 +91,7 @@ impl TimeBudget {
         ))
     }
 
-    /// Whether the time of the usual turns has been over for so long.
+    /// Returns whether the time for the usual turns has been over for at least `overtime`.
     pub fn is_overdue_by(&self, overtime: Duration) -> bool {
         self.began.elapsed().saturating_sub(overtime) >= self.end_of_waits()
     }
@@ -105,14 +110,14 @@ impl TimeBudget {
         self.time_of_turns += time;
     }
 
-    /// Returns whether there is time for it.
+    /// Begins a turn of this rank. Returns whether there is time for it.
     pub fn begin_turn(&mut self, rank: Rank) -> bool {
         self.rank = rank;
         !self.time_left_for(rank).is_zero()
     }
 
-    /// Whether one more round of a walk may come ahead of the other scenarios. These keep half of the
-    /// time, and enough for the first turns that are still to come.
+    /// Returns whether one more round of a walk may come ahead of the other scenarios. They keep
+    /// half of the time, and enough for the first turns that are still to come.
     pub fn has_room_for_walk(&self, walked: Duration, first_turns: usize) -> bool {
         let needed = self.mean_turn() * (first_turns as u32 + 1);
         walked + self.mean_turn() <= self.limit / 2 && needed <= self.time_left_for(Rank::Walk)
@@ -127,7 +132,8 @@ impl TimeBudget {
         Some((self.length / 10).clamp(RANDOM_MIN, RANDOM_MAX.min(left)))
     }
 
-    /// The time for the closing restarts. A long suite must not leave its whole time to them.
+    /// Returns the time set aside for the closing restarts. It is capped, so that a long suite does
+    /// not give all its time to them.
     fn reserve(&self) -> Duration {
         (CLOSING_TURNS * self.mean_turn()).min(self.limit / 4)
     }
@@ -159,7 +165,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether spare, basic and closing attempts have time after so many seconds, if a turn takes one.
+    /// Returns whether spare, basic and closing attempts have time after `seconds`, if a turn takes
+    /// one second.
     async fn has_time(time: Option<&str>, seconds: u64) -> [bool; 3] {
         let plan = resolved(json!({ "system": "raft", "time": time })).unwrap();
         let mut budget = TimeBudget::new(&plan, Instant::now());

@@ -1,7 +1,8 @@
-//! Timed faults as scripts: at their written times, or at the pace of the system.
+//! Turns timed faults into scripts, which are played at their written times or at the pace of the
+//! system.
 //!
-//! At that pace, the later faults wait until the system works again. Otherwise a slow cluster would never
-//! serve, and a kill could cure a service that never recovers by itself.
+//! At the system's pace, the later faults wait until the system works again. Otherwise a slow
+//! cluster would never serve, and a kill could cure a service that never recovers by itself.
 //!
 //! A schedule with written times is one round, unless it has a gap that is 5 s longer than the limit for a
 //! recovery. Such a gap ends a round if all faults name their nodes, and none waits for an event.
@@ -20,23 +21,27 @@ use tribunal_scripts::timed::{script_of, split_at_gaps, split_at_heals, split_ev
 use super::LiveStage;
 use crate::rounds::{Round, Supply, Timing};
 
-/// Clients wait between two rounds. After this time, they are back at work.
+/// The shortest calm before a round. Clients wait between two rounds, and are back at work after
+/// this time.
 const CALM_MIN: Duration = Duration::from_millis(60);
 
-/// Enough to read back and check a usual round.
+/// A time that is enough to read back and check a usual round.
 const CHECK_TIME: Duration = Duration::from_secs(5);
 
 pub struct TimedScripts {
-    /// Each with its time in the schedule, unless its steps have kept theirs.
+    /// The remaining scripts, each with its time in the schedule, unless its steps have kept their
+    /// own times.
     parts: VecDeque<(Option<Duration>, Script)>,
-    /// The time of the last part in the schedule, and its real beginning.
+    /// The time of the last part in the schedule, and the instant at which it really began.
     last_part: Option<(Duration, Instant)>,
 }
 
 impl TimedScripts {
-    /// A round ends only where the schedule leaves the system its whole `limit`, so that no fault is late.
+    /// Keeps the faults at their written times. A round ends only where the schedule leaves the
+    /// system its whole `limit`, so that no fault is late.
     pub fn as_written(faults: &[ScheduledFault], limit: Duration) -> TimedScripts {
         let mut parts = split_at_gaps(faults, limit + CHECK_TIME);
+        // A schedule without faults still has one round.
         if parts.is_empty() {
             parts.push(0..0);
         }
@@ -60,7 +65,8 @@ impl TimedScripts {
         }
     }
 
-    /// Leaves out the rest of the random faults if the waits have used up their time.
+    /// Returns the next round. Drops the remaining random faults if the waits have used up their
+    /// time.
     pub(super) async fn next_in_time(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
         let plan = stage.load.plan;
         let is_overdue =
@@ -87,6 +93,7 @@ impl<S> Supply<S> for TimedScripts {
 
         let now = Instant::now();
         let (last_at, last_began) = self.last_part.unwrap_or((Duration::ZERO, now));
+        // Keep the written distance to the previous part, but leave at least a short calm.
         let due = (last_began + at.saturating_sub(last_at)).max(now + CALM_MIN);
         self.last_part = Some((at, due));
         Some(Round::new(script, Timing::At(due)))
