@@ -6,7 +6,8 @@
 //! - A default kind is not needed if it has nothing to hit, or if it was never tried and another
 //!   fault took effect.
 //! - A user's protocol may be quiet while its links are cut.
-//! - A fault whose trigger point did not come leaves the verdict alone, unless a scenario requires it.
+//! - A fault whose trigger point did not come does not affect the verdict, unless a scenario
+//!   requires it.
 
 use tribunal_nemesis::{FaultKind, FaultReport, node_name};
 use tribunal_plan::Plan;
@@ -41,7 +42,8 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         return Check::unknown("activity", about, FailureKind::NeverServed.because(why));
     }
 
-    // It comes first, because other reasons may follow from it.
+    // Collect the reasons why the verdict is unknown. An unexplained outage comes first, because
+    // other reasons may follow from it.
     let mut missing = Vec::from_iter(
         course
             .uptime
@@ -56,7 +58,8 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     );
     missing.extend(why_operations_had_no_effect(&plan.load, meter));
 
-    // `--faults all` needs only one kind, and a series needs every kind only once in all its runs.
+    // Narrow down the kinds of fault that must have taken effect. `--faults all` needs only one
+    // kind, and a series needs every kind only once in all its runs.
     let mut needed = plan
         .faults
         .needed_kinds(&plan.system.info, &record.schedule);
@@ -67,11 +70,11 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         }
     }
     if plan.faults.is_default && effective > 0 {
-        // The report of the scenarios names what has had no turn.
+        // Drop the default kinds that were never tried. The report of the scenarios names them.
         needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
     }
     if plan.faults.playlist.is_some() || course.has_failed_round {
-        // The scripts say themselves which faults they need, and no round follows one that has failed.
+        // Scripts say themselves which faults they need, and no round follows a failed one.
         needed.clear();
     }
     let has_all = plan.faults.has_all_kinds;
@@ -91,7 +94,7 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     }
 
     if let Some(flood) = &course.flood {
-        // It explains everything else that is missing.
+        // A flood explains everything else that is missing.
         return Check::unknown("activity", about, FailureKind::Flood.because(flood));
     }
     missing.extend(why_incomplete(plan, record));
@@ -124,7 +127,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     }
 
     if course.is_abandoned && (course.stopped || course.has_failed_round) {
-        // The violation explains all that is missing.
+        // The violation explains everything that is missing.
         return Vec::new();
     }
     if course.is_abandoned {
@@ -137,7 +140,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
     }
     if course.lapse().is_some() {
-        // The check of liveness has the words for it, and it explains all that is missing.
+        // The check of liveness describes the lapse, which explains everything that is missing.
         return reasons;
     }
     if let Some(breakdown) = &course.breakdown {
@@ -172,7 +175,8 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     if let (Some(_), Some(why)) = (&course.unanswered, &record.clients.unread_writes) {
         reasons.push(FailureKind::UnreadWrites.because(why));
     }
-    // A node that has never come back explains a thin run, and other flags would not help.
+    // Give no advice about testing too little if a node never came back. That is the cause, and
+    // other flags would not help.
     let is_down_for_good = !course.healing.unhealed.is_empty() && course.stuck.is_some();
     if !course.stopped && !course.has_failed_round && !is_down_for_good {
         reasons.extend(thin::find_reasons(plan, record));
@@ -180,13 +184,15 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     reasons
 }
 
-/// A moment is rare, so its absence says nothing about the run. A note reports it.
+/// Returns whether every fault of this kind missed its trigger point. Trigger points are rare, so
+/// that says nothing about the run. A note reports it.
 fn has_missed_all_moments(kind: FaultKind, faults: &[FaultReport]) -> bool {
     let mut mine = faults.iter().filter(|fault| fault.fault == kind).peekable();
     mine.peek().is_some() && mine.all(FaultReport::has_missed_moment)
 }
 
-/// Whether a kind of fault has cut links, and none had an effect because the nodes had nothing to say.
+/// Returns whether faults of this kind have cut links, and none had an effect because the nodes
+/// sent nothing.
 fn has_met_only_quiet_links(kind: FaultKind, faults: &[FaultReport]) -> bool {
     let mut mine = faults.iter().filter(|fault| fault.fault == kind);
     !mine.clone().any(|fault| fault.effective) && mine.any(FaultReport::has_met_quiet_links)
@@ -204,6 +210,8 @@ fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<Failure> {
     Some(FailureKind::FaultWithoutEffect(kind).because(format!("no {kind} took effect{why}")))
 }
 
+/// Returns a failure if the cluster did not serve after the heal, or did not finish its final
+/// reads.
 fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
     if course.recovered.is_none() && !course.stopped {
         let mut why = "the cluster did not serve again in time after the heal".to_owned();
@@ -220,7 +228,9 @@ fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
 
     let unanswered = course.unanswered.as_ref()?;
     let others_did = does_any_serve(unanswered, nodes.into());
+    // A slow failure at a node that has served before may be a timeout, and is no real refusal.
     let refuses = |node: &MissedReads| node.refused && !(node.slow && node.served);
+    // Excuse a node that refuses, as a standby does, if another node has served the reads.
     let silent = unanswered
         .iter()
         .filter(|node| !(refuses(node) && others_did));

@@ -1,4 +1,4 @@
-//! The verdicts on the nodes' logs, and on the assertions of Antithesis's SDKs.
+//! Checks the nodes' logs against the manifest's patterns, and the assertions of Antithesis's SDKs.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use tribunal_terminal::units::plural;
 
 use super::circumstances::{describe_fault_before, describe_versions};
 
-/// The length of a line of a log in a sentence, and that of details in the terminal.
+/// The longest log line that a sentence quotes, and the longest details that the terminal shows.
 const LINE_LENGTH_MAX: usize = 200;
 const DETAILS_LENGTH_MAX: usize = 2000;
 
@@ -68,15 +68,18 @@ fn why_sdks_are_incomplete(record: &RunRecord) -> Option<Failure> {
 }
 
 fn why_logs_are_incomplete(record: &RunRecord, patterns: &[&AssertionReport]) -> Option<Failure> {
+    // A gap in a log matters only if it could hide a forbidden line.
     if !patterns.iter().any(|it| it.kind == AssertionKind::LogNever) {
         return None;
     }
     find_log_gap(record, "a forbidden line")
 }
 
-/// The reason why a part of a log was not read. It says that `sought` may have been missed.
+/// Returns the reason why a part of a log was not read. The message says that `sought` may have
+/// been missed.
 pub fn find_log_gap(record: &RunRecord, sought: &str) -> Option<Failure> {
-    // A node may begin its log again at each start, and its old lines were read while it was down.
+    // Allow one gap for each restart. A node may begin its log again at each start, and its old
+    // lines were read while it was down.
     let mut gaps = record.findings.log_gaps.iter();
     let ((node, file, gap), _) = gaps.find(|((node, _, gap), count)| {
         matches!(gap, LogGap::Unreadable(_)) || **count > restarts_max(record, *node)
@@ -102,7 +105,7 @@ pub fn find_log_gap(record: &RunRecord, sought: &str) -> Option<Failure> {
     )))
 }
 
-/// The highest number of times that a node may have been started again.
+/// Returns the highest number of times that a node may have been restarted.
 fn restarts_max(record: &RunRecord, node: Node) -> u64 {
     if record.nodes.was_restarted(node) {
         return u64::MAX;
@@ -127,7 +130,7 @@ fn restarts_max(record: &RunRecord, node: Node) -> u64 {
         .sum()
 }
 
-/// `7 assertions: 1 not met, 2 met, 4 held`.
+/// Summarises the results, as in `7 assertions: 1 not met, 2 met, 4 held`.
 fn count_results(sorted: &[&AssertionReport], noun: &str) -> String {
     if sorted.is_empty() {
         return format!("no {noun} could be read");
@@ -218,7 +221,8 @@ fn evidence(failure: &AssertionFailure) -> Vec<String> {
     lines
 }
 
-/// Names what a single run has not met, and what it could not read.
+/// Returns notes on the assertions that a single run has not met, and on output that it could not
+/// read.
 pub fn notes(info: &SystemInfo, record: &RunRecord) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(name) = info.manifest().and_then(antithesis::variable_set_by) {
@@ -254,7 +258,7 @@ pub fn notes(info: &SystemInfo, record: &RunRecord) -> Vec<String> {
     notes
 }
 
-/// Says what the quiet periods did to the faults.
+/// Returns a note on how the quiet periods affected the faults.
 fn quiet_period_note(record: &RunRecord) -> Option<String> {
     if record.findings.quiet_periods == 0 {
         return None;

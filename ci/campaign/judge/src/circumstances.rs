@@ -1,4 +1,4 @@
-//! Sentences about the faults and the versions at the time of a violation.
+//! Writes the sentences that name the faults and the versions at the time of a violation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tribunal_report::diagnosis::Diagnosis;
 use tribunal_report::run::VersionSpan;
 use tribunal_terminal::output::joined;
 
-/// `The last fault before it was the kill of n1 at 3.2 s.`
+/// Returns a sentence such as `The last fault before it was the kill of n1 at 3.2 s.`
 pub fn describe_fault_before(faults: &[FaultReport], at: Duration) -> String {
     match fault_before(faults, at) {
         Some(fault) => format!("The last fault before it was {}.", describe(fault)),
@@ -18,7 +18,7 @@ pub fn describe_fault_before(faults: &[FaultReport], at: Duration) -> String {
     }
 }
 
-/// `the kill of n1, n2 at 3.2 s`.
+/// Returns a phrase such as `the kill of n1, n2 at 3.2 s`.
 pub fn describe(fault: &FaultReport) -> String {
     let (kind, targets) = (fault.fault, joined(&fault.targets, ", "));
     let seconds = began(fault).as_secs_f64();
@@ -34,7 +34,8 @@ pub fn describe(fault: &FaultReport) -> String {
     )
 }
 
-/// Names the version of the node that gave the wrong response. The sentence has a space before it.
+/// Returns a sentence, with a leading space, that names the version of the node that gave the wrong
+/// response.
 pub fn describe_version(spans: &[VersionSpan], diagnosis: &Diagnosis) -> Option<String> {
     let wrong = diagnosis.wrong_operation?;
     let steps = &diagnosis.anomalies.examples.first()?.steps;
@@ -45,14 +46,14 @@ pub fn describe_version(spans: &[VersionSpan], diagnosis: &Diagnosis) -> Option<
     Some(format!(" {node} answered with {version}."))
 }
 
-/// The version of a node at this time since the run began.
+/// Returns the version of a node at this time since the run began.
 fn version_at<'a>(spans: &'a [VersionSpan], node: &str, at: Duration) -> Option<&'a str> {
     let span = spans_at(spans, at).find(|span| span.node == node);
     span.map(|span| span.version.as_str())
 }
 
-/// A sentence with a space before it, such as ` n1, n3 ran with version=A; n2 ran with version=B.`
-/// Empty without an upgrade.
+/// Returns a sentence with a leading space, such as
+/// ` n1, n3 ran with version=A; n2 ran with version=B.` Empty without an upgrade.
 pub fn describe_versions(spans: &[VersionSpan], at: Duration) -> String {
     let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for span in spans_at(spans, at) {

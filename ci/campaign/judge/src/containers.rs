@@ -1,4 +1,4 @@
-//! The notes on a run of containers, and the check of those that have ended as jobs do.
+//! Writes the notes on a run of containers, and checks the containers that have exited as jobs do.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,11 +16,13 @@ use tribunal_terminal::units::times;
 
 use super::circumstances::describe_fault_before;
 
-/// The number of kinds of failure that the notes list, and the length of the line of each.
+/// The number of kinds of failure that the notes list, and the longest line that they quote for
+/// each.
 const KINDS_LISTED: usize = 5;
 const LINE_LENGTH_MAX: usize = 160;
 
-/// A container that exits with 0 after a fault may be a long job, or a worker that has given up.
+/// Returns an unknown verdict if a container exited with 0 after a fault. It may be a long job, or
+/// a worker that has given up.
 pub fn check_jobs(record: &RunRecord) -> Option<Check> {
     let mut jobs = record.nodes.finished_jobs.iter();
     let (node, at) = jobs.find(|(_, at)| is_after_fault(record, **at))?;
@@ -102,8 +104,8 @@ fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
     notes
 }
 
-/// The first execution of each kind, and their number; the most frequent kind first. Last lines that
-/// differ only in their numbers are of one kind.
+/// Groups the excused executions by their last lines, ignoring digits. Returns the first execution
+/// and the size of each group, largest first.
 fn group_excused(executions: &[Execution]) -> Vec<(&Execution, u64)> {
     let mut kinds: BTreeMap<String, (&Execution, u64)> = BTreeMap::new();
     for execution in executions.iter().filter(|it| it.end == TestEnd::Excused) {

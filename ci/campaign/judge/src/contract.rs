@@ -1,4 +1,5 @@
-//! A violation under faults that the system does not claim to survive proves nothing against it.
+//! Excuses violations under faults outside the system's contract. A fault that the system does not
+//! claim to survive proves nothing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,12 +14,13 @@ use tribunal_record::fault_times::faults_during;
 use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_report::run::Check;
 
-/// The faults of a run that the system does not claim to survive.
+/// Returns the kinds of fault in a run that the system does not claim to survive.
 pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
     let (system, faults) = (&plan.system, &record.course.faults);
     let mut schedule = record.schedule.clone();
     if plan.is_recorded_as_scripts() {
-        // A round waits for its trigger points, so their faults cannot overlap those of later rounds.
+        // Ignore the trigger points. A round waits for them, so their faults cannot overlap those
+        // of later rounds.
         schedule.faults.iter_mut().for_each(|it| it.after = None);
     }
 
@@ -27,6 +29,7 @@ pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
         let report = faults.iter().find(is_it);
         report.is_some_and(|report| report.outcome != Outcome::Skipped)
     };
+    // The index after the end of the list means the schedule's `last` fault.
     let kind = |index: usize| match schedule.faults.get(index) {
         Some(fault) => Some(fault.fault),
         None => schedule.last.as_ref().map(|last| last.fault),
@@ -44,8 +47,8 @@ pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
     kinds.into_iter().collect()
 }
 
-/// Whether a violation was certain before the first fault of these kinds began, so that none of them can
-/// be its cause.
+/// Returns whether a violation was certain before the first fault of these kinds began, so that
+/// none of them can be its cause.
 pub fn precedes_faults(check: &Check, course: &Course, kinds: &[FaultKind]) -> bool {
     let Some(certain_at) = check.certain_at else {
         return false;
@@ -54,7 +57,8 @@ pub fn precedes_faults(check: &Check, course: &Course, kinds: &[FaultKind]) -> b
     !earlier.iter().any(|it| kinds.contains(&it.fault))
 }
 
-/// `None` if the system claims to survive all faults of the run.
+/// Returns the excuse for a violation, or `None` if the system claims to survive all faults of the
+/// run.
 pub fn excuse(check: &Check, system: &str, unpromised: &[FaultKind]) -> Option<Failure> {
     if unpromised.is_empty() {
         return None;

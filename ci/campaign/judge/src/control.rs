@@ -1,4 +1,5 @@
-//! A missed recovery is a violation only if the run's own clients cannot cause it without faults.
+//! Interprets the *control*, which repeats a failed run's load or suite without faults. A missed
+//! recovery is a violation only if the run's own clients cannot cause it by themselves.
 
 use tribunal_plan::Plan;
 use tribunal_record::RunRecord;
@@ -12,8 +13,8 @@ use super::liveness;
 use super::own_tests::RESET_ADVICE;
 use super::rules::Case;
 
-/// Whether a control can change the verdict. That of a load can only excuse an outage, which is needless
-/// if another rule has done so.
+/// Returns whether a control can change the verdict. The control of a load can only excuse an
+/// outage, which is needless if another rule has done so.
 pub fn can_change_verdict(experiment: Experiment, plan: &Plan, record: &RunRecord) -> bool {
     if let Experiment::Suite(_) = experiment {
         return true;
@@ -22,11 +23,12 @@ pub fn can_change_verdict(experiment: Experiment, plan: &Plan, record: &RunRecor
     outage.is_some_and(|it| it.verdict == Conclusion::Invalid)
 }
 
-/// `None` unless a control has left the cause of this violation open.
+/// Returns an excuse if a control has left the cause of this violation open.
 pub fn excuse(check: &Check, course: &Course) -> Option<Failure> {
     let (experiment, outcome) = course.control.as_ref()?;
     let kind = match (experiment, check.checker, outcome) {
-        // A suite shows nothing without its control. An outage is past its limit all the same.
+        // Excuse a suite unless its control has cleared it. An outage is past its limit anyway, so
+        // only evidence against the load excuses it.
         (Experiment::Suite(_), TESTS, _) => FailureKind::SuiteLeftover,
         (Experiment::Load(_), LIVENESS, ControlOutcome::Failed(_) | ControlOutcome::CameBack) => {
             FailureKind::OwnLoad
@@ -37,7 +39,7 @@ pub fn excuse(check: &Check, course: &Course) -> Option<Failure> {
     Some(kind.because(format!("{seen} {}", name_both_causes(experiment, outcome)?)))
 }
 
-/// The sentences about a control that has not excused an outage, with a space before them.
+/// Returns the sentences, with a leading space, about a control that has not excused an outage.
 pub fn describe_for_outage(course: &Course) -> Option<String> {
     let (experiment @ Experiment::Load(_), outcome) = course.control.as_ref()? else {
         return None;
@@ -54,7 +56,8 @@ pub fn describe_for_outage(course: &Course) -> Option<String> {
     Some(format!(" {text}."))
 }
 
-/// `None` if the control has ruled out the run's own clients.
+/// Says that the cause may be the run's clients or the system. Returns `None` if the control has
+/// ruled out the clients.
 fn name_both_causes(experiment: &Experiment, outcome: &ControlOutcome) -> Option<String> {
     let finding = match outcome {
         ControlOutcome::Failed(how) => {

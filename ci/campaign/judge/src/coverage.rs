@@ -1,4 +1,4 @@
-//! What a run was asked for and did not reach: nodes that a fault never hit.
+//! Finds gaps in a run's coverage: the nodes, services and edges that no fault hit.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,8 @@ use tribunal_report::run::CoverageGap;
 use tribunal_report::stack::EdgeReport;
 use tribunal_terminal::output::joined;
 
-/// Lists what was not reached. If the user chose the targets or the schedule, other nodes are left
-/// out on purpose.
+/// Lists the gaps. Returns none if the user chose the targets or the schedule, because other nodes
+/// are then left out on purpose.
 pub fn find_gaps(
     plan: &Plan,
     faults: &[FaultReport],
@@ -36,7 +36,8 @@ pub fn find_gaps(
     gaps.collect()
 }
 
-/// The services and the edges that no fault has hit. An edge may have appeared only under faults.
+/// Returns the services and the edges that no fault has hit. An edge may have appeared only under
+/// faults.
 fn gaps_in_stack(
     plan: &Plan,
     faults: &[FaultReport],
@@ -50,6 +51,7 @@ fn gaps_in_stack(
         let nodes = stack.lasting_nodes(name).ok()?;
         Some(stack.service_of(nodes[0])?.name.clone())
     };
+    // A target is a node or an edge between nodes. Translate both to services.
     let place_of = |target: &&String| match target.parse::<ServiceEdge>() {
         Ok(edge) => {
             Some(ServiceEdge::new(service_of(&edge.caller)?, service_of(&edge.callee)?).to_string())
@@ -68,6 +70,8 @@ fn gaps_in_stack(
     let lasting_edges = edges.iter().filter(|it| is_lasting(&it.from));
     let edges = lasting_edges.map(|it| ServiceEdge::new(&it.from, &it.to).to_string());
     let kinds = || plan.faults.kinds.0.iter().copied();
+    // Report services only if the run has a fault on nodes, and edges only if it has one on
+    // connections.
     let places: [(Option<FaultKind>, Vec<String>); 2] = [
         (
             kinds().find(|it| FaultKind::ON_NODES.contains(it)),
@@ -94,7 +98,7 @@ fn gap_of(kind: FaultKind, nodes: u8, faults: &[FaultReport]) -> Option<Coverage
     let mine = faults.iter().filter(|it| it.fault == kind && it.effective);
     let mine: Vec<&FaultReport> = mine.collect();
     if mine.is_empty() {
-        // The verdict is unknown then, and says why.
+        // A kind without any effect makes the verdict unknown, and the verdict says why.
         return None;
     }
 
@@ -121,12 +125,13 @@ fn never_hit(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
     }
 }
 
-/// The nodes that a fault hit; of a partition, those without a majority.
+/// Returns the nodes that a fault hit. For a partition, these are the nodes without a majority.
 fn affected_nodes(fault: &FaultReport, all: &BTreeSet<String>) -> Vec<String> {
     let named = &fault.targets;
     match fault.shape {
         // Every node may still be part of a majority.
         Some(shape) if !shape.has_sides() => Vec::new(),
+        // In an even split, neither side has a majority.
         Some(_) if 2 * named.len() == all.len() => all.iter().cloned().collect(),
         Some(_) if 2 * named.len() > all.len() => {
             let others = all.iter().filter(|node| !named.contains(node));

@@ -1,10 +1,10 @@
-//! Checks failure detectors: which nodes suspect each other, compared with the faults.
+//! Checks failure detectors, by comparing the nodes' suspicions with the faults.
 //!
 //! A node that is killed, paused or cut off must be suspected by all others, and in the end no node
-//! may be. The system promises how soon ([`tribunal_runtime::adapter::System::detects`]) on an idle
-//! machine, so it gets more time here. Only nodes that answered all the time are judged, and only
-//! during faults that no other one overlaps. Temporary false suspicions are counted, but allowed:
-//! such detectors only have to be right in the end.
+//! may be suspected. The system promises how soon ([`tribunal_runtime::adapter::System::detects`])
+//! on an idle host, so it gets more time here. The check covers only nodes that responded all the
+//! time, and only faults that no other fault overlaps. Temporary false suspicions are counted, but
+//! allowed: such detectors only have to be right in the end.
 //!
 //! Suppose that nodes have 800 ms to notice a failure, and n3 is paused from 1 s to 3 s:
 //!
@@ -39,9 +39,10 @@ use self::replies::{NodeReply, Replies, replies};
 
 pub const NAME: &str = "detection";
 
-/// The longest gap between answers of a node that is certainly running.
+/// The longest gap between the responses of a node that is certainly running.
 const ANSWER_GAP_MAX: Duration = Duration::from_millis(500);
 
+/// The facts of a run that the check needs besides its history.
 pub struct DetectionRun<'a> {
     pub nodes: u8,
     pub faults: &'a [FaultReport],
@@ -65,7 +66,7 @@ struct SavedVerdict {
 #[derive(Deserialize)]
 struct SavedCheck {
     checker: String,
-    /// Every checker has other figures.
+    /// The check's figures, whose shape differs from checker to checker.
     #[serde(default)]
     figures: serde_json::Value,
 }
@@ -150,16 +151,18 @@ impl DetectionRun<'_> {
             .map_or(0, |detects| nanos(detection_limit(detects.within)))
     }
 
-    /// The time in which a fault can cause suspicions.
+    /// Returns the period in which a fault can cause suspicions.
     fn impact(&self, fault: &FaultReport) -> RangeInclusive<u64> {
         fault.times.began_ns..=end_ns(fault).saturating_add(self.limit_ns())
     }
 
-    /// Pairs of nodes, the first of which should suspect the second.
+    /// Returns the pairs of nodes in which, under this fault, the first should suspect the second.
     fn suspect_pairs(&self, fault: &FaultReport) -> Vec<NodePair> {
         let all = || 1..=self.nodes;
         let hit = targets(fault);
         let pairs = all().flat_map(|node| all().map(move |other| NodePair { node, other }));
+        // A silent node must be suspected by the others. Across a partition, both sides suspect
+        // each other.
         let should_suspect = |NodePair { node, other }: &NodePair| match fault.shape {
             None if fault.fault.silent_state().is_some() => {
                 !hit.contains(node) && hit.contains(other)
@@ -191,12 +194,14 @@ impl DetectionRun<'_> {
                 .iter()
                 .filter(|reply| (began..=heals).contains(&reply.done_ns));
 
-            // An earlier suspicion says nothing about the delay.
+            // Measure the delay only if the node did not already suspect the other before the
+            // fault.
             let before = replies.iter().rfind(|reply| reply.done_ns < began);
             if before.is_none_or(|reply| !suspects(&reply)) {
                 let first = during.clone().find(suspects);
                 delays.push(first.map(|reply| reply.done_ns - began));
             }
+            // A fault that is healed before the deadline need not be noticed.
             if deadline > heals || !self.is_judged(fault, pair, heals) {
                 continue;
             }
@@ -221,7 +226,8 @@ impl DetectionRun<'_> {
         violation
     }
 
-    /// Whether the system's promise applies: no other fault around this time can be an excuse.
+    /// Returns whether the system's promise applies, because no other fault around this time can be
+    /// an excuse.
     fn is_judged(&self, fault: &FaultReport, pair: NodePair, until: u64) -> bool {
         let Some(detects) = self.detects else {
             return false;
@@ -259,9 +265,11 @@ impl DetectionRun<'_> {
         Violation::new("Strong Completeness", &shown, evidence)
     }
 
-    /// Adds how long reachable nodes were suspected, under the fault during which that began.
+    /// Adds the lengths of false suspicions to the figures, each under the fault during which it
+    /// began.
     fn add_false_suspicions(&self, answers: &Replies, stats: &mut StatsByFault) {
-        // Nodes need as long to hear of each other at the start as to notice a failure.
+        // Ignore the start, where nodes need as long to hear of each other as they need to notice a
+        // failure.
         let first = answers.values().filter_map(|replies| replies.first());
         let began = first.map(|reply| reply.done_ns).min().unwrap_or_default();
         let warmed_up = began + self.limit_ns();
@@ -281,13 +289,13 @@ impl DetectionRun<'_> {
         }
     }
 
-    /// Whether a current or recent fault justifies a suspicion.
+    /// Returns whether a current or recent fault justifies a suspicion.
     fn is_excused(&self, pair: NodePair, at: u64) -> bool {
         let mut faults = self.faults.iter();
         faults.any(|fault| self.impact(fault).contains(&at) && affects_pair(fault, pair))
     }
 
-    /// The kind of the latest active fault.
+    /// Returns the kind of the latest fault that is active at this time.
     fn fault_at(&self, at: u64) -> &'static str {
         let is_open = |fault: &&FaultReport| (fault.times.began_ns..=end_ns(fault)).contains(&at);
         let open = self.faults.iter().filter(is_open);
@@ -295,7 +303,7 @@ impl DetectionRun<'_> {
         latest.map_or(NO_FAULT, |fault| fault.fault.name())
     }
 
-    /// Finds a node that is suspected in every answer since half of the time to settle was over.
+    /// Finds a node that is suspected in every response since half of the time to settle was over.
     fn check_accuracy(&self, answers: &Replies) -> Option<Violation> {
         let (healed, detects) = (self.healed?, self.detects?);
         let settle = nanos(settle_time(detects.within));
@@ -303,6 +311,7 @@ impl DetectionRun<'_> {
         for (node, replies) in answers {
             let is_late = |reply: &&NodeReply| reply.sent_ns >= healed + settle / 2;
             let late: Vec<&NodeReply> = replies.iter().filter(is_late).collect();
+            // Blame a node only if it was asked after the whole time to settle.
             let Some(last) = late.last().filter(|last| last.sent_ns >= healed + settle) else {
                 continue;
             };
@@ -326,7 +335,7 @@ impl DetectionRun<'_> {
         )
     }
 
-    /// Why the answers are not enough for a verdict.
+    /// Returns the reason why the responses are not enough for a verdict.
     fn why_unknown(&self, stats: &StatsByFault, answers: &Replies) -> Option<String> {
         if let Some(node) = (1..=self.nodes).find(|node| !answers.contains_key(node)) {
             return Some(format!("{} gave no response", node_name(node)));
@@ -353,7 +362,8 @@ impl DetectionRun<'_> {
     }
 }
 
-/// The violation of a node that has suspected another one in its `count` answers up to `last`.
+/// Returns the violation of a node that has suspected another in its `count` responses up to
+/// `last`.
 fn lasting_suspicion(pair: NodePair, healed: u64, last: &NodeReply, count: usize) -> Violation {
     let (node, other) = (node_name(pair.node), node_name(pair.other));
     let time = HumanTime::nanos(last.sent_ns - healed);
@@ -371,8 +381,8 @@ fn lasting_suspicion(pair: NodePair, healed: u64, last: &NodeReply, count: usize
     Violation::new("Eventual Strong Accuracy", &shown, evidence)
 }
 
-/// The times from a reply for which `holds` is true to the next one for which it is not, or to the
-/// last reply.
+/// Returns the periods from a reply for which `holds` is true to the next reply for which it is
+/// not, or to the last reply.
 fn spans_while(replies: &[NodeReply], holds: impl Fn(&NodeReply) -> bool) -> Vec<Range<u64>> {
     let mut spans = Vec::new();
     let mut since = None;
@@ -390,26 +400,27 @@ fn spans_while(replies: &[NodeReply], holds: impl Fn(&NodeReply) -> bool) -> Vec
     spans
 }
 
-/// Whether a node answered all the time.
+/// Returns whether a node responded without a long gap between `from` and `to`.
 fn was_awake(replies: &[NodeReply], from: u64, to: u64) -> bool {
     let answered = replies.iter().map(|reply| reply.done_ns);
     let answered = answered.filter(|time| (from..=to).contains(time));
     let times = [from].into_iter().chain(answered).chain([to]);
+    // `is_sorted_by` serves here to test every pair of neighbouring times.
     times.is_sorted_by(|before, next| next - before <= nanos(ANSWER_GAP_MAX))
 }
 
-/// Whether a fault hits one of two nodes, or separates them.
+/// Returns whether a fault hits one of two nodes, or separates them.
 fn affects_pair(fault: &FaultReport, NodePair { node, other }: NodePair) -> bool {
     let hit = targets(fault);
     match fault.shape {
         Some(shape) if !shape.has_sides() => true,
         Some(_) => hit.contains(&node) != hit.contains(&other),
-        // A detector should not depend on the time of day.
+        // A clock fault is no excuse, because a detector should not depend on the time of day.
         None => fault.clock.is_none() && (hit.contains(&node) || hit.contains(&other)),
     }
 }
 
-/// When a fault could no longer have effects.
+/// Returns the time after which a fault could no longer have effects.
 fn end_ns(fault: &FaultReport) -> u64 {
     match fault.outcome {
         Outcome::Skipped => fault.times.began_ns,

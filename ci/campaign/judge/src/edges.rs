@@ -1,4 +1,5 @@
-//! Finds the edge behind a service that does not serve again after the heal.
+//! Finds the edge to blame when a service does not serve again after the heal. An *edge* is the
+//! connections from one service to another.
 //!
 //! If `app-1` talked to `db` during the load, and has sent it nothing since the heal although
 //! clients kept asking, then its connections to `db` are the first thing to look at.
@@ -19,18 +20,20 @@ use tribunal_terminal::units::HumanTime;
 
 use super::silence::has_broken_off;
 
-/// The edges of a run, from each node.
+/// The edges of a run, listed for each calling node.
 #[derive(Default)]
 pub struct NodeEdges(Vec<NodeEdge>);
 
 struct NodeEdge {
     node: Node,
     edge: ServiceEdge,
-    /// The time of its last data, if that was during the load and not after the heal.
+    /// The time of the node's last data on the edge, if that was during the load and not after the
+    /// heal.
     silent_since: Option<Duration>,
-    /// Whether that silence began at a fault, and its habits do not explain it.
+    /// True if that silence began at a fault, and the node's usual pauses do not explain it.
     has_broken_off: bool,
-    /// A standby refuses its clients, and may have no more use for another service either.
+    /// True if the node may be a standby. A standby refuses its clients, and may have no more use
+    /// for another service either.
     may_stand_by: bool,
 }
 
@@ -70,14 +73,15 @@ impl NodeEdges {
         NodeEdges(edges.collect())
     }
 
-    /// The earliest time at which a node fell silent on one of the edges with these names.
+    /// Returns the earliest time at which a node fell silent on one of the edges with these names.
     pub fn first_silence(&self, names: &[&str]) -> Option<Duration> {
         let is_named = |it: &&NodeEdge| names.contains(&it.edge.to_string().as_str());
         let named = self.0.iter().filter(is_named);
         named.filter_map(|it| it.silent_since).min()
     }
 
-    /// Names the edges that may be why these nodes do not serve, in a sentence that follows another.
+    /// Returns a sentence, with a leading space, that names the edges that may be why these nodes
+    /// do not serve.
     pub fn explain(&self, nodes: &[Node]) -> String {
         let silent: Vec<String> = self
             .of_nodes(nodes)
@@ -95,7 +99,7 @@ impl NodeEdges {
         format!(" It depends on the connections {}.", joined(edges, ", "))
     }
 
-    /// The silent edges of these nodes, or else all their edges.
+    /// Returns the silent edges of these nodes, or else all their edges.
     pub fn suspects(&self, nodes: &[Node]) -> Vec<String> {
         let silent = self.of_nodes(nodes).filter(|it| it.silent_since.is_some());
         let silent = distinct_names(silent);
@@ -143,7 +147,7 @@ fn distinct_names<'a>(edges: impl Iterator<Item = &'a NodeEdge>) -> Vec<String> 
     names
 }
 
-/// The calls from one service to another, with both services.
+/// Returns the calls between different services, each with its calling and its called service.
 fn between_services<'a>(
     stack: &'a Stack,
     calls: &'a [ObservedCalls],
@@ -155,7 +159,7 @@ fn between_services<'a>(
     with_services.filter(|(caller, callee, _)| caller.name != callee.name)
 }
 
-/// Describes the edges that faults were aimed at, and on which no connection was ever opened.
+/// Describes the edges that faults targeted, and on which no connection was ever opened.
 pub fn describe_unused(stack: &Stack, faults: &[FaultReport], edges: &[EdgeReport]) -> Vec<String> {
     let service_name = |name: &str| service_with(stack, name).map(|it| &it.name);
     let is_used = |edge: &ServiceEdge| {

@@ -1,4 +1,4 @@
-//! The algorithms that can check a history while it is recorded.
+//! Puts one interface over the algorithms that can check a history while it is recorded.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ pub enum LiveProperty {
     RegularSets,
 }
 
-/// Each error is the input that the checker had expected.
+/// A checker that takes one event at a time. Each of its errors describes the input that it had
+/// expected.
 pub enum EventChecker {
     Order(Box<Online>),
     RegularSets(RegularSets),
@@ -39,7 +40,7 @@ impl EventChecker {
         }
     }
 
-    /// Judges the events that wait. Those of regular sets never do.
+    /// Checks the events that are still buffered. The checker for regular sets buffers none.
     pub fn flush(&mut self) -> Result<Option<Violation>, String> {
         match self {
             EventChecker::Order(online) => online.flush(),
@@ -47,7 +48,7 @@ impl EventChecker {
         }
     }
 
-    /// The longest time for which an event has waited.
+    /// Returns the longest time for which an event has waited to be checked.
     pub fn lag(&self) -> Duration {
         match self {
             EventChecker::Order(online) => Duration::from_nanos(online.judged().lag),
@@ -55,7 +56,7 @@ impl EventChecker {
         }
     }
 
-    /// The number of keys that were too hard.
+    /// Returns the number of keys that were too hard to check.
     pub fn given_up(&self) -> usize {
         match self {
             EventChecker::Order(online) => online.given_up(),

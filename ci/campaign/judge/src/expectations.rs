@@ -1,4 +1,5 @@
-//! The verdict on the `expect` steps of a script.
+//! Gives the verdict on the `expect` steps of a script, which compare a command's output with a
+//! pattern.
 
 use serde_json::json;
 use tribunal_nemesis::node_name;
@@ -8,10 +9,10 @@ use tribunal_report::run::{Check, EXPECT};
 use tribunal_scripts::player::{CommandOutcome, UnmetExpectation};
 use tribunal_terminal::units::{HumanTime, plural};
 
-/// These fit on a screen next to the verdict. The file has all.
+/// The number of output lines that fit on a screen next to the verdict. The file has all of them.
 const LINES_SHOWN: usize = 12;
 
-/// `None` if no such step was decided.
+/// Returns the check, or `None` if no `expect` step was decided.
 pub fn check(course: &Course) -> Option<Check> {
     let commands = course.rounds.iter().flat_map(|it| &it.commands);
     let commands = Vec::from_iter(commands.filter(|it| it.verb == EXPECT));
@@ -46,7 +47,8 @@ pub fn check(course: &Course) -> Option<Check> {
         "lines": lines,
     });
 
-    // A command that exits with 0 has got its answer, and a wrong answer is wrong on any host.
+    // A command that exits with 0 has got its response, and a wrong response is wrong on any host.
+    // Only a failed try may be due to a slow host.
     let mut waited = Waited::Never;
     if unmet.has_failed_try {
         waited = Waited::Between(began..*at);
@@ -77,7 +79,7 @@ fn describe(unmet: &UnmetExpectation) -> String {
     }
 }
 
-/// The lines from a forbidden one on, or else the last ones.
+/// Returns the output lines to show: from a forbidden line on, or else the last lines.
 fn telling_lines(unmet: &UnmetExpectation) -> Vec<String> {
     let lines = Vec::from_iter(unmet.outcome.output.trim_end().lines());
     if lines.is_empty() {

@@ -27,10 +27,10 @@ use tribunal_terminal::units::Size;
 use super::large_values;
 use super::streamed::Streamed;
 
-/// The characters of an answer that fit in a few lines of an error.
+/// The number of characters of a response that fit in a few lines of an error.
 const ANSWER_SHOWN_MAX: usize = 200;
 
-/// A history with the proof that it is wrong, from which a page can be drawn.
+/// A history with the proof that it is wrong, from which an HTML report can be drawn.
 pub struct Refutation {
     /// The name of the check in the report.
     pub checker: &'static str,
@@ -55,6 +55,7 @@ pub fn judge_file(
         memory: limits.memory,
         ..ReadOptions::default()
     };
+    // Prefer to stream the file. Load it whole only if that gives no result.
     if let Some(streamed) = Streamed::of_run(path, checker, &reading)?
         && let Some(judged) = streamed.judge(checker, None, None, &limits, &|| ())
     {
@@ -79,7 +80,8 @@ pub struct HistoryChecks {
     pub refutation: Option<Refutation>,
 }
 
-/// Checks the history of a run. An error is a harness failure, unless an answer does not fit the workload.
+/// Checks the history of a run. An error is a harness failure, unless a response does not fit the
+/// workload.
 pub async fn check(
     checker: Checker,
     plan: &Plan,
@@ -94,6 +96,7 @@ pub async fn check(
             Ok(panic) => checker_panic(&panic_message(&*panic), &kept_history(folder)),
             Err(error) => error.into(),
         })?;
+    // A limit was reached while the file was read, so the verdict is unknown.
     if let Err(HistoryError::Ended { ended, .. }) = judging {
         return Ok(HistoryChecks {
             consistency: unread_check(checker, ended, plan, folder),
@@ -119,6 +122,7 @@ pub async fn check(
     })
 }
 
+/// Returns the unknown verdict for a history that was too long to read within the limits.
 fn unread_check(checker: Checker, ended: LimitReached, plan: &Plan, folder: &RunFolder) -> Check {
     let trust = plan.load.workload.own.map_or("", |_| " --trust");
     let why = format!(
@@ -134,6 +138,7 @@ fn unread_check(checker: Checker, ended: LimitReached, plan: &Plan, folder: &Run
     )
 }
 
+/// Turns a checker's report into a check. A violation also gets its diagnosis.
 fn describe(
     name: &'static str,
     judged: CheckerReport,
@@ -201,7 +206,7 @@ pub fn check_durability(history: &History, roles: Roles<'_>) -> Check {
     }
 }
 
-/// The error for an answer of a type that the workload's checker does not take.
+/// Returns the error for a response of a type that the workload's checker does not accept.
 pub fn misfit_error(error: &HistoryError, history: &History) -> anyhow::Error {
     let mut text = error.to_string();
     if let Some(event) = refused_completion(error, history) {
@@ -214,13 +219,13 @@ pub fn misfit_error(error: &HistoryError, history: &History) -> anyhow::Error {
     ))
 }
 
-/// The completion of the operation at which a checker stopped.
+/// Returns the completion of the operation at which a checker stopped.
 fn refused_completion<'a>(error: &HistoryError, history: &'a History) -> Option<&'a Event> {
     let HistoryError::Malformed { line, .. } = error else {
         return None;
     };
 
-    // The header is line 1.
+    // Lines count from 1 and the header is line 1, so the first event is on line 2.
     let events = history.events.get(line.checked_sub(2)?..)?;
     let process = events.first()?.process;
     let is_completion = |event: &&Event| event.process == process && event.kind != Kind::Invoke;
@@ -228,7 +233,8 @@ fn refused_completion<'a>(error: &HistoryError, history: &'a History) -> Option<
     completion.filter(|event| event.kind == Kind::Ok)
 }
 
-/// The harness failure for a panic in one of our checkers. `evidence` names its input.
+/// Returns the harness failure for a panic in one of Tribunal's checkers. `evidence` names its
+/// input.
 pub fn checker_panic(message: &str, evidence: &str) -> anyhow::Error {
     anyhow!(
         "a checker panicked: {message}\nthis is a bug in Tribunal {}, and says nothing about the \

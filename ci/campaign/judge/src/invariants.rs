@@ -1,4 +1,5 @@
-//! The verdict on the invariants of a protocol, from what its nodes have said.
+//! Gives the verdict on a protocol's invariants, from the *claims* of its nodes: the terms, votes
+//! and decisions in their logs.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -16,7 +17,7 @@ use tribunal_terminal::output::joined;
 
 use super::assertions::find_log_gap;
 
-/// `None` if no pattern has matched, which the notes say.
+/// Returns the check, or `None` if no pattern has matched. The notes report that case.
 pub fn check(record: &RunRecord) -> Option<Check> {
     let claims = &record.findings.claims;
     if let Some(file) = &record.findings.shared_log
@@ -39,7 +40,8 @@ pub fn check(record: &RunRecord) -> Option<Check> {
         return Some(forgotten_promise(about, pair, record));
     }
 
-    // A second vote causes a second leader, and that one a second value.
+    // Put causes first: a second vote causes a second leader, and a second leader causes a second
+    // value.
     let mut contradictions = Vec::from_iter(claims.contradictions.values());
     contradictions.sort_by_key(|it| (it.subject.kind != ClaimKind::Voted, it.subject.kind));
     if !contradictions.is_empty() {
@@ -62,7 +64,8 @@ pub fn check(record: &RunRecord) -> Option<Check> {
     })
 }
 
-/// A broken invariant explains stale reads, so it comes before them, and no weaker model would help.
+/// Moves a broken invariant in front of a violation that has only stale reads. The invariant
+/// explains them, and no weaker model would help.
 pub fn rank(checks: &mut [Check]) {
     let is_broken =
         |check: &Check| check.checker == INVARIANTS && check.verdict == Conclusion::Invalid;
@@ -76,7 +79,7 @@ pub fn rank(checks: &mut [Check]) {
 }
 
 pub fn notes(record: &RunRecord) -> Vec<String> {
-    // Its lines have matched, and the verdict says why they do not count.
+    // The lines of a shared log have matched, and the verdict says why they do not count.
     if record.findings.shared_log.is_some() {
         return Vec::new();
     }
@@ -109,6 +112,7 @@ fn describe_checked(claims: &Claims) -> Option<String> {
 fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecord) -> Check {
     let mut lines = Vec::new();
     for contradiction in contradictions {
+        // The headline already describes the first contradiction.
         if !lines.is_empty() {
             lines.push(describe(contradiction));
         }
@@ -120,6 +124,7 @@ fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecor
     let at = claims[1]
         .at
         .saturating_duration_since(record.timeline.origin);
+    // A contradiction without any fault may only mean that the pattern mixes up several groups.
     if subject.shard.is_none()
         && !record.findings.claims.keeps_only_recent
         && fault_before(&record.course.faults, at).is_none()
@@ -215,7 +220,8 @@ fn describe(contradiction: &Contradiction) -> String {
     format!("{}: {details}.", title(subject.kind))
 }
 
-/// A restart between the two lines points to something that a node did not keep on its disk.
+/// Names the nodes that crashed between the two claims. Such a crash points to state that a node
+/// did not keep on its disk.
 fn describe_restarts(contradiction: &Contradiction, record: &RunRecord) -> Option<String> {
     let [from, until] = contradiction
         .claims
@@ -225,7 +231,7 @@ fn describe_restarts(contradiction: &Contradiction, record: &RunRecord) -> Optio
     let crashes = faults.filter(|it| it.effective && it.fault.ends_processes());
     let mut nodes = BTreeSet::from_iter(crashes.flat_map(|it| &it.targets));
     if let Some(Voter::Writer(voter)) = contradiction.subject.voter {
-        // Only its own disk keeps a node's vote.
+        // Only the voter's own crash matters, because only its disk keeps its vote.
         nodes.retain(|node| **node == node_name(voter));
     }
     if nodes.is_empty() {

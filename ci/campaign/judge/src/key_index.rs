@@ -1,7 +1,9 @@
-//! The places of each key's operations in a history file that is still growing.
+//! Indexes the operations of each key in a history file that is still growing, so that a round can
+//! be checked by itself.
 //!
-//! A history stays valid if all operations on some keys are left out, or some reads. So a violation among the
-//! keys of one round is one of the whole history, and its check does not grow with the other keys.
+//! A history stays valid if all operations on some keys are left out, or some reads. So a violation
+//! among the keys of one round is a violation of the whole history, and its check does not grow
+//! with the other keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -13,7 +15,8 @@ use tribunal_adapter::Invocation;
 use tribunal_histories::{Event, Header, History, Kind, Process, Value, numbers};
 use tribunal_workload::{WorkloadInfo, key_of_step};
 
-/// A longer history is left to the check after the run, which needs less memory.
+/// The most events that a round's history may have. A longer history is left to the check after the
+/// run, which needs less memory.
 const EVENTS_MAX: usize = 300_000;
 
 pub struct KeyIndex {
@@ -23,12 +26,12 @@ pub struct KeyIndex {
     /// The offset of the first line that is not indexed.
     end: u64,
     by_key: BTreeMap<Value, Vec<OperationLines>>,
-    /// By process, with their keys.
+    /// The open operations with their keys, by process.
     open: BTreeMap<u64, (OperationLines, Vec<Value>)>,
     fault_lines: Vec<u64>,
 }
 
-/// The offsets of an operation's events. They are equal while it is open.
+/// The file offsets of an operation's invocation and completion. They are equal while it is open.
 #[derive(Clone, Copy)]
 struct OperationLines {
     offsets: [u64; 2],
@@ -43,6 +46,7 @@ impl KeyIndex {
     ) -> anyhow::Result<KeyIndex> {
         let mut file = BufReader::new(File::open(path)?);
         Ok(KeyIndex {
+            // Skip the header line.
             end: file.skip_until(b'\n')? as u64,
             file,
             header: header.clone(),
@@ -65,6 +69,7 @@ impl KeyIndex {
         Ok(touched)
     }
 
+    /// Indexes the event at offset `end`. Returns the keys of its operation if it is a completion.
     fn add(&mut self, event: Event) -> Vec<Value> {
         let Process::Client(process) = event.process else {
             self.fault_lines.push(self.end);
@@ -96,7 +101,7 @@ impl KeyIndex {
         keys
     }
 
-    /// Leaves the reads so far out of later histories.
+    /// Leaves the reads of these keys so far out of later histories.
     pub fn forget_reads(&mut self, keys: &BTreeSet<Value>) {
         for key in keys {
             self.by_key
@@ -106,7 +111,7 @@ impl KeyIndex {
         }
     }
 
-    /// The history of these keys. A transaction keeps only its steps on them.
+    /// Returns the history of these keys. A transaction keeps only its steps on them.
     pub fn history_of(
         &mut self,
         keys: &BTreeSet<Value>,
@@ -125,6 +130,7 @@ impl KeyIndex {
         ensure!(offsets.len() <= EVENTS_MAX, "the history is too long");
 
         let mut events = Vec::new();
+        // Number the events again from 0, in the order of the file.
         for (index, offset) in (0..).zip(offsets) {
             self.file.seek(SeekFrom::Start(offset))?;
             events.extend(
@@ -143,7 +149,8 @@ impl KeyIndex {
         Ok(History::new(self.header.clone(), events))
     }
 
-    /// Also returns the length of its line. `None` at the end, where a line may be unfinished.
+    /// Reads the next event, with the length of its line. Returns `None` at the end of the file,
+    /// where a line may be unfinished.
     fn read_event(&mut self) -> anyhow::Result<Option<(Event, u64)>> {
         let mut line = Vec::new();
         self.file.read_until(b'\n', &mut line)?;

@@ -1,4 +1,5 @@
-//! Says what the driver really got, where a counterexample shows numbers.
+//! Adds remarks that say which large values the driver really got, where a counterexample shows
+//! numbers.
 //!
 //! A history has `add 15` although the driver got a long text. If the system takes only numbers, the
 //! counterexample alone would send its reader in search of a bug that is not there.
@@ -11,10 +12,10 @@ use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{plural, with_commas};
 use tribunal_workload::Padding;
 
-/// So many texts fit into two lines.
+/// The number of texts that a remark lists. They fit into two lines.
 const TEXTS_SHOWN: usize = 3;
 
-/// Enough to recognize a text in the log of a driver.
+/// The number of characters shown of a text: enough to recognise it in the log of a driver.
 const CHARACTERS_SHOWN: usize = 12;
 
 /// Adds a remark to each example whose operations had large values.
@@ -23,7 +24,8 @@ pub fn add_remarks(anomalies: &mut Anomalies, history: &History, plan: &Plan) {
         return;
     };
     for example in &mut anomalies.examples {
-        // The proof comes first. A value that nobody wrote may stem from a text in its context.
+        // List the steps of the proof first, and then the context. A value that no client wrote may
+        // stem from a text in the context.
         let mut steps = Vec::from_iter(&example.steps);
         steps.sort_by_key(|step| step.is_context);
 
@@ -32,14 +34,14 @@ pub fn add_remarks(anomalies: &mut Anomalies, history: &History, plan: &Plan) {
     }
 }
 
-/// The remark for the proof of the worst anomaly, in a report that shows no context.
+/// Returns the remark for the proof of the worst anomaly, in a report that shows no context.
 pub fn first_remark(anomalies: &Anomalies, history: &History, plan: &Plan) -> Option<String> {
     let example = anomalies.examples.first()?;
     let proof = Vec::from_iter(example.steps.iter().filter(|step| !step.is_context));
     describe(&proof, history, &Padding::new(plan.load.sizes, plan.seed)?)
 }
 
-/// A number and the text that stood for it: `15 as "15:kT3xW0a9b…" (412 bytes)`.
+/// Describes a number and the text that was sent in its place: `15 as "15:kT3xW0a9b…" (412 bytes)`.
 pub fn describe_text(number: i64, text: &str) -> String {
     if text.len() <= CHARACTERS_SHOWN {
         return format!("{number} as \"{text}\"");
@@ -80,7 +82,8 @@ fn describe(steps: &[&Step], history: &History, padding: &Padding) -> Option<Str
     ))
 }
 
-/// The history may be an excerpt, in which an index is no position.
+/// Finds an event by its index. The history may be an excerpt, in which the index is not the
+/// position.
 fn find_event(history: &History, index: u64) -> Option<&Event> {
     let position = history
         .events

@@ -1,5 +1,7 @@
-//! Adds to the first violation of a run the faults and the log lines that may lead to its cause. An
-//! outage that leaves the verdict unknown gets them, too.
+//! Adds *leads* to the first violation of a run: the faults and the log lines that may point to its
+//! cause. An outage that leaves the verdict unknown gets them too.
+//!
+//! A `Trail` has the period and the operations around a violation, by which the faults are ranked.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -25,10 +27,11 @@ use super::edges::NodeEdges;
 use super::history::Refutation;
 use super::{outages, suspects};
 
-/// The time of a log line is that of the next look at its file, or of a coarse clock of the kernel.
+/// The precision of a log line's time, which comes from the next poll of its file or from a coarse
+/// kernel clock.
 const LOG_PRECISION_MS: LogTime = 25;
 
-/// A program notices a broken connection, and logs that, soon after its last data.
+/// The time after its last data within which a program notices a broken connection, and logs that.
 const SILENCE_AFTERMATH: Duration = Duration::from_secs(1);
 
 pub fn add_to(
@@ -51,7 +54,8 @@ pub fn add_to(
             None => trail_in_record(check, record, edges),
         };
         if let Some(mut trail) = trail {
-            // The headline has ranked those of the history, and the list must agree with it.
+            // Use the history's faults if there is a refutation. The headline has ranked those, and
+            // the list must agree with it.
             let all = match refutation {
                 Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
                 None => TimedFault::all_of_run(&report.faults),
@@ -72,6 +76,7 @@ pub fn add_to(
             report.failed_in =
                 suspects::find_failed_round(&record.course, Some(&found), refuted.is_some());
             check.circumstances = Some(found);
+            // Only the first violation with a trail gets leads.
             return;
         }
     }
@@ -80,8 +85,8 @@ pub fn add_to(
     }
 }
 
-/// The keys of the operation that completes the violation. `None` for an eventual read, which no round
-/// has judged.
+/// Returns the keys of the operation that completes the violation. `None` for an eventual read,
+/// which no round has checked.
 fn wrong_keys(refutation: &Refutation) -> Option<Vec<Value>> {
     let diagnosis = &refutation.diagnosis;
     if diagnosis.trail.as_ref()?.changes.is_some() {
@@ -112,7 +117,7 @@ fn add_to_outage(report: &mut RunReport, record: &RunRecord, folder: &RunFolder)
     }
 }
 
-/// The time of the first outage that may have decided the verdict.
+/// Returns the time of the first outage that may have decided the verdict.
 fn find_outage(course: &Course) -> Option<Range<Duration>> {
     if let Some(breakdown) = &course.breakdown {
         return Some(breakdown.time.clone());
@@ -135,14 +140,15 @@ fn find_outage(course: &Course) -> Option<Range<Duration>> {
     Some(healed..healed + course.stuck.as_ref()?.time)
 }
 
-/// Names the nodes that have stopped talking to a service. The sentence has a space before it.
+/// Returns a sentence, with a leading space, that names the nodes that have stopped talking to a
+/// service.
 fn silence_hint(edges: &NodeEdges) -> Option<String> {
     let silent = edges.describe_silent();
     (!silent.is_empty()).then(|| format!(" Look here first: {}.", silent.join("; ")))
 }
 
-/// Names the services that nobody calls, so that all their calls are work in the background. The
-/// sentence has a space before it.
+/// Returns a sentence, with a leading space, that names the services that nothing calls. All their
+/// own calls are background work.
 fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<String> {
     let calls = || edges.iter().filter(|edge| edge.from != edge.to);
     let is_in_background = |service: &&ServiceReport| {
@@ -162,8 +168,8 @@ fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<S
     }
 }
 
-/// The execution since which an ordinary suite has never passed again, if that is the violation. The
-/// cause is there, and not in the time that the run has waited for a recovery.
+/// Returns the execution since which an ordinary suite has never passed again, if that is the
+/// violation. The cause is there, and not in the time that the run has waited for a recovery.
 fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
     let tests = record.tests.as_ref()?;
     if check.checker != TESTS || !tests.plan.shows_recovery_only {
@@ -175,7 +181,8 @@ fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'
         .last()
 }
 
-/// `None` if the violation has no time, as when the user's own checker has found it.
+/// Returns the trail of a violation that is not in the history. `None` if it has no time, as when
+/// the user's own checker has found it.
 fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Option<Trail> {
     if let Some(first) = first_without_recovery(check, record) {
         return Some(Trail::before(first.began..first.ended));
@@ -196,7 +203,8 @@ fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Opti
             Some(Trail::before(at..at))
         }
         LIVENESS => {
-            // What broke the connections is over by the time of the heal.
+            // Look at the start of the silence, because the fault that broke the connections is
+            // over by the time of the heal.
             if let Some(at) = first_silence(check, edges) {
                 return Some(Trail::before(at..at + SILENCE_AFTERMATH));
             }
@@ -218,12 +226,13 @@ fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Opti
     }
 }
 
-/// When the first of the edges that a violation names fell silent.
+/// Returns the time at which the first of the edges that a violation names fell silent.
 fn first_silence(check: &Check, edges: &NodeEdges) -> Option<Duration> {
     let names = check.witness.as_ref()?.get("edges")?.as_array()?;
     edges.first_silence(&Vec::from_iter(names.iter().filter_map(|it| it.as_str())))
 }
 
+/// Searches the logs around a trail, and combines the lines found with the ranked faults.
 fn collect(
     trail: &Trail,
     faults: &[RankedFault],

@@ -1,9 +1,9 @@
-//! The last step of a run: a plan and its record become checks, notes and a verdict.
-//! It reads the run's folder, and knows no process of the system.
+//! The last step of a run: turns a plan and its record into checks, notes and a verdict. This crate
+//! reads the run's folder, and has no access to the system's processes.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
-//! The checkers say what they have seen, and `rules` is the table that turns that into verdicts.
+//! The checkers report their observations, and the table in `rules` turns those into verdicts.
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 // Windows has no node processes, so code for them is unused there.

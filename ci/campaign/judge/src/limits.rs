@@ -1,5 +1,5 @@
-//! Names the limit that a verdict rests on, with the key that raises it. A circuit breaker or a lease may
-//! outlast any default.
+//! Names the time limit that a verdict rests on, with the key that raises it. A circuit breaker or
+//! a lease may outlast any default.
 //!
 //! A verdict rests on what the run observed, or on what the user declared. The names of services and
 //! tests, and the words of errors and logs, may only choose a hint. Two texts do count: a runtime's
@@ -20,7 +20,8 @@ use tribunal_terminal::exit::Conclusion;
 const DEADLINE: &str = "`deadline` in a campaign file";
 
 pub fn name_limits(checks: &mut [Check], plan: &Plan, course: &Course) {
-    // One outage may leave several checks unknown, and their reasons are joined.
+    // Name each key only once. One outage may leave several checks unknown, and their reasons are
+    // joined.
     let mut named = BTreeSet::new();
     for check in checks
         .iter_mut()
@@ -59,7 +60,8 @@ fn describe_limit(check: &Check, plan: &Plan, course: &Course) -> Option<String>
     })
 }
 
-/// `None` if more time would change nothing, or if the system itself has promised the limit.
+/// Returns the key that raises the limit behind a check. `None` if more time would change nothing,
+/// or if the system itself has promised the limit.
 fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str> {
     use FailureKind::*;
 
@@ -74,7 +76,7 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
             _,
         ) => "`limits.recovery`",
         (Some(UnreadWrites), _) | (_, Waited::During(Phase::Agreement)) => {
-            // A campaign's deadline does not change these.
+            // A campaign's deadline does not change these waits, so only a manifest can raise them.
             return plan.system.info.manifest().and(Some("`limits.settle`"));
         }
         (_, Waited::Never) => return None,
@@ -89,6 +91,7 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
         (_, Waited::During(Phase::Recovery | Phase::Digests)) => DEADLINE,
         _ => return None,
     };
+    // A built-in system has no manifest in which to raise a limit.
     Some(if plan.system.info.is_built_in() {
         DEADLINE
     } else {

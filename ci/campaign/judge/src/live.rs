@@ -32,17 +32,18 @@ use super::key_index::KeyIndex;
 use super::round_check::RoundChecker;
 use super::time_limit;
 
-/// The minimum pause before the checker judges all events that wait.
+/// The shortest pause before the checker flushes, which checks all buffered events.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The pause is also this many times as long as the last flush took.
+/// The ratio of the pause to the time that the last flush took, if that gives a longer pause.
 const FLUSH_BACKOFF: u32 = 20;
 
-/// The next round waits so long for the checker to get through the last one.
+/// The longest time that the next round waits for the checker to finish the last round.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
+/// Runs the live check on its own thread, and answers the conductor's questions after each round.
 pub struct LiveChecker {
-    /// `None` if the workload is not checked live.
+    /// The property to check. `None` if the workload is not checked live.
     property: Option<LiveProperty>,
     judge: Judge,
     workload: &'static WorkloadInfo,
@@ -62,7 +63,7 @@ pub struct LiveResult {
     pub lag: Duration,
     /// The number of keys for which the checker was too slow.
     pub given_up: usize,
-    /// Why the checker stopped early.
+    /// The reason why the checker stopped early.
     pub ended: Option<String>,
     /// The violation with the earliest event.
     pub violation: Option<LiveViolation>,
@@ -71,13 +72,13 @@ pub struct LiveResult {
     /// The message, if the checker has panicked.
     pub panic: Option<String>,
     pub refuted_keys: BTreeSet<Value>,
-    /// Set by a round, and cleared by the checker when no event is left.
+    /// True while a round waits for the checker. The checker clears it when no event is left.
     pub is_awaited: bool,
 }
 
 #[derive(Clone, Debug)]
 pub struct LiveViolation {
-    /// `None` if the history has no keys.
+    /// The key of the violation. `None` if the history has no keys.
     pub key: Option<String>,
     /// The event that showed the violation.
     pub event: u64,
@@ -106,7 +107,7 @@ impl LiveResult {
         }
     }
 
-    /// Fails as the harness if the checker has panicked. `evidence` names the history.
+    /// Returns a harness failure if the checker has panicked. `evidence` names the history.
     pub fn require_no_panic(&self, evidence: &str) -> anyhow::Result<()> {
         match &self.panic {
             Some(message) => Err(checker_panic(message, evidence)),
@@ -116,7 +117,8 @@ impl LiveResult {
 
     pub fn note(&self) -> RunNote {
         let seen = match &self.violation {
-            // The verdict may name an earlier one, on a key that was given up here.
+            // Do not call it the first. The verdict may name an earlier violation, on a key that
+            // was given up here.
             Some(_) if self.given_up > 0 => "a violation".to_owned(),
             Some(LiveViolation { key: None, event }) => format!("first violation at event {event}"),
             Some(LiveViolation {
@@ -170,12 +172,12 @@ impl LiveChecker {
         }
     }
 
-    /// `None` if the workload is not checked live.
+    /// Returns the result so far, or `None` if the workload is not checked live.
     pub fn result(&self) -> Option<LiveResult> {
         self.property.map(|_| self.result.lock().clone())
     }
 
-    /// The thread ends with the recorder.
+    /// Starts the checker's thread, which ends when the recorder closes.
     fn spawn(
         &self,
         property: LiveProperty,
@@ -203,7 +205,7 @@ impl LiveCheck for LiveChecker {
             self.spawn(property, header, recorder);
         }
 
-        // A round of any sets only asks whether the live check has refuted a key.
+        // For any kind of set, a round only asks whether the live check has refuted a key.
         let judge = match self.property {
             Some(LiveProperty::RegularSets) => Judge::History(Checker::Order(Spec::Set)),
             _ => self.judge,
@@ -217,7 +219,7 @@ impl LiveCheck for LiveChecker {
 
     fn await_violation(&self) -> BoxFuture<'_, String> {
         Box::pin(async {
-            // The sender lives as long as this checker.
+            // The wait cannot fail, because this checker holds the sender.
             let _ = self
                 .violated
                 .subscribe()
@@ -243,7 +245,7 @@ impl LiveCheck for LiveChecker {
             Some(rounds.lock().as_mut()?.check(&refuted))
         };
 
-        // The check after the run reports a panic.
+        // Ignore a panic here. The check after the run reports it.
         Box::pin(async {
             let finding = tokio::task::spawn_blocking(check).await.ok().flatten();
             finding.unwrap_or(RoundFinding::Nothing)
@@ -277,9 +279,9 @@ impl LiveCheck for LiveChecker {
     }
 }
 
-/// Marks the eventual reads since the last change as final, so that they are judged as if their time
-/// were up. Earlier ones belong to the check after some scenario. Returns the number of their different
-/// responses.
+/// Marks the eventual reads since the last change as final, so that they are checked as if their
+/// time were up. Earlier reads belong to the check after some scenario. Returns the number of their
+/// different responses.
 fn mark_eventual_reads(history: &mut History, model: &ModelSpec) -> usize {
     let mut responses = BTreeSet::new();
     for place in (0..history.events.len()).rev() {
@@ -296,7 +298,7 @@ fn mark_eventual_reads(history: &mut History, model: &ModelSpec) -> usize {
     responses.len()
 }
 
-/// Waits until the checker has judged all events so far.
+/// Waits until the checker has checked all events so far, for at most `CATCH_UP_MAX`.
 fn catch_up(result: &Mutex<LiveResult>) {
     let deadline = Instant::now() + CATCH_UP_MAX;
     result.lock().is_awaited = true;
@@ -305,8 +307,8 @@ fn catch_up(result: &Mutex<LiveResult>) {
     }
 }
 
-/// The one result of the live check and the final one. If only the live one has found a violation, the
-/// other has given up, or one of them is wrong.
+/// Combines the live check and the final check into one result. If only the live check has found a
+/// violation, the final check has given up, or one of them is wrong.
 pub fn combine(live: &LiveResult, check: Check) -> Check {
     let Some(place) = live.violation.as_ref().map(LiveViolation::place) else {
         return check;
@@ -327,7 +329,8 @@ pub fn combine(live: &LiveResult, check: Check) -> Check {
     }
 }
 
-/// Rounds end at a violation. If no check confirms it, the remaining ones are missing.
+/// Returns an unknown verdict if the rounds ended at a violation that no check confirms. The
+/// remaining rounds are then missing.
 pub fn check_early_end(course: &Course, others: &[Check]) -> Option<Check> {
     if !course.has_failed_round || others.iter().any(|it| it.verdict == Conclusion::Invalid) {
         return None;
@@ -347,6 +350,8 @@ fn check_events(
     let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
     while !is_over {
         let is_awaited = shared.lock().is_awaited;
+        // Take events until a flush is due. While a round is waiting, drain the queue and flush at
+        // once.
         let received = match next_flush.checked_duration_since(Instant::now()) {
             _ if is_awaited => events.recv_timeout(Duration::ZERO),
             Some(pause) => events.recv_timeout(pause.min(FLUSH_INTERVAL)),
@@ -373,7 +378,7 @@ fn check_events(
 
         let violation = match result {
             Ok(violation) => violation,
-            // The check after the run reports this too.
+            // The check after the run reports this error too.
             Err(expected) => {
                 tracing::warn!(expected, index, "not checked live");
                 shared.lock().ended = Some(format!("{expected}, by event {index}"));

@@ -1,5 +1,5 @@
-//! Puts into words that the system did not serve: by [the rule for recovery](tribunal_record::recovery), or
-//! because a node never got ready again. [The rules](crate::rules) say what excuses that.
+//! Describes an outage: the system did not serve by [the recovery rule](tribunal_record::recovery),
+//! or a node never got ready again. [The rules](crate::rules) say what excuses an outage.
 
 use serde_json::json;
 use tribunal_nemesis::{Node, node_name};
@@ -22,13 +22,14 @@ use super::edges::NodeEdges;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
     WithoutMinority,
-    /// The heal has done its part, and only waited in vain for nodes that it had started.
+    /// The heal has done its part, but nodes that it restarted never got ready.
     HungNode,
     UnreadyNode,
     Total,
     ReadsAtNode,
     Operation,
-    /// A healthy system may fail it for reasons that the run does not know.
+    /// An operation stopped working that a healthy system may also fail, for reasons that the run
+    /// does not know.
     DoubtfulOperation,
 }
 
@@ -62,7 +63,7 @@ impl Outage {
     }
 }
 
-/// `None` if the run ended before it could tell.
+/// Returns the check of liveness, or `None` if the run ended before it could tell.
 pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
     let (course, edges) = (&record.course, NodeEdges::of(&plan.system.info, record));
     let mut check = match Outage::of(plan, course) {
@@ -84,7 +85,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     };
 
     if let Some(recovered) = course.recovered {
-        // The probe of a protocol with instances reaches none of them.
+        // Say "responded" for a protocol with instances, because its probe reaches none of them.
         let has_instances = (system.info.own_protocol()).is_some_and(|(_, it)| it.has_instances);
         let served = if has_instances { "responded" } else { "served" };
         let mut about = format!("{served} {} {since}", HumanTime(recovered));
@@ -96,6 +97,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     }
 
     let NoRecovery { time, why, nodes } = course.stuck.as_ref()?;
+    // Begin with the most general description, and narrow it as far as the evidence allows.
     let mut about = format!("served nothing for {} {since}", HumanTime(*time));
     let mut witness = json!({ "why": why });
     let mut who = "The cluster".to_owned();
@@ -108,7 +110,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
         witness["edges"] = json!(edges.suspects(nodes));
     }
 
-    // The others may well have served.
+    // If only some nodes with clients failed, name them. The others may well have served.
     if (1..=system.client_nodes()).any(|node| !nodes.contains(&node))
         && nodes.iter().any(|node| *node <= system.client_nodes())
     {
@@ -137,7 +139,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says))
 }
 
-/// The services of these nodes, if the system is a stack.
+/// Returns the services of these nodes, if the system is a stack.
 fn service_names(system: &SystemPlan, nodes: &[Node]) -> Option<Vec<String>> {
     let stack = system.info.stack()?;
     let services = nodes.iter().filter_map(|node| stack.service_of(*node));
@@ -146,6 +148,8 @@ fn service_names(system: &SystemPlan, nodes: &[Node]) -> Option<Vec<String>> {
     Some(names)
 }
 
+/// Returns whether some nodes hang after a restart, and account for every unhealed fault, with no
+/// crash.
 fn hangs_in_recovery(course: &Course) -> bool {
     let hung = course.hung_nodes.len();
     hung > 0 && course.exits.is_empty() && course.healing.unhealed.len() == hung
@@ -195,6 +199,7 @@ fn describe_lapse(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(kind.because(says)))
 }
 
+/// Returns whether at least one node has not failed its final reads with an error.
 pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
     let in_vain = unanswered.iter().filter(|node| node.why.is_some());
     in_vain.count() < nodes

@@ -30,16 +30,17 @@ use super::panic_excuses::unexcused_parts;
 const PANIC_LINES: usize = 12;
 const QUOTE_LENGTH_MAX: usize = 200;
 
-/// The causes of stack traces in the terminal, and in the JSON and the HTML report.
+/// The number of stack traces whose causes the terminal shows, and the number in the JSON and the
+/// HTML report.
 const TRACES_SHOWN: usize = 3;
 const TRACES_LISTED: usize = 10;
 
-/// A report of Rust's runtime in a log. A crash in other languages shows in the exit code.
+/// A panic report of Rust's runtime in a log. A crash in other languages shows in the exit code.
 #[derive(Debug, PartialEq, Eq)]
 enum LoggedPanic {
-    /// With the lines after it.
+    /// A report that begins its line, with the lines after it.
     Certain(Vec<String>),
-    /// The line has other text before it, so the node may only quote it.
+    /// A report with other text before it, so the node may only be quoting it.
     Prefixed(String),
 }
 
@@ -62,6 +63,7 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
         return check;
     }
 
+    // No node exited by itself, but a thread may have panicked. Search the logs.
     let mut doubt = None;
     for node in 1..=system.nodes {
         let log = folder.node(node).join("log");
@@ -86,6 +88,7 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
     } else {
         format!("none of {nodes} nodes crashed or panicked")
     };
+    // Any exit that is left was caused from outside, which leaves the verdict unknown.
     let Some(ExitEvent { node, exit, .. }) = exits.first() else {
         return Check::valid("crash", about);
     };
@@ -95,7 +98,8 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
     Check::unknown("crash", about, reason)
 }
 
-/// A service without clients has some time to end after a disk error. The sentence has a space before it.
+/// Returns advice, with a leading space, for a service without clients that exited late after a
+/// disk error. Such a service has a limited time to exit.
 fn late_exit_advice(
     system: &SystemPlan,
     record: &RunRecord,
@@ -114,8 +118,8 @@ fn late_exit_advice(
     ))
 }
 
-/// Many programs exit while their database is away, and leave the rest to a supervisor. The sentence
-/// has a space before it.
+/// Returns advice, with a leading space, to let a service be restarted. Many programs exit while
+/// their database is away, and leave the rest to a supervisor.
 fn restart_advice(
     system: &SystemPlan,
     record: &RunRecord,
@@ -142,7 +146,8 @@ fn restart_advice(
     ))
 }
 
-/// The bytes at the start of a log in which a node may have panicked because it was refused io_uring.
+/// Returns the number of bytes at the start of a log in which a node may have panicked because it
+/// was refused `io_uring`.
 fn excused_bytes(node: Node, record: &RunRecord) -> u64 {
     record
         .nodes
@@ -180,7 +185,8 @@ fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
         _ => format!("{node} {exit} unexpectedly, the first of {count} crashes"),
     };
 
-    // With backtraces, the last lines do not show the reason.
+    // Prefer the panic's own lines, because after a backtrace the last lines do not show the
+    // reason.
     let lines = match find_panic(&event.log, log_from..u64::MAX) {
         Some(LoggedPanic::Certain(lines)) => lines,
         _ => event.last_lines.clone(),
@@ -200,12 +206,13 @@ fn with_cause(what: &str, lines: &[String]) -> String {
     }
 }
 
-/// Names the stack traces that no check has named. A valid run has room for one, and hides those of
-/// broken connections.
+/// Returns notes on the stack traces that no check has named. A valid run shows only one, and hides
+/// those about broken connections.
 pub fn trace_notes(report: &RunReport, folder: &RunFolder) -> Vec<RunNote> {
     let mut traces = stack_traces::find(folder.absolute(), report.began_unix_ms);
     let sentences = Vec::from_iter(report.checks.iter().filter_map(|it| it.says.as_ref()));
     traces.retain(|trace| !sentences.iter().any(|it| it.contains(&trace.cause)));
+    // Traces about broken connections come last.
     traces.sort_by_key(StackTrace::is_about_connection);
 
     let notes = traces
@@ -231,9 +238,9 @@ fn log_tail(log: &Path, lines: &[String]) -> String {
     format!("the end of {}:{}", log.display(), lines.collect::<String>())
 }
 
-/// The first panic in these bytes of a log.
+/// Finds the first panic in these bytes of a log.
 fn find_panic(log: &Path, bytes: Range<u64>) -> Option<LoggedPanic> {
-    // A missing log shows elsewhere.
+    // A missing log is reported elsewhere.
     let mut file = File::open(log).ok()?;
     file.seek(SeekFrom::Start(bytes.start)).ok()?;
 
@@ -253,7 +260,7 @@ fn find_panic(log: &Path, bytes: Range<u64>) -> Option<LoggedPanic> {
     prefixed
 }
 
-/// Says how often each node was restarted, and why first.
+/// Returns a note for each restarted node, with the number of restarts and the first exit.
 pub fn restart_notes(restarts: &[ExitEvent]) -> Vec<String> {
     let mut all = restarts.to_vec();
     all.sort_by_key(|event| event.node);

@@ -1,4 +1,4 @@
-//! The notes next to the verdict of a run: things that a reader must know to trust it.
+//! Writes the notes next to the verdict of a run: things that a reader must know to trust it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -31,11 +31,12 @@ use super::{
     assertions, containers, invariants, node_ends, outages, own_tests, thin, unmet_faults,
 };
 
-/// More clients than this for each core mostly wait for the processor, and for each other.
+/// The most clients for each core that are worth suggesting. More mostly wait for the processor,
+/// and for each other.
 const CLIENTS_PER_CORE: f64 = 64.0;
 
-/// By Little's law, the rate times the wait is the number of busy clients. More clients also wait longer,
-/// so the advice is this many times that number.
+/// The factor by which the advised number of clients exceeds the busy ones. By Little's law, those
+/// are the rate times the wait. More clients also wait longer, hence the headroom.
 const CLIENTS_HEADROOM: f64 = 2.0;
 
 pub fn collect(
@@ -77,11 +78,13 @@ pub fn collect(
     notes.extend(plan.system.info.conventions.notes(plan.system.nodes));
 
     let telling = notes.into_iter().map(RunNote::Telling);
+    // The notes on testing too little come first.
     let thin = thin_notes(plan, record, load).into_iter();
     let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
     notes.extend(live.map(LiveResult::note));
 
-    // Optional scenarios report their own misses, but not that a disk has had no test.
+    // Leave out the faults of optional scenarios, which report their own misses. Keep those with
+    // untested disks, which they do not report.
     let mut faults = record.course.faults.clone();
     let mut listed = plan.faults.playlist.iter().flat_map(|it| &it.scripts);
     if plan.faults.has_steps() && listed.all(|it| it.is_optional) {
@@ -94,7 +97,8 @@ pub fn collect(
     notes
 }
 
-/// The mistake may be in a driver that reports a conflict like a mismatch.
+/// Returns a note if a counterexample rests on a refused `cas`. The mistake may be in a driver that
+/// reports a conflict like a mismatch.
 pub fn note_on_refused_cas(plan: &Plan, checks: &[Check]) -> Option<String> {
     plan.system.info.manifest()?;
     let mut refuted = checks
@@ -126,14 +130,16 @@ fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {
     Some(format!("the back ends served {all} requests: {shares}"))
 }
 
-/// A power loss without any effect has a note of its own.
+/// Returns the reasons why effective faults left some disks untested. A power loss without any
+/// effect has a note of its own.
 fn untested_disks(faults: &[FaultReport]) -> BTreeSet<String> {
     let effective = faults.iter().filter(|fault| fault.effective);
     let partial = effective.filter(|fault| fault.evidence.facts.contains_key(UNTESTED_DISKS));
     partial.filter_map(|fault| fault.reason.clone()).collect()
 }
 
-/// A node that refuses a mistyped flag looks like one that crashes.
+/// Returns a note if a node exited after a `start` step changed its command. A node that refuses a
+/// mistyped flag looks like one that crashes.
 fn note_on_changed_start(plan: &Plan, course: &Course) -> Option<String> {
     let node = tribunal_nemesis::node_name(course.exits.first()?.node);
     let round = course.rounds.last()?;
@@ -184,16 +190,17 @@ fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
     notes
 }
 
-/// Names what the run tested little or not at all.
+/// Returns notes on the parts that the run tested little or not at all.
 fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Vec<ThinNote> {
-    // Everything else follows from a flood, and more clients would make it worse. Nobody knows what
-    // tests ask of which node.
+    // After a flood, everything else follows from it, and more clients would make it worse. With
+    // only tests, the run cannot see what they ask of which node.
     if record.course.flood.is_some() || plan.load.workload.has_only_tests() {
         return Vec::new();
     }
     let mut notes = Vec::new();
 
-    // A steered run ends its node again and again by design, and the user has no schedule to change.
+    // Do not report long downtime in a steered run. It ends its node repeatedly by design, and the
+    // user has no schedule to change.
     let is_news =
         |note: &ThinNote| !plan.series.is_steered() || note.kind != ThinKind::LongDowntime;
     notes.extend(load.and_then(|load| low_rate_note(plan, record, load)));
@@ -210,7 +217,7 @@ fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Ve
         if plan.faults.has_steps() && matches!(unmet.kind, ThinKind::NoSuccessUnder(_)) {
             continue;
         }
-        // These give no advice.
+        // Keep only the finding, because these notes give no advice.
         notes.push(unmet.kind.note(NoteText::finding(unmet.text.to_string())));
     }
 
@@ -246,7 +253,8 @@ fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
     let service = plan.system.info.client_service().and_then(|it| it.name);
     let followers = record.clients.meter.last_responses.followers();
     for node in missed.filter(|node| node.refused) {
-        // A broken node looks like a follower, unless it shows what it has applied.
+        // Skip a follower that has shown that it keeps up. Without that evidence, a broken node
+        // looks the same.
         let gap = record.findings.claims.applied_gap(service, node.node);
         if followers.contains(&node.node) && gap.is_some_and(|it| it < GAP_MIN) {
             continue;
@@ -273,7 +281,7 @@ fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
     notes
 }
 
-/// Names the operations of the user's model that no client has drawn.
+/// Names the operations of the user's model that no client has generated.
 pub fn unused_operations(workload: &WorkloadInfo, meter: &LoadMeter) -> Option<String> {
     let model = workload.own?.model()?;
     let drawn = meter.by_operation();
@@ -282,7 +290,7 @@ pub fn unused_operations(workload: &WorkloadInfo, meter: &LoadMeter) -> Option<S
         .filter_map(|it| model.operation(&it.f))
         .collect();
 
-    // No client sends an eventual read, and a run that ends early never comes to it.
+    // Leave out eventual reads. No client sends one, and a run that ends early never gets to them.
     let of_clients = model
         .operations()
         .iter()
@@ -313,7 +321,8 @@ fn late_fault_note(fault: &FaultReport) -> Option<String> {
     ))
 }
 
-/// Reports that clients were much slower than the requested `--rate` because they waited for answers.
+/// Reports that clients were much slower than the requested `--rate` because they waited for
+/// responses.
 fn rate_note(
     plan: &Plan,
     load: &PhaseReport,
@@ -323,13 +332,15 @@ fn rate_note(
     let reached = load.counts.total() as f64 / load.seconds;
     let wait = usual_wait(by_f)?;
     let (clients, rate) = (f64::from(plan.load.concurrency), plan.load.rate);
-    // Whoever did not choose the rate only needs to know if few operations meet the faults.
+    // A user who did not choose the rate only needs to know if few operations meet the faults.
     let is_chosen = rate != DEFAULT_RATE && !plan.series.has_drawn_rate();
     let least = if is_chosen {
         rate / 2.0
     } else {
         DEFAULT_RATE / 10.0
     };
+    // `clients / wait` is the rate that the clients could reach. If that is enough, their wait is
+    // not the cause.
     if reached.max(clients / wait) >= least {
         return None;
     }
@@ -349,8 +360,9 @@ fn rate_note(
     ))
 }
 
-/// The seconds that a client waits for a response, on average over the kinds of operations: quick reads
-/// must not hide slow writes. Each kind's median ignores the few answers that are late because of faults.
+/// Returns the seconds that a client waits for a response, averaged over the kinds of operation:
+/// quick reads must not hide slow writes. Each kind's median ignores the few responses that are
+/// late because of faults.
 fn usual_wait(by_f: &[ByOperation]) -> Option<f64> {
     let (mut total_ms, mut count) = (0.0, 0);
     for operation in by_f {
@@ -362,16 +374,16 @@ fn usual_wait(by_f: &[ByOperation]) -> Option<f64> {
     (count > 0).then(|| total_ms / count as f64 / 1e3)
 }
 
-/// The most clients that are worth suggesting, if the run kept `busy` of the `cores` busy.
+/// Returns the most clients that are worth suggesting, if the run kept `busy` of the `cores` busy.
 fn useful_clients(cores: f64, busy: f64) -> f64 {
-    // The note is about less than half of the rate, so the work would at least double.
+    // The run reached less than half of the rate, so the work would at least double.
     if 2.0 * busy > cores {
         return 0.0;
     }
     (cores * CLIENTS_PER_CORE).min(CONCURRENCY_MAX.into())
 }
 
-/// Faults that did not take effect, and why.
+/// Returns notes on the faults that did not take effect, with the reasons.
 fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
     let without: Vec<&FaultReport> = faults.iter().filter(|fault| !fault.effective).collect();
     let why = |fault: &FaultReport| fault.reason.clone().unwrap_or("no evidence".to_owned());
@@ -384,7 +396,7 @@ fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
         let (id, kind, why) = (alike[0].id, alike[0].fault, why(alike[0]));
         format!("fault {id} ({kind}){who} did not take effect: {why}")
     };
-    // A load that ended early leaves many with the same reason.
+    // Merge neighbours with the same reason, because a load that ended early leaves many of them.
     let alike = without.chunk_by(|one, next| why(one) == why(next));
     alike.map(note).collect()
 }

@@ -1,8 +1,9 @@
-//! Violations that only say that something did not happen in time.
+//! Excuses violations that only say that something did not happen in time, if the host was
+//! overloaded.
 //!
-//! They prove nothing if the machine did not give the nodes and the harness that time. Their verdict
-//! is then unknown, and their evidence stays. A wrong answer is a violation on any machine, and so are
-//! reads that stayed wrong when the run had made up for the lost time.
+//! Such violations prove nothing if the host did not give the nodes and the harness that time.
+//! Their verdict is then unknown, and their evidence stays. A wrong response is a violation on any
+//! host, and so are reads that stayed wrong when the run had made up for the lost time.
 //!
 //! `Check::invalid` asks every violation for the time that it waited, so no checker can bypass this rule.
 
@@ -20,8 +21,9 @@ use tribunal_report::run::Check;
 
 const REMEDY: &str = "repeat the run when the host is less busy";
 
-/// `None` unless the check has missed a deadline while the machine withheld time.
+/// Returns an excuse if the check missed a deadline while the host withheld time.
 pub fn excuse(check: &Check, record: &RunRecord) -> Option<Failure> {
+    // The run has already extended this wait to make up for the lost time.
     if let Waited::During(phase) = &check.waited
         && record.course.made_up_waits.contains(phase)
     {
@@ -44,8 +46,8 @@ pub fn excuse(check: &Check, record: &RunRecord) -> Option<Failure> {
     Some(kind.because(format!("{}, but {shortage}; {REMEDY}", check.finding())))
 }
 
-/// Names a shortage in the whole run, which may explain a verdict that no deadline has caused, and
-/// lets a valid run find less.
+/// Returns a note on a shortage of time during the whole run. It may explain a verdict that no
+/// deadline has caused, and it means that a valid run could find less.
 pub fn shortage_note(checks: &[Check], record: &RunRecord) -> Option<String> {
     let mut kinds = checks.iter().filter_map(|check| check.kind.as_ref());
     let is_reported = kinds.any(|kind| {
@@ -66,7 +68,8 @@ pub fn shortage_of_run(record: &RunRecord) -> Option<Shortage> {
     record.machine.shortage(&whole_run)
 }
 
-/// The time in which the run waited in vain. `None` if the violation does not rest on a deadline.
+/// Returns the time in which the run waited in vain. `None` if the violation does not rest on a
+/// deadline.
 fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
     let timeline = &record.timeline;
     match &check.waited {
@@ -77,8 +80,9 @@ fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
     }
 }
 
-/// If the check after a scenario has waited in vain for the cluster, the recovery gets only the rest of its
-/// limit. Most of that deadline has then passed during the load.
+/// Returns the time in which the check after a scenario waited in vain for the cluster. The
+/// recovery then gets only the rest of its limit, so most of that deadline has passed during the
+/// load.
 fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
     let Breakdown { time, .. } = record.course.breakdown.as_ref()?;
     if check.kind != Some(FailureKind::NoRecovery)
@@ -94,13 +98,14 @@ fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instan
     Some(origin + time.start..origin + time.end)
 }
 
-/// A history does not show that its final reads had a deadline to become right. The course does.
+/// Adds to an anomaly the time that its final reads had to become right. The course shows that
+/// deadline, and the history does not.
 pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
     let Some(FailureKind::Anomaly(anomaly)) = &check.kind else {
         return;
     };
     check.waited = match course.digests {
-        // More time would not have taken back a value that nobody wrote.
+        // More time would not have undone a value that no client wrote, or a repeated job.
         _ if matches!(anomaly, Anomaly::UnexpectedValue | Anomaly::RepeatedJob) => Waited::Never,
         _ if let Some(Breakdown {
             symptom: Symptom::StalledJobs,

@@ -1,4 +1,4 @@
-//! The verdict of a checker of the user's own.
+//! Runs the user's own checker on a history, and turns its result into a check.
 
 use std::io::BufWriter;
 use std::path::Path;
@@ -13,14 +13,14 @@ use tribunal_report::run::{Check, OWN_CHECK};
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::own::OwnPrograms;
 
-/// The lines of an explanation that the terminal shows. The witness has all of them.
+/// The number of lines of an explanation that the terminal shows. The JSON has all of them.
 const LINES_SHOWN: usize = 40;
 
-/// The length of the sentence in the table of checkers.
+/// The maximum length of the sentence in the table of checkers.
 const SENTENCE_MAX: usize = 200;
 
-/// Runs the checker on a file. `None` if the workload has no checker. An error is the checker's
-/// mistake.
+/// Runs the checker on a file. Returns `None` if the workload has no checker. An error is the
+/// checker's mistake.
 pub fn check_file(
     programs: &OwnPrograms,
     history: &Path,
@@ -30,7 +30,7 @@ pub fn check_file(
     Ok(answer.map(|answer| to_check(answer, limit)))
 }
 
-/// The same for a history in memory.
+/// Like `check_file`, for a history in memory.
 pub fn check_history(
     programs: &OwnPrograms,
     history: &History,

@@ -16,7 +16,8 @@ use tribunal_workload::Judge;
 
 use super::traces;
 
-/// `None` for a system without properties of its own, unless nothing else judges it.
+/// Returns the check, or `None` for a system without properties of its own. If nothing else checks
+/// the run, there is a check even then.
 pub async fn check(
     plan: &Plan,
     course: &Course,
@@ -29,7 +30,7 @@ pub async fn check(
     let is_only_judge = plan.checks.judge == Judge::Properties;
     let properties = (own.own_properties)();
 
-    // The runs of a built-in system ask for this with `--trace`.
+    // A built-in system's properties are checked only with `--trace`.
     let is_wanted = !properties.is_empty() && (system.trace || system.info.is_users_protocol());
     if !is_wanted && !is_only_judge {
         return Ok(None);
@@ -46,6 +47,7 @@ pub async fn check(
         )));
     }
 
+    // The properties for the end apply only to a run that was healed, recovered and finished.
     let has_end = course.is_healed() && course.recovered.is_some() && !course.has_ended_early();
     let which = match has_end {
         true => RunProperties::All,
@@ -58,7 +60,8 @@ pub async fn check(
         Err(error) => return Ok(Some(gave_up(error.to_string()))),
     };
 
-    // This pass may have had no time for the very state in which the wait saw the end.
+    // Drop a violation at the end if the run's own wait saw those properties hold. This pass may
+    // have had no time for that very state.
     findings
         .violation
         .take_if(|it| it.step.is_none() && course.has_met_ends);
@@ -114,7 +117,7 @@ fn without_violation(
     Check::valid(PROPERTIES, about)
 }
 
-/// `in 900 of 1,200 steps of 12 instances`
+/// Returns a phrase such as `in 900 of 1,200 steps of 12 instances`.
 fn describe_steps(findings: &RunFindings) -> String {
     let mut text = format!("in {} steps", with_commas(findings.steps));
     if findings.checked_steps < findings.steps {

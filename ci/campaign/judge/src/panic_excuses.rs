@@ -1,7 +1,8 @@
-//! The parts of a node's log in which it may panic.
+//! Finds the parts of a node's log in which a panic is excused.
 //!
-//! A node may panic over damaged files, over calls that failed, and if it expects to be restarted. Such a
-//! cause excuses only the panics of its own time. The run then shows that the node serves without it.
+//! A node may panic over damaged files, over calls that failed, and if it expects to be restarted.
+//! Such a cause excuses only the panics during its own time. The run then shows that the node
+//! serves without it.
 
 use std::ops::Range;
 use std::path::Path;
@@ -16,10 +17,12 @@ use tribunal_record::fault_times::fault_window;
 use tribunal_report::node_logs::merge_ranges;
 use tribunal_terminal::units::unix_ms;
 
-/// The index of a log has the time of day, and the record a monotonic one. This covers their drift.
+/// The allowance for drift between two clocks: a log's index has the time of day, and the record
+/// has monotonic time.
 const CLOCK_MARGIN_MS: u64 = 100;
 
-/// The bytes of the log in this folder of a node that were written while it had no excuse, in order.
+/// Returns the byte ranges of a node's log that were written while it had no excuse, in order.
+/// `folder` is the node's folder.
 pub fn unexcused_parts(
     plan: &Plan,
     record: &RunRecord,
@@ -40,6 +43,7 @@ pub fn unexcused_parts(
 fn excused_parts(plan: &Plan, record: &RunRecord, node: Node, folder: &Path) -> Vec<Range<u64>> {
     let (now, now_ms) = (Instant::now(), unix_ms());
     let to_unix_ms = |at: Instant| {
+        // Subtracting instants saturates, so at least one of these is zero.
         let [ahead, ago] = [at - now, now - at].map(|it| it.as_millis() as u64);
         (now_ms + ahead).saturating_sub(ago)
     };
@@ -47,7 +51,7 @@ fn excused_parts(plan: &Plan, record: &RunRecord, node: Node, folder: &Path) -> 
 
     let mut parts = Vec::new();
     for time in excused_times(plan, record, node, now) {
-        // Without an index, any line may be of this time.
+        // Without an index, any line may have been written during this time.
         let Some(growth) = &growth else {
             parts.push(0..u64::MAX);
             continue;
@@ -55,7 +59,7 @@ fn excused_parts(plan: &Plan, record: &RunRecord, node: Node, folder: &Path) -> 
 
         let from = to_unix_ms(time.start).saturating_sub(CLOCK_MARGIN_MS);
         let mut bytes = growth.bytes_during(from..to_unix_ms(time.end));
-        // The index may lack the last lines of a run.
+        // The index may lack the last lines of a run, so excuse everything up to the end.
         if time.end >= now {
             bytes.end = u64::MAX;
         }
@@ -65,7 +69,8 @@ fn excused_parts(plan: &Plan, record: &RunRecord, node: Node, folder: &Path) -> 
     merge_ranges(parts)
 }
 
-/// A node has as long to give up as it has to recover.
+/// Returns the periods in which a node may panic. A node has as long to give up as it has to
+/// recover.
 fn excused_times(plan: &Plan, record: &RunRecord, node: Node, now: Instant) -> Vec<Range<Instant>> {
     let (origin, grace) = (record.timeline.origin, plan.recovery_limit());
     let mut times = Vec::new();
@@ -84,13 +89,15 @@ fn excused_times(plan: &Plan, record: &RunRecord, node: Node, now: Instant) -> V
     times
 }
 
+/// Returns whether a fault gave this node a reason to exit: failing calls, or a damaged file that
+/// it refused.
 fn may_end(fault: &FaultReport, node: Node) -> bool {
     let has_failing_calls = fault.fault.info().ends == ExitEffect::Maybe && may_have_hit(fault);
     fault.targets.contains(&node_name(node))
         && (has_failing_calls || fault.evidence.facts.contains_key(PUT_BACK))
 }
 
-/// False if a fault on calls or files is known to have hit none.
+/// Returns false if a fault on calls or files is known to have hit none.
 pub fn may_have_hit(fault: &FaultReport) -> bool {
     match fault.outcome {
         Outcome::Skipped => false,

@@ -16,7 +16,7 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::units::HumanTime;
 
-/// `None` if the replicas were not compared.
+/// Returns the check, or `None` if the replicas were not compared.
 pub fn check(course: &Course) -> Option<Check> {
     let mut check = match &course.digests {
         Digests::Skipped | Digests::NothingToCompare => return None,
@@ -100,7 +100,7 @@ fn check_lag(lag: &ReplicaLag, course: &Course) -> Check {
         stays.node, stays.applied, ahead.node, ahead.applied
     );
 
-    // A node may be waiting for one that is gone, or for a leader.
+    // Without a full recovery, the node may be waiting for a node that is gone, or for a leader.
     if !course.is_well() {
         return undecided(shown);
     }

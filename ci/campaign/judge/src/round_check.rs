@@ -1,4 +1,5 @@
-//! Checks the keys of one round. It only ends a run early: the verdict comes from the whole history.
+//! Checks the keys of one round. This check only ends a run early: the verdict comes from the whole
+//! history.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -14,22 +15,25 @@ use tribunal_report::witness::WitnessFields;
 
 use crate::key_index::KeyIndex;
 
-/// The next round waits for the check. A harder one is left to the end of the run.
+/// The time limit for the check, which the next round waits for. A harder check is left to the end
+/// of the run.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// A bank or a queue keeps its keys, so its check grows with the run. Once it is slow, rounds share one, so
-/// that checks take a fifth of the time.
+/// The time from which a check is slow. A bank or a queue keeps its keys, so its check grows with
+/// the run. Slow checks are spaced out by `SLOW_CHECK_BACKOFF`, so that they take a fifth of the
+/// time.
 const SLOW_CHECK: Duration = Duration::from_millis(300);
 const SLOW_CHECK_BACKOFF: u32 = 4;
 
-/// The name that the witnesses of logs and queues have for it.
+/// The name of a loss in the counterexamples of logs and queues.
 const LOST: &str = "lost";
 
 pub struct RoundChecker {
     checker: Checker,
     limits: Limits,
     index: KeyIndex,
-    /// `None` before the first check, which also has the contention.
+    /// The earliest time for the next check. `None` before the first check, which also covers the
+    /// contention.
     next_check: Option<Instant>,
 }
 
@@ -44,8 +48,8 @@ impl RoundChecker {
         }
     }
 
-    /// `refuted` are the keys for which the live check has found no order. The check after the run reports
-    /// any error.
+    /// Checks the round that has just ended. `refuted` are the keys for which the live check has
+    /// found no order. Errors are left to the check after the run.
     pub fn check(&mut self, refuted: &BTreeSet<Value>) -> RoundFinding {
         match self.checker {
             Checker::Order(_) if refuted.is_empty() => RoundFinding::Nothing,
@@ -53,7 +57,8 @@ impl RoundChecker {
                 self.classify(refuted).unwrap_or(RoundFinding::Violation)
             }
             Checker::Order(_) => RoundFinding::Violation,
-            // The run compares their replicas itself, with reads that are not in the history.
+            // The run compares the replicas of these workloads itself, with reads that are not in
+            // the history.
             Checker::Converging(_) => RoundFinding::Nothing,
             _ => self.check_if_due(),
         }
@@ -67,6 +72,8 @@ impl RoundChecker {
         let finding = self.check_new_keys().unwrap_or(RoundFinding::Nothing);
 
         let mut pause = Duration::ZERO;
+        // Do not back off after the first check, which is slow only because it covers the
+        // contention.
         if finding == RoundFinding::Nothing
             && began.elapsed() >= SLOW_CHECK
             && self.next_check.is_some()
@@ -93,7 +100,8 @@ impl RoundChecker {
                 lacking if lacking.is_empty() => RoundFinding::Nothing,
                 lacking => RoundFinding::Behind(lacking),
             },
-            // It needs the earlier polls to know that no message was skipped.
+            // Keep the reads of a log. Its checker needs the earlier polls to know that no message
+            // was skipped.
             Checker::OffsetLog => RoundFinding::Nothing,
             _ => {
                 self.index.forget_reads(&keys);
@@ -102,6 +110,8 @@ impl RoundChecker {
         })
     }
 
+    /// Diagnoses the refuted registers that this round touched, to tell stale reads from worse
+    /// violations.
     fn classify(&mut self, refuted: &BTreeSet<Value>) -> anyhow::Result<RoundFinding> {
         let keys = &self.index.update()? & refuted;
         let history = self.index.history_of(&keys, true)?;
@@ -148,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// Its name, key, argument and result.
+    /// An operation's name, key, argument and result.
     type Operation = (String, Option<Value>, Value, Value);
 
     fn check_rounds(workload: &str, rounds: serde_json::Value) -> Vec<RoundFinding> {

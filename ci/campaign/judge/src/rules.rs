@@ -1,7 +1,7 @@
-//! The one table that turns what a checker has seen into a verdict.
+//! Holds the one table that turns a checker's observation into a verdict.
 //!
-//! The first rule that fits decides. If it says invalid, the first of its excuses that holds makes the verdict
-//! unknown, and the evidence stays. A test writes the manual's tables from here.
+//! The first rule that fits decides. If it says invalid, the first of its excuses that holds makes
+//! the verdict unknown, and the evidence stays. A test generates the manual's tables from this one.
 
 mod excuses;
 
@@ -22,19 +22,20 @@ use super::contract;
 use super::liveness::Outage;
 
 pub struct Rule {
-    /// In the words of the manual.
+    /// The observation, in the words of the manual.
     pub seen: &'static str,
     pub verdict: Conclusion,
     pub excuses: &'static [Excuse],
     fits: Finding,
 }
 
+/// The pattern of observations that a rule applies to.
 enum Finding {
     Outage(Outage),
     /// A counterexample from one of these checkers.
     EvidenceOf(&'static [&'static str]),
     AnyEvidence,
-    /// A reason of this kind why a checker cannot tell.
+    /// A reason why a checker cannot decide, if the function accepts its kind.
     Doubt(fn(&FailureKind) -> bool),
 }
 
@@ -101,7 +102,7 @@ pub const RULES: &[Rule] = &[
         "one operation fails for longer than the recovery limit, but it is one of your own operations, or it often failed before the first fault",
         Finding::Outage(Outage::DoubtfulOperation),
     ),
-    // It did something wrong.
+    // The system did something wrong.
     invalid(
         "your test command fails or times out",
         Finding::EvidenceOf(&[TESTS]),
@@ -152,7 +153,7 @@ pub const RULES: &[Rule] = &[
         Finding::AnyEvidence,
         &[Overload, Contract],
     ),
-    // Nobody can tell.
+    // The run cannot decide.
     unknown(
         "a checker runs out of time or memory, has nothing to check, or disagrees with the live check",
         doubt!(CheckerGaveUp | NothingToCheck | CheckerContradiction),
@@ -199,7 +200,7 @@ pub const RULES: &[Rule] = &[
     ),
 ];
 
-/// All that a rule or an excuse may look at.
+/// The facts of a run that a rule or an excuse may look at.
 pub(crate) struct Case<'a> {
     plan: &'a Plan,
     record: &'a RunRecord,
@@ -219,12 +220,14 @@ impl<'a> Case<'a> {
     /// Gives a check its final verdict.
     pub fn decide(&self, check: Check) -> Check {
         let Some(rule) = RULES.iter().find(|it| self.fits(&it.fits, &check)) else {
-            // A doubt stays one, but the manual would lack it.
+            // Only a valid check should fit no rule. An unknown verdict would stay unknown, but the
+            // manual would not list it.
             #[cfg(test)]
             assert_eq!(check.verdict, Conclusion::Valid, "no rule fits {check:?}");
             return check;
         };
 
+        // The rule itself may be milder than the check: a doubtful operation is only unknown.
         let doubt = if rule.verdict < check.verdict {
             let why = format!(
                 "{}. A correct system may fail that operation too",
@@ -237,7 +240,8 @@ impl<'a> Case<'a> {
         match doubt {
             Some(Failure { kind, text }) => Check {
                 verdict: Conclusion::Unknown,
-                // Reports of such a run show the violation too.
+                // Keep the headline beyond the contract, because reports of such a run show the
+                // violation too.
                 says: if kind == FailureKind::BeyondContract {
                     check.says
                 } else {

@@ -1,11 +1,11 @@
-//! Tells a caller that has lost its connection from one that only calls now and then.
+//! Distinguishes a caller that has lost its connection from one that only calls now and then.
 //!
 //! ```text
 //!   a heartbeat   |    |    |    |    |    |      its usual pause
 //!   a worker      |||||||||| kill                 it has broken off
 //! ```
 //!
-//! Pauses count only the time without faults, because nobody can expect a call during one.
+//! Pauses count only the time without faults, because no call can be expected during a fault.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,20 +16,21 @@ use tribunal_record::RunRecord;
 use tribunal_record::fault_times::{fault_window, faults_during};
 use tribunal_report::phase::Phase;
 
-/// Fewer samples of data show no habit.
+/// The fewest samples of data that show a caller's habits.
 const SAMPLES_MIN: usize = 4;
 
-/// A timer with jitter may skip one beat, but hardly two.
+/// The multiple of its longest pause from which a caller's silence is unusual. A timer with jitter
+/// may skip one beat, but hardly two.
 const PAUSE_FACTOR: u32 = 3;
 
-/// A program that is asked all the time does not rest for this long.
+/// The shortest unusual pause. A program that is asked all the time does not rest for this long.
 const UNUSUAL_PAUSE_MIN: Duration = Duration::from_secs(2);
 
-/// Most clients try to connect again every few seconds.
+/// The time that a caller gets to reconnect. Most clients retry every few seconds.
 const RECONNECT_TIME: Duration = Duration::from_secs(10);
 
-/// Whether a caller that has sent data at these times stopped at a fault, and has had the time and a
-/// reason to call again.
+/// Returns whether a caller that has sent data at these times stopped at a fault, and has had the
+/// time and a reason to call again.
 pub fn has_broken_off(times: &BTreeSet<Instant>, record: &RunRecord) -> bool {
     let (timeline, faults) = (&record.timeline, &record.course.faults);
     let in_history = |at: Instant| at.saturating_duration_since(timeline.origin);
@@ -49,13 +50,13 @@ pub fn has_broken_off(times: &BTreeSet<Instant>, record: &RunRecord) -> bool {
 
     let last = times[times.len() - 1];
     let stopped_at_fault = !faults_during(faults, last, last + unusual_pause).is_empty();
-    // After the load, a caller may have nothing to say.
+    // The silence must begin during the load, because afterwards a caller may have nothing to say.
     let had_reason = last + unusual_pause < load_end;
     let had_time = calm_time(last..run_end, faults) >= unusual_pause.max(RECONNECT_TIME);
     stopped_at_fault && had_reason && had_time
 }
 
-/// The part of this time in which no fault was in place.
+/// Returns the part of this time in which no fault was in place.
 fn calm_time(time: Range<Duration>, faults: &[FaultReport]) -> Duration {
     let during = faults_during(faults, time.start, time.end);
     let mut windows = Vec::from_iter(during.into_iter().map(fault_window));

@@ -1,5 +1,5 @@
-//! Histories in the small forms in which they are kept while their files are read. A night has tens of
-//! millions of operations. `run` and `verify` check them in the same way.
+//! Reads history files into compact forms, without keeping every event in memory. An overnight run
+//! has tens of millions of operations. `run` and `verify` check these forms in the same way.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ pub enum Streamed {
     Registers(Box<PackedHistory>),
 }
 
-/// The specification of a checker that takes packed events.
+/// Returns the specification of a checker, if that checker takes packed events.
 pub fn register_spec(checker: Checker) -> Option<Spec> {
     match checker {
         Checker::Order(spec @ (Spec::Register | Spec::CasRegister | Spec::Kv)) => Some(spec),
@@ -26,7 +26,7 @@ pub fn register_spec(checker: Checker) -> Option<Spec> {
 }
 
 impl Streamed {
-    /// Reads the history of a run. `None` if the checker needs all events.
+    /// Reads the history of a run. Returns `None` if the checker needs all events.
     pub fn of_run(
         path: &Path,
         checker: Checker,
@@ -40,7 +40,8 @@ impl Streamed {
         Ok(packed.map(|it| Streamed::Registers(Box::new(it))))
     }
 
-    /// `None` in place of an error: only a whole history knows the place of a mistake.
+    /// Checks the history. Returns `None` in place of an error, because only a whole history knows
+    /// the place of a mistake.
     pub fn judge(
         &self,
         checker: Checker,
@@ -74,7 +75,8 @@ impl Streamed {
         }
     }
 
-    /// The events that explain a violation. The verdict stands even if the file is gone by now.
+    /// Returns the events that explain a violation. If the file is gone by now, the excerpt is
+    /// empty and the verdict still holds.
     pub fn excerpt(&self, judged: &CheckerReport, limits: &Limits) -> Excerpt<'static> {
         let found = match (self, judged.proof()) {
             (Streamed::Transactions(file, path), Some(Proof::Operations(witness))) => {

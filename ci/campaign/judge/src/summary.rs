@@ -22,7 +22,8 @@ use super::edges::{self, NodeEdges};
 use super::live::LiveResult;
 use super::{coverage, notes, overload, own_tests};
 
-/// `beyond_contract` lists the injected kinds of fault that the system does not claim to survive.
+/// Builds the report of a run. `beyond_contract` lists the injected kinds of fault that the system
+/// does not claim to survive.
 pub fn summarize(
     plan: &Plan,
     record: &RunRecord,
@@ -41,7 +42,8 @@ pub fn summarize(
     notes.extend(overload::shortage_note(&checks, record).map(RunNote::Telling));
     notes.extend(notes::note_on_refused_cas(plan, &checks).map(RunNote::Telling));
 
-    // A worker answers no client, so only this shows that it has lost its connections.
+    // A background worker serves no client, so only its silence shows that it has lost its
+    // connections.
     let stack = plan.system.info.stack();
     if course.recovered.is_some() {
         let silent = NodeEdges::of(&plan.system.info, record).describe_silent();
@@ -78,7 +80,7 @@ pub fn summarize(
         sizes: plan.load.sizes.to_string(),
         seed: plan.seed,
 
-        // Its course.
+        // The course of the run.
         program: record.nodes.program.clone(),
         faults,
         scenarios: course.scenarios.clone(),
@@ -108,7 +110,7 @@ pub fn summarize(
         phases,
         cpu: record.cpu,
 
-        // The judgement.
+        // The verdict and its checks.
         verdict,
         reason,
         checks,
@@ -118,14 +120,15 @@ pub fn summarize(
         assumptions: plan.system.info.assumptions(),
         notes,
 
-        // The command adds these when it has written the page.
+        // The command adds these when it has written the HTML report.
         page: None,
         lines: None,
         short_chart: None,
     }
 }
 
-/// Empty if the clients were the user's, which no replay can bring back.
+/// Returns the command that replays a run. Empty if the clients were the user's own, which no
+/// replay can bring back.
 fn replay_command(plan: &Plan, folder: &RunFolder) -> String {
     if !plan.has_clients() {
         return String::new();
@@ -145,7 +148,7 @@ fn node_activity(record: &RunRecord) -> NodeActivity {
     }
 }
 
-/// The time of day from which the history counts its times.
+/// Returns the time of day from which the history counts its times.
 fn origin_unix_ms(timeline: &Timeline) -> u64 {
     unix_ms().saturating_sub(timeline.origin.elapsed().as_millis() as u64)
 }

@@ -1,7 +1,8 @@
-//! The rounds that may have caused a violation: those since its keys were last read back right.
+//! Finds the rounds that may have caused a violation: those since its keys were last read back
+//! right.
 //!
-//! If that leaves several, the ranking of their faults chooses, which is a lead and no proof. The report
-//! then calls its choice a guess.
+//! If that leaves several rounds, the ranking of their faults chooses, which is a lead and no
+//! proof. The report then calls its choice a guess.
 
 use std::time::Duration;
 
@@ -15,11 +16,12 @@ use tribunal_report::trail::{TimedFault, Trail};
 
 use super::circumstances;
 
-/// Further faults have usually only been close in time.
+/// The number of top-ranked faults whose rounds are suspects. Further faults have usually only been
+/// close in time.
 const LIKELY_FAULTS: usize = 3;
 
-/// Narrows a trail to the time since its `keys` were right, or since the system last worked. One without any
-/// fault gets those of its round.
+/// Narrows a trail, the period in which the cause is sought, to the time since its `keys` were
+/// right or since the system last worked. A trail without any fault is widened to its whole round.
 pub fn fit_to_rounds(
     trail: &mut Trail,
     keys: Option<&[Value]>,
@@ -28,6 +30,7 @@ pub fn fit_to_rounds(
 ) {
     let wrong = Duration::from_nanos(trail.wrong_from());
     let right = match keys {
+        // `None` sorts first, so a key that was never read back leaves the trail as it is.
         Some(keys) => keys
             .iter()
             .map(|it| last_read_back(it, wrong, course))
@@ -62,8 +65,8 @@ fn last_read_back(key: &Value, before: Duration, course: &Course) -> Option<Dura
     Some(last?.time.start)
 }
 
-/// `None` if the violation has no time, or came before the first round. If it `is_in_history`, its leads
-/// begin with its evidence.
+/// Returns the round to blame, with the other suspects. `None` if the violation has no time, or
+/// came before the first round. If it `is_in_history`, its leads begin with its evidence.
 pub fn find_failed_round(
     course: &Course,
     leads: Option<&Circumstances>,
@@ -75,12 +78,14 @@ pub fn find_failed_round(
 
     let proven_ms = leads.map(|it| it.until_ms.max(0) as u64);
     let first_seen_ms = course.violation_seen.map(|at| at.as_millis() as u64);
-    // The phases after the load only confirm a breakdown that has ended it.
+    // Take the earlier time, because the phases after the load only confirm a breakdown that has
+    // ended it.
     let at_ms = [proven_ms, final_breakdown_ms(course)];
     let at_ms = at_ms.into_iter().flatten().min();
     let at_ms = at_ms.or(first_seen_ms)?;
 
     let last = round_at(at_ms)?;
+    // Among the rounds that the evidence spans, prefer the round of the likeliest fault.
     let from_ms = leads.map_or(at_ms, |it| it.from_ms.max(0) as u64);
     let first = rounds
         .partition_point(|it| it.until_ms <= from_ms)
@@ -93,7 +98,8 @@ pub fn find_failed_round(
         .find(|it| (first..=last).contains(it))
         .unwrap_or(last);
 
-    // A milder violation may have led to this one, and a round may reveal the damage of the one before it.
+    // Add further suspects. A milder violation may have led to this one, and a round may reveal the
+    // damage of the round before it.
     let others = [
         first_seen_ms.and_then(round_at),
         Some(last),
@@ -111,6 +117,7 @@ pub fn find_failed_round(
         failed.spans = Some(last - first + 1);
     }
 
+    // List the reasons why the choice is only a guess.
     let mut doubts = Vec::new();
     if let Some(fault) = fault_after_round(course, &rounds[last], at_ms) {
         let fault = circumstances::describe(fault);
@@ -131,8 +138,8 @@ pub fn find_failed_round(
     Some(failed)
 }
 
-/// The beginning of a breakdown that no round has followed. A load goes on after a missed failover, and
-/// a later violation may have nothing to do with it.
+/// Returns the beginning of a breakdown that no round has followed. A load continues after a missed
+/// failover, and a later violation may have nothing to do with it.
 fn final_breakdown_ms(course: &Course) -> Option<u64> {
     let began_ms = course.breakdown.as_ref()?.time.start.as_millis() as u64;
     if course.rounds.last()?.from_ms > began_ms {
@@ -141,8 +148,8 @@ fn final_breakdown_ms(course: &Course) -> Option<u64> {
     Some(began_ms)
 }
 
-/// The last fault between a round and this time. The `minority-down` that a run adds to a campaign file's
-/// scripts has no round.
+/// Returns the last fault between a round and this time. The `minority-down` that a run adds to a
+/// campaign file's scripts has no round.
 fn fault_after_round<'a>(
     course: &'a Course,
     round: &RoundReport,
@@ -175,7 +182,7 @@ mod tests {
         find_in(&course, time_ms, faults)
     }
 
-    /// They begin at 1 s, 2 s and 3 s. Each has one fault.
+    /// Returns rounds that begin at 1 s, 2 s and 3 s, with one fault each.
     fn three_rounds() -> Course {
         let mut course = Course::default();
         for round in 1..=3 {

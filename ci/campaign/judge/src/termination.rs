@@ -19,10 +19,11 @@ pub const NAME: &str = "termination";
 
 const SHOWN_MAX: usize = 8;
 
-/// `None` without transactions or without a load.
+/// Returns the check, or `None` without transactions or without a load.
 pub fn check(course: &Course) -> Option<Check> {
     let blocked = course.blocked.as_ref()?;
-    // A missing node may be the one that knows the decision.
+    // Skip the check after an incomplete heal, because a missing node may be the one that knows the
+    // decision.
     if !course.is_healed() {
         return Some(check_decisions(&Termination::Skipped, blocked));
     }
@@ -47,7 +48,8 @@ fn check_decisions(termination: &Termination, blocked: &BlockedTxns) -> Check {
     check
 }
 
-/// An undecided transaction is a violation only if the node that can decide it answers.
+/// Returns the check for transactions that stayed open. That is a violation only if the node that
+/// can decide them responds.
 fn check_open(waited: Duration, open: &OpenTxns, about: String) -> Check {
     let mut lines = Vec::new();
     for (name, InDoubt { coordinator, nodes }) in &open.in_doubt {
@@ -56,6 +58,7 @@ fn check_open(waited: Duration, open: &OpenTxns, about: String) -> Check {
             lines.push(format!("{name} of {coordinator}, in doubt on {nodes}"));
         }
     }
+    // Blame a coordinator for not deciding only if every node responds.
     if open.silent.is_empty() {
         for (node, count) in &open.undecided {
             lines.push(format!(

@@ -1,5 +1,6 @@
-//! Runs that tested too little: nothing took effect under faults, a node only returned errors, or the
-//! cluster was down most of the time. The load went on while that held, and more time did not help.
+//! Finds the reasons why a run tested too little: nothing took effect under faults, a node only
+//! returned errors, or the cluster was down most of the time. The load was extended while that
+//! held, and more time did not help.
 
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::node_name;
@@ -14,7 +15,7 @@ use tribunal_workload::WorkloadInfo;
 
 use super::outages;
 
-/// The reasons why a run that is over has tested too little.
+/// Returns the reasons why a finished run has tested too little.
 pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let (course, meter) = (&record.course, &record.clients.meter);
     let mut reasons = Vec::new();
@@ -46,7 +47,7 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     reasons
 }
 
-/// Whether an operation could have taken effect under a fault, and none did.
+/// Returns whether an operation could have taken effect under a fault, and none did.
 pub fn lacks_success_under_faults(system: &SystemPlan, record: &RunRecord) -> bool {
     !untested::untested_faults(system, &record.clients.exposure, &record.course.faults).is_empty()
 }
@@ -56,7 +57,7 @@ fn nodes_that_only_fail(
     workload: &WorkloadInfo,
     meter: &LoadMeter,
 ) -> Vec<Failure> {
-    // A standby needs a primary, and a manifest that can be edited.
+    // Suggest `standbys` only if another node has served, and there is a manifest to edit.
     let has_primary = meter.by_node().values().any(|it| it.successes > 0);
     let hint = match info.client_service() {
         Some(service) if has_primary => {

@@ -1,4 +1,4 @@
-//! Ends the checkers when the time of `--for` is up, and keeps what they have seen.
+//! Stops the checkers when the time of `--for` is up, and keeps their findings so far.
 //!
 //! `--for` is a bound. Its deadline ends the work as Ctrl-C does, and stops the checkers a little
 //! later. Work that was ended early is never valid.
@@ -16,25 +16,25 @@ use tribunal_terminal::interrupt::Interrupt;
 
 use super::live::LiveViolation;
 
-/// Checkers get this time even after the deadline, because the history may already hold a
-/// violation. Most histories take less than a second.
+/// The time that checkers get after the deadline, because the history may already hold a violation.
+/// Most histories take less than a second.
 const CHECK_GRACE: Duration = Duration::from_secs(3);
 
-/// Stops all checkers of this process after the deadline, unless it is dropped before. No check can
-/// follow then.
+/// A timer that stops all checkers of this process after the deadline, unless it is dropped before.
+/// Once it has fired, no further check can run.
 pub struct CheckerDeadline {
     _cancel: Sender<()>,
 }
 
 impl CheckerDeadline {
-    /// `None` if the command has no deadline.
+    /// Starts the timer, or returns `None` if the command has no deadline.
     pub fn start(interrupt: &Interrupt) -> Option<CheckerDeadline> {
         let left = interrupt
             .deadline()?
             .saturating_duration_since(Instant::now());
         let (cancel, cancelled) = mpsc::channel();
 
-        // A checker may block every thread of the runtime.
+        // Use a plain thread, because a checker may block every thread of the runtime.
         thread::spawn(move || {
             let waited = cancelled.recv_timeout(left.saturating_add(CHECK_GRACE));
             if waited == Err(RecvTimeoutError::Timeout) {
@@ -45,7 +45,8 @@ impl CheckerDeadline {
     }
 }
 
-/// Whether a [`CheckerDeadline`] has passed. A check that found nothing then proves nothing.
+/// Returns whether a [`CheckerDeadline`] has passed. A check that found nothing then proves
+/// nothing.
 pub fn are_checkers_stopped() -> bool {
     checkers::is_requested()
 }

@@ -15,7 +15,7 @@ use tribunal_report::run::Check;
 use tribunal_runtime::trace::TraceVerdict;
 use tribunal_terminal::exit::Conclusion;
 
-/// The traces of a run's nodes.
+/// Returns the paths of the traces of a run's nodes.
 pub fn paths(nodes: u8, run: &Path) -> BTreeMap<NodeId, PathBuf> {
     let traces = (1..=nodes).map(|node| (NodeId(node), trace_of(run, node)));
     traces.collect()
@@ -57,7 +57,8 @@ pub async fn check(
     }))
 }
 
-/// Only a fault that damages files may have changed the data next to a node's journal.
+/// Turns the verdict on traces into a check. Changed data next to a node's journal is a violation,
+/// unless a fault has damaged files.
 fn to_check(judged: &TraceVerdict, about: String, faults: &[FaultReport]) -> Check {
     let has_damage = faults.iter().any(|fault| fault.damage.is_some());
     let damaged = judged.nodes.iter().find(|(_, tally)| tally.damaged > 0);

@@ -1,4 +1,4 @@
-//! Notes on faults that took effect, but that the clients hardly met.
+//! Writes notes on faults that took effect, but that the clients hardly met.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub fn notes(exposure: &FaultExposure, reports: &[FaultReport]) -> Vec<ThinNote>
         .collect()
 }
 
-/// The note on a kind of fault that `all` operations met, of which `ok` took effect.
+/// Returns the note on a kind of fault that `all` operations met, of which `ok` took effect.
 fn note_on(kind: FaultKind, all: u64, ok: u64) -> Option<ThinNote> {
     let when = describe_exposure(kind)?;
     let fault = kind.name().to_owned();
@@ -31,7 +31,7 @@ fn note_on(kind: FaultKind, all: u64, ok: u64) -> Option<ThinNote> {
         return Some(ThinKind::NoRequestUnder(fault).note(text));
     }
 
-    // A paused node is not expected to answer, and neither is one whose answers are held up.
+    // A paused node is not expected to respond, and neither is a node whose responses are held up.
     let is_pause = kind.info().strikes == FaultScope::Processes && !kind.ends_processes();
     if ok > 0 || is_pause || kind.is_on_clients() {
         return None;
@@ -41,7 +41,8 @@ fn note_on(kind: FaultKind, all: u64, ok: u64) -> Option<ThinNote> {
     )))
 }
 
-/// When an operation meets such a fault; `None` if the fault does not hit nodes.
+/// Returns a phrase for when an operation meets such a fault. `None` if the fault does not hit
+/// nodes.
 fn describe_exposure(kind: FaultKind) -> Option<String> {
     if kind.is_asked_for() {
         return None;
@@ -102,7 +103,7 @@ mod tests {
         assert_eq!(notes(&met, &reports).len(), 1);
         let refused = Completion::Fail("no majority".to_owned());
         met.record_operation(&[0], &refused, Duration::from_nanos(5));
-        // It waited for the heal.
+        // This operation waited for the heal.
         met.record_operation(&[0], &ok, Duration::from_nanos(11));
         let said = "none of 2 operations at a node while it was cut off took effect";
         assert!(notes(&met, &reports)[0].text.to_string().starts_with(said));

@@ -1,4 +1,4 @@
-//! The verdict on what the user has done during `tribunal up`.
+//! Checks the tests and the faults that the user has run during `tribunal up`.
 
 use serde_json::json;
 use tribunal_nemesis::Outcome;
@@ -9,7 +9,7 @@ use tribunal_terminal::units::plural;
 
 use super::circumstances::describe_fault_before;
 
-/// `None` unless the user's tests have reported a failure.
+/// Returns a violation if the user's tests have reported a failure.
 pub fn check_tests(course: &Course) -> Option<Check> {
     let orders = course.orders.as_ref()?;
     let headline = orders.failures.first()?.lines().next().unwrap_or_default();
@@ -28,7 +28,8 @@ pub fn check_tests(course: &Course) -> Option<Check> {
     Some(Check::invalid(TESTS, about, witness, shown, Waited::Never).saying(says))
 }
 
-/// The user has placed each fault on purpose, so no other fault makes up for one without effect.
+/// Returns a failure for each fault without effect. The user has placed each fault on purpose, so
+/// no other fault makes up for it.
 pub fn faults_without_effect(course: &Course) -> Vec<Failure> {
     let Some(orders) = &course.orders else {
         return Vec::new();

@@ -37,14 +37,16 @@ struct Checked {
     refutation: Option<Refutation>,
 }
 
-/// `live` is the result of checking the history while it was recorded.
+/// Runs all checks, decides their verdicts, and builds the report. `live` is the result of checking
+/// the history while it was recorded.
 pub async fn judge_run(
     plan: &Plan,
     record: &RunRecord,
     live: Option<&LiveResult>,
     folder: &RunFolder,
 ) -> anyhow::Result<Judgement> {
-    // No real machine would have had these files, so no violation could count.
+    // Fail as the harness if a fault has spoilt a disk. No real host would have had these files, so
+    // no violation could count.
     let mut faults = record.course.faults.iter();
     if let Some(fault) = faults.find(|it| it.evidence.facts.contains_key(SPOILT_DISK)) {
         anyhow::bail!("{}", fault.reason.as_deref().unwrap_or_default());
@@ -59,7 +61,8 @@ pub async fn judge_run(
     checks.extend(live::check_early_end(&record.course, &checks));
     invariants::rank(&mut checks);
 
-    // This is the only step that can change a verdict. The later ones add words.
+    // Deciding by the rules is the only step that can change a verdict. The later steps only add
+    // words.
     let case = Case::new(plan, record);
     let mut checks = Vec::from_iter(checks.into_iter().map(|it| case.decide(it)));
     limits::name_limits(&mut checks, plan, &record.course);
@@ -178,7 +181,8 @@ async fn check_record(
 }
 
 fn check_detection(nodes: u8, record: &RunRecord, folder: &RunFolder) -> anyhow::Result<Check> {
-    // Suspicions must end only after a complete heal. Its time is 0 if the run never came to it.
+    // Suspicions must end only after a complete heal. The heal's time is 0 if the run never got
+    // there.
     let course = &record.course;
     let healed_ns = course.healing.healed_ns;
     let is_healed = course.is_healed() && !course.interrupted && healed_ns > 0;
@@ -192,13 +196,14 @@ fn check_detection(nodes: u8, record: &RunRecord, folder: &RunFolder) -> anyhow:
     detection::check(&facts, folder)
 }
 
-/// The check of a run that lost an answer, which may have been a wrong one.
+/// Returns the check of a run that lost a response, which may have been a wrong one.
 fn check_unreadable_answer(why: String) -> Check {
     let reason = FailureKind::UnreadableAnswer.because(why);
     Check::unknown("answers", "a response is missing from the history", reason)
 }
 
-/// Adds to the mistake of a workload's program how the history can be judged once it is corrected.
+/// Adds to an error of the user's model or checker the command that checks the history once it is
+/// corrected.
 fn with_kept_history(error: anyhow::Error, plan: &Plan, folder: &RunFolder) -> anyhow::Error {
     let Some(programs) = plan.load.workload.own else {
         return error;

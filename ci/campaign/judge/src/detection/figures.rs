@@ -1,4 +1,4 @@
-//! The times until failures are suspected, as a table and as JSON.
+//! Reports the times until failure detectors suspect a failure, as a table and as JSON.
 
 use std::collections::BTreeMap;
 
@@ -30,22 +30,23 @@ pub struct DetectorPromise {
 #[derive(Default)]
 pub struct DetectionStats {
     pub faults: u64,
-    /// Faults that no node suspected in time, although one should have.
+    /// The number of faults that no node suspected in time, although one should have.
     pub unnoticed: u64,
-    /// The time until the first node suspected the failure, and until the last one did.
+    /// For each fault, the time until the first node suspected it. `last` has the time until every
+    /// node did.
     pub first: Vec<u64>,
     pub last: Vec<u64>,
-    /// Pairs of nodes that could be judged.
+    /// The number of pairs of nodes that could be checked.
     pub judged: u64,
-    /// Pairs without answers at the right time.
+    /// The number of pairs without responses at the right time.
     pub unasked: u64,
-    /// How long false suspicions lasted that began during such a fault.
+    /// The lengths of the false suspicions that began during such a fault.
     pub mistakes: Vec<u64>,
 }
 
 pub type StatsByFault = BTreeMap<&'static str, DetectionStats>;
 
-/// In milliseconds.
+/// A summary of durations, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 struct Percentiles {
     min: f64,
@@ -55,7 +56,8 @@ struct Percentiles {
 }
 
 impl Percentiles {
-    /// Percentiles by the nearest rank.
+    /// Computes the percentiles of lengths in nanoseconds, by the nearest rank. `None` if there are
+    /// none.
     fn new(lengths: &[u64]) -> Option<Percentiles> {
         let mut lengths = lengths.to_vec();
         lengths.sort_unstable();
@@ -84,12 +86,14 @@ impl Percentiles {
 }
 
 impl DetectionStats {
-    /// Adds a fault, from the time that each pair needed to notice it; `None` if it did not.
+    /// Adds a fault, given the time that each pair needed to notice it. A pair that never did has
+    /// `None`.
     pub fn add_delays(&mut self, delays: Vec<Option<u64>>) {
         if !delays.is_empty() && delays.iter().all(Option::is_none) {
             self.unnoticed += 1;
         }
         self.first.extend(delays.iter().flatten().min());
+        // "By all" has a time only if every pair noticed the fault.
         let of_all: Option<Vec<u64>> = delays.into_iter().collect();
         self.last
             .extend(of_all.and_then(|all| all.into_iter().max()));
@@ -109,7 +113,7 @@ impl DetectionStats {
         })
     }
 
-    /// The cells below [`TITLES`].
+    /// Returns the cells of a row below [`TITLES`].
     fn to_row(&self, kind: &str) -> Vec<String> {
         vec![
             kind.to_owned(),

@@ -1,11 +1,11 @@
-//! The answers in which nodes say whom they suspect.
+//! Extracts from a history the responses in which nodes list the nodes that they suspect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_histories::{Event, Kind, Process, Value};
 use tribunal_nemesis::parse_node;
 
-/// In nanoseconds.
+/// One response of a node, with the times of its request and its arrival in nanoseconds.
 #[derive(Clone, Debug)]
 pub struct NodeReply {
     pub sent_ns: u64,
@@ -13,7 +13,7 @@ pub struct NodeReply {
     pub suspects: BTreeSet<u8>,
 }
 
-/// By node, in order.
+/// The responses of each node, in order.
 pub type Replies = BTreeMap<u8, Vec<NodeReply>>;
 
 pub fn replies(events: &[Event]) -> Replies {

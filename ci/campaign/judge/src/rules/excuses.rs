@@ -25,7 +25,7 @@ pub enum Excuse {
 }
 
 impl Excuse {
-    /// Its name and its meaning, in the words of the manual.
+    /// Returns the excuse's name and meaning, in the words of the manual.
     pub fn describe(self) -> [&'static str; 2] {
         match self {
             Excuse::NotHealed => [
@@ -59,7 +59,7 @@ impl Excuse {
         }
     }
 
-    /// The reason for an unknown verdict, if this excuse holds.
+    /// Returns the reason for an unknown verdict, if this excuse holds.
     pub(super) fn apply(self, check: &Check, case: &Case<'_>) -> Option<Failure> {
         let course = &case.record.course;
         match self {
@@ -105,12 +105,15 @@ fn find_late_recovery(check: &Check, case: &Case<'_>) -> Option<Failure> {
     Some(FailureKind::LateRecovery.because(why))
 }
 
+/// Returns an excuse if a fault for which `may_last` holds could have left a node in need of an
+/// operator.
 fn find_lasting_fault(
     check: &Check,
     case: &Case<'_>,
     may_last: fn(&FaultReport) -> bool,
 ) -> Option<Failure> {
-    // A node may come upon old damage at any restart, and then wait or only read.
+    // For a hung node or failing operations, consider every fault of the run. A node may come upon
+    // old damage at any restart, and then wait or only read.
     let course = &case.record.course;
     let since = match Outage::of(case.plan, course)? {
         Outage::HungNode | Outage::Operation => Duration::ZERO,
@@ -130,7 +133,8 @@ fn may_have_damaged(fault: &FaultReport) -> bool {
     can_damage && may_have_hit(fault)
 }
 
-/// A request that has failed may still have changed something.
+/// Returns whether a fault can change a node's configuration. Even a request that has failed may
+/// have changed something.
 fn can_reconfigure(fault: &FaultReport) -> bool {
     let kind = fault.fault;
     matches!(
