@@ -1,7 +1,8 @@
-//! The paths in a campaign file, which must still be right in another clone.
+//! Writes and resolves the paths in a campaign file, which must still be right in another clone.
 //!
-//! They are relative to the file. But files get copied, and runs get downloaded. So `checkout` says
-//! where the project began, and paths below it are first looked for in the checkout at hand.
+//! Paths are relative to the file. But files get copied, and runs get downloaded. So the key
+//! `checkout` says where the project's root was, and paths below it are first looked for in the
+//! current checkout.
 
 use std::path::{Path, PathBuf};
 
@@ -30,7 +31,7 @@ pub(crate) struct CampaignPaths {
 }
 
 impl UserOptions {
-    /// Makes full paths relative to the folder of a file. `current` is the working folder.
+    /// Makes absolute paths relative to the folder of a file. `current` is the working folder.
     pub(crate) fn make_relative(&mut self, folder: &Path, current: &Path) {
         let root = git_root(current).unwrap_or(current);
         let checkout = relative(root, folder);
@@ -38,6 +39,7 @@ impl UserOptions {
         let system = self.system.as_deref().filter(|it| Manifest::is_file(it));
         let paths = [system.map(PathBuf::from), self.test_directory.clone()];
         let has_checkout = paths.iter().flatten().any(|it| it.starts_with(root));
+        // Spell a path inside the project through `checkout`, so that `resolve` can swap the root.
         let [system, tests] = paths.map(|path| {
             path.map(|path| match path.strip_prefix(root) {
                 Ok(inner) => checkout.join(inner),
@@ -50,8 +52,8 @@ impl UserOptions {
         self.checkout = has_checkout.then_some(checkout);
     }
 
-    /// Looks in the working folder for the paths of a recorded run that lead nowhere, such as the full
-    /// paths that earlier versions wrote on another host.
+    /// Looks in the working folder for the paths of a recorded run that do not exist, such as the
+    /// absolute paths that earlier versions wrote on another host.
     pub(crate) fn relocate_missing(&mut self, current: &Path) {
         if let Some(system) = self.system.as_mut().filter(|it| Manifest::is_file(it))
             && let Some(found) = find_by_ending(Path::new(system), current)
@@ -66,7 +68,8 @@ impl UserOptions {
 }
 
 impl SystemPlan {
-    /// The way from the working folder to its file, if that is no part of the checkout at hand.
+    /// Returns the path from the working folder to the system's file, if that file is outside the
+    /// current checkout.
     pub fn path_outside_checkout(&self) -> Option<String> {
         let current = working_folder();
         if self
@@ -98,16 +101,19 @@ impl CampaignPaths {
         self
     }
 
+    /// Returns the root of the project that the file's paths should refer to.
     fn find_checkout(&self, folder: &Path, current: &Path) -> Option<PathBuf> {
         let folder = current.join(folder).canonicalize().ok()?;
         let written = folder.join(self.checkout.as_ref()?);
 
+        // Prefer the current checkout, then the root as written, then any folder above the file.
         let at_hand = [git_root(current), Some(current), git_root(&folder)];
         let roots = at_hand.into_iter().flatten().chain([&*written]);
         let mut roots = roots.chain(folder.ancestors());
         let mut found = roots.find(|it| self.is_checkout(it));
 
-        // From a copy, the written way would lead the commands of its steps to any folder above it.
+        // For a copy of the file, fall back to the working folder. The written path would make the
+        // commands of its steps run in some folder above the copy.
         let is_copy = !folder.join(SCHEDULE).exists();
         if is_copy && self.test.is_empty() && self.system_file().is_none() {
             found = found.or(Some(current));
@@ -115,7 +121,7 @@ impl CampaignPaths {
         found?.canonicalize().ok()
     }
 
-    /// Whether a folder has the system, or else the test.
+    /// Returns whether a folder has the system, or else the test.
     fn is_checkout(&self, root: &Path) -> bool {
         let below_root = |path| Some(root.join(self.within_checkout(path)?));
         if let Some(system) = self.system_file().and_then(below_root) {
@@ -135,7 +141,8 @@ impl CampaignPaths {
         system.filter(|it| Manifest::is_file(it)).map(Path::new)
     }
 
-    /// A bare name is that of a folder next to the file, unless Tribunal has such a system.
+    /// Resolves a bare name to a folder next to the file, unless Tribunal has a system of that
+    /// name.
     fn system_in(&self, folder: &Path) -> Option<PathBuf> {
         let name = self.system.as_deref()?;
         let path = Path::new(".").join(folder).join(name);
@@ -151,7 +158,8 @@ impl CampaignPaths {
     }
 }
 
-/// Another project may have a manifest at the same path. A Compose file has no name to compare.
+/// Returns whether a file describes the expected system, since another project may have a manifest
+/// at the same path. A Compose file has no name to compare.
 fn is_system(file: &Path, expected: &Option<String>) -> bool {
     #[derive(Deserialize)]
     struct NamedManifest {
@@ -164,7 +172,7 @@ fn is_system(file: &Path, expected: &Option<String>) -> bool {
     }
 }
 
-/// Empty if it has been removed.
+/// Returns the working folder, or an empty path if it has been removed.
 pub(crate) fn working_folder() -> PathBuf {
     std::env::current_dir().unwrap_or_default()
 }
@@ -173,7 +181,8 @@ fn git_root(folder: &Path) -> Option<&Path> {
     folder.ancestors().find(|it| it.join(GIT_FOLDER).exists())
 }
 
-/// The result begins with a dot, so that it is not taken for the name of a system.
+/// Returns a path relative to a folder. It begins with a dot, so that it is not taken for the name
+/// of a system.
 fn relative(path: &Path, folder: &Path) -> PathBuf {
     match pathdiff::diff_paths(path, folder) {
         Some(way) if way.starts_with("..") => way,
@@ -182,7 +191,7 @@ fn relative(path: &Path, folder: &Path) -> PathBuf {
     }
 }
 
-/// The path itself, or its longest ending that exists below the working folder.
+/// Returns the path itself, or its longest ending that exists below the working folder.
 fn find_by_ending(path: &Path, current: &Path) -> Option<PathBuf> {
     let ending = |skipped| current.join(PathBuf::from_iter(path.iter().skip(skipped)));
     (0..path.iter().count()).map(ending).find(|it| it.exists())
@@ -198,7 +207,7 @@ mod tests {
 
     use super::*;
 
-    /// Two clones `a` and `b`, another project, and a folder for downloads.
+    /// Creates two clones `a` and `b`, another project, and a folder for downloads.
     fn clones() -> (tempfile::TempDir, PathBuf) {
         let folder = tempfile::tempdir().unwrap();
         let home = folder.path().canonicalize().unwrap();

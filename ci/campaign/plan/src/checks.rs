@@ -1,4 +1,4 @@
-//! The part of a plan that says how a run is judged.
+//! The part of a plan that says how a run is checked.
 
 use std::time::Duration;
 
@@ -24,21 +24,21 @@ const DEFAULT_MEMORY: Size = Size(2 << 30);
 /// The usual `spec` of the workload `set`.
 const REGULAR: &str = Property::Regular.name();
 
-/// The extra time of a failure detector on a busy machine.
+/// The extra time that a failure detector gets on a busy host.
 const DETECTION_SLACK: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CheckPlan {
-    /// The judge of the workload, at the level below.
+    /// The judge of the workload, adjusted to `level` and `spec`.
     pub judge: Judge,
     /// The isolation level, if it is not the workload's own.
     pub level: Option<String>,
     /// The consistency model or the promise of a queue, if it is not that of the workload's judge.
     pub spec: Option<String>,
-    /// Whether the workload is `set`, and its sets need not be linearizable.
+    /// True if the workload is `set`, and its sets need not be linearizable.
     pub has_regular_sets: bool,
     pub stop_on_invalid: bool,
-    /// The limits of each checker.
+    /// The time limit of each checker. `memory` is its memory limit.
     pub timeout: Time,
     pub memory: Size,
 }
@@ -81,12 +81,12 @@ impl CheckPlan {
         })
     }
 
-    /// Whether registers are held to less than linearizability.
+    /// Returns whether registers are held to less than linearizability.
     pub fn has_weaker_model(&self) -> bool {
         matches!(self.judge, Judge::History(Checker::Weaker { .. })) && !self.has_regular_sets
     }
 
-    /// Whether a read may miss a write that was acknowledged before the read began.
+    /// Returns whether a read may miss a write that was acknowledged before the read began.
     pub fn allows_stale_reads(&self) -> bool {
         match self.judge {
             Judge::History(Checker::Weaker { property, .. }) => {
@@ -109,7 +109,7 @@ impl CheckPlan {
     }
 }
 
-/// The judge of a workload under the `spec` of a run.
+/// Returns the judge of a workload under the `spec` of a run.
 pub(crate) fn apply_spec(usual: Judge, name: &str) -> anyhow::Result<Judge> {
     if let Some(delivery) = Delivery::named(name) {
         return Ok(usual.with_delivery(delivery).unwrap_or(usual));
@@ -117,7 +117,8 @@ pub(crate) fn apply_spec(usual: Judge, name: &str) -> anyhow::Result<Judge> {
     Ok(lookup::consistency_model(name)?.map_or(usual, Judge::History))
 }
 
-/// The manifest speaks only of the workloads that its `spec` fits. The flag must not be without effect.
+/// Returns the `spec` of a run. A manifest's `spec` is ignored for workloads that it does not fit,
+/// but the flag is refused for them.
 fn choose_spec(
     options: &UserOptions,
     info: &SystemInfo,
@@ -136,6 +137,7 @@ fn choose_spec(
             "--spec {name} applies to the built-in workloads total-queue and jobs, and this run has {chosen}; leave it out"
         );
     }
+    // An unknown name gets its own error first.
     lookup::consistency_model(name)?;
     if workload.is_set() {
         refuse!(
@@ -152,7 +154,7 @@ fn choose_spec(
 fn default_spec<'a>(info: &'a SystemInfo, workload: &WorkloadInfo) -> Option<&'a str> {
     let promised = info.manifest().and_then(|it| it.says.spec.as_deref());
     match promised.filter(|name| applies_to(name, workload)) {
-        // The judges of both registers and sets check this.
+        // The default judges of both registers and sets already check linearizability.
         Some(LINEARIZABLE) => None,
         None if workload.is_set() => Some(REGULAR),
         other => other,
@@ -235,8 +237,8 @@ fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
     }
 }
 
-/// The level to check, if the system promises `level`. Weaker workloads keep their own level, and a
-/// bank always has the same one.
+/// Returns the level to check, if the system promises `level`. Weaker workloads keep their own
+/// level, and a bank always has the same one.
 fn level_to_check(level: &str, usual: Judge) -> Option<String> {
     let level = match usual {
         Judge::History(Checker::Level(Level::StrictSerializable)) => level,
@@ -246,12 +248,12 @@ fn level_to_check(level: &str, usual: Judge) -> Option<String> {
     Some(level.to_owned())
 }
 
-/// How long a failed node may go unsuspected, if the system promises `within`.
+/// Returns the time for which a failed node may go unsuspected, if the system promises `within`.
 pub fn detection_limit(within: Duration) -> Duration {
     within + DETECTION_SLACK
 }
 
-/// How long false suspicions may last after the heal.
+/// Returns the time for which false suspicions may last after the heal.
 pub fn settle_time(within: Duration) -> Duration {
     2 * detection_limit(within)
 }
@@ -263,7 +265,7 @@ mod tests {
     use super::*;
     use crate::testing::resolved;
 
-    /// The checks of a store with this line in its manifest. `None` if they are refused.
+    /// Returns the checks of a store with this line in its manifest. `None` if they are refused.
     fn checks(line: &str, workload: &str, spec: Option<&str>) -> Option<CheckPlan> {
         let folder = tempfile::tempdir().unwrap();
         let manifest = format!(

@@ -27,8 +27,9 @@ pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String 
 }
 
 impl SystemPlan {
-    /// How many nodes each kind of fault may hit, according to the system's contract. Faults that keep to
-    /// this, with all other nodes that are away, also keep to a limit that counts its fault by itself.
+    /// Returns how many nodes each kind of fault may hit, according to the system's contract. The
+    /// budget also counts the nodes that are away under other faults. Faults that keep to it
+    /// therefore also keep to a `by-itself` limit.
     pub fn fault_budget(&self) -> Budget {
         let limits = self.info.contract.limits();
         let limited = limits.filter(|(_, limit)| limit.extent != Extent::All);
@@ -51,8 +52,9 @@ impl SystemPlan {
         budget
     }
 
-    /// A hold is a short partition to some systems, and a delay to others. So unless the contract names
-    /// `held-links`, the stricter of those two limits applies.
+    /// Returns the extent to which the system survives a kind of fault. Held links are a short
+    /// partition to some systems, and a delay to others. So unless the contract names `held-links`,
+    /// the stricter of those two limits applies.
     fn promised_extent(&self, kind: FaultKind) -> Extent {
         let contract = &self.info.contract;
         if kind != FaultKind::HELD_LINKS || contract.limit(kind.name()).is_some() {
@@ -64,25 +66,29 @@ impl SystemPlan {
         cmp::min_by_key(cuts, delays, |it| it.of(self.nodes.into()))
     }
 
+    /// Returns the kinds whose limits are `by-itself`: nodes under other faults do not count
+    /// against them.
     pub fn kinds_limited_by_themselves(&self) -> Vec<FaultKind> {
         let limits = self.info.contract.limits();
         let own = limits.filter(|(_, limit)| limit.is_by_itself && limit.extent != Extent::All);
         own.filter_map(|(name, _)| name.parse().ok()).collect()
     }
 
-    /// The positions of the faults that go beyond its contract, together with those that they overlap.
+    /// Returns the positions of the faults that go beyond the contract, together with the faults
+    /// that they overlap.
     pub(crate) fn find_exceeding(&self, faults: &[ScheduledFault]) -> Vec<usize> {
         let by_themselves = self.kinds_limited_by_themselves();
         self.fault_budget()
             .exceeded_apart(faults, self.nodes.into(), &by_themselves)
     }
 
-    /// Whether the contract allows these faults at the same time.
+    /// Returns whether the contract allows these faults at the same time.
     pub fn allows_together(&self, faults: &[ScheduledFault]) -> bool {
         let mut together = Schedule {
             faults: faults.to_vec(),
             ..Schedule::default()
         };
+        // Move all faults to the same start and give each a length, so that they overlap.
         for fault in &mut together.faults {
             fault.at = Duration::ZERO;
             fault.lasts = fault.lasts.max(Duration::from_millis(1));
@@ -110,7 +116,7 @@ impl SystemPlan {
             }
         }
 
-        // A drift can be so short that the clock stays within its limit.
+        // Measure a drift at the shortest fault, which may keep the clock within its limit.
         let offset = |clock: &ClockChange| clock.farthest(Duration::from_millis(LASTS_MS_MIN));
         let is_beyond =
             |clock: &&ClockChange| budget.clocks.is_some_and(|most| offset(clock) > most);
@@ -149,6 +155,7 @@ impl SystemPlan {
 
     /// Like [`Self::check_contract`], for a schedule from a file.
     pub fn check_contract_scheduled(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
+        // Check each service against its own contract, and then the system as a whole.
         for (service, alone) in &self.services_alone() {
             let own = Schedule {
                 faults: Vec::from_iter(schedule.faults.iter().filter_map(|it| it.within(service))),
@@ -175,6 +182,7 @@ impl SystemPlan {
             return Err(self.refusal(fault.fault, &prefix));
         }
 
+        // The other faults are allowed. Check that the system must serve under the last one.
         let Some(last) = schedule.last.as_ref().filter(|last| !self.must_serve(last)) else {
             return Ok(());
         };
@@ -195,7 +203,8 @@ impl SystemPlan {
         self.unpromised_faults(schedule).is_empty()
     }
 
-    /// The positions of a schedule's faults outside the contract; `last` comes after all others.
+    /// Returns the positions of a schedule's faults outside the contract. The position of `last`
+    /// comes after all others.
     pub fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
         let mut indices = self.find_exceeding(&schedule.faults);
         for (service, alone) in &self.services_alone() {
@@ -203,6 +212,7 @@ impl SystemPlan {
             let (positions, own): (Vec<usize>, Vec<ScheduledFault>) = numbered
                 .filter_map(|(index, fault)| Some((index, fault.within(service)?)))
                 .unzip();
+            // Translate the positions within the service back to those in the schedule.
             let exceeded = alone.find_exceeding(&own);
             indices.extend(exceeded.into_iter().map(|index| positions[index]));
         }
@@ -214,7 +224,7 @@ impl SystemPlan {
         indices
     }
 
-    /// Whether the system must serve while these nodes stay broken.
+    /// Returns whether the system must serve while these nodes stay broken.
     pub fn must_serve(&self, last: &LastFault) -> bool {
         let away = last.nodes();
         let is_within =
@@ -225,10 +235,10 @@ impl SystemPlan {
             && self.serves_without(away)
     }
 
-    /// Whether the other nodes promise to serve while these are gone.
+    /// Returns whether the other nodes promise to serve while these are gone.
     pub fn serves_without(&self, away: &[Node]) -> bool {
-        // That a store can do without a node helps only if the programs that use it turn to another.
-        // Whoever promises nothing of the services with clients has not promised that either.
+        // A store that can spare a node helps only if the programs that use it turn to another
+        // node. A service with clients that promises nothing has not promised that either.
         self.services_alone().into_iter().all(|(service, alone)| {
             let has_promise = alone.info.contract.serves_without != Extent::None;
             alone
@@ -265,7 +275,7 @@ impl SystemPlan {
     }
 }
 
-/// The positions within a service of those of these nodes that it has.
+/// Returns the positions within a service of those `nodes` that belong to it.
 fn nodes_within(service: &StackService, nodes: &[Node]) -> Vec<Node> {
     let positions = nodes.iter().filter_map(|node| service.position_of(*node));
     positions.collect()
@@ -335,7 +345,7 @@ stands = { kill = "minority", clock = "none" }
         let says = "found halves; mykv claims to survive the fault partition on only one node: try --shapes";
         assert!(error.contains(says), "{error}");
         std::fs::write(&file, MANIFEST).unwrap();
-        // Whatever is drawn otherwise keeps to it.
+        // Without that flag, generated faults keep to the contract.
         for faults in ["kill", "kill,pause,partition"] {
             let (plan, schedule) = asked(faults, None, false).unwrap();
             assert!(
@@ -428,7 +438,7 @@ stands = { kill = "minority", clock = "none" }
         let error = asked(kill, "none", false).unwrap();
         let says = "s.json: the last fault, a pause of n1: mykv does not claim to serve without";
         assert!(error.contains(says), "{error}");
-        // A run that happened is none to refuse.
+        // A recorded run is never refused.
         let recorded = format!("system = {system:?}\nschedule = \"s.json\"\n");
         std::fs::write(folder.path().join(CAMPAIGN), recorded).unwrap();
         let again = Plan::read_recorded(&folder.path().join(CAMPAIGN)).unwrap();

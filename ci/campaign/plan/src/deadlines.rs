@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::UserOptions;
 
-/// Outlasts several elections and a restart, also on a busy machine.
+/// The default deadline. It outlasts several elections and a restart, even on a busy host.
 const USUAL: Duration = Duration::from_secs(30);
 
-/// All of them follow from one time, so they keep their order if it changes.
+/// The time limits of a run. All follow from one time, so they keep their order if it changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadlines(Duration);
 
@@ -16,48 +16,55 @@ impl Deadlines {
         Deadlines(options.deadline.map_or(USUAL, |time| time.0))
     }
 
-    /// How long nodes without a fault may take to serve, to answer a final read, or to catch up.
+    /// Returns the time that nodes without a fault may take to serve, to respond to a final read,
+    /// or to catch up.
     pub fn service(self) -> Duration {
         self.0
     }
 
-    /// Replaces that after a crash: the verdict is clear, and the node will not come back.
+    /// Returns the short limit that replaces `service` after a crash: the verdict is clear, and the
+    /// node will not come back.
     pub fn after_crash(self) -> Duration {
         self.0 / 10
     }
 
-    /// Most systems recover within this time. After it, the load itself may be what keeps one down.
+    /// Returns the time within which most systems recover. After it, the load itself may be keeping
+    /// the system down.
     pub fn usual_recovery(self) -> Duration {
         self.0 / 6
     }
 
-    /// The pause of a client between two requests from then on.
+    /// Returns the pause of a client between two requests, once `usual_recovery` has passed.
     pub fn client_rest(self) -> Duration {
         self.0 / 30
     }
 
-    /// The longest load of a control: two of the minutes by which most rate limits count.
+    /// Returns the longest load of a control run. By default that is two minutes, since most rate
+    /// limits count by the minute.
     pub fn control(self) -> Duration {
         4 * self.0
     }
 
-    /// A hang that lasts longer is no rate limit: it has outlasted the minute by which most of them count.
+    /// Returns the time after which a hang cannot be a rate limit, because it has outlasted the
+    /// minute by which most of them count.
     pub fn hang(self) -> Duration {
         2 * self.0 + self.usual_recovery()
     }
 
-    /// How much longer the load may last, if a kind of fault or of operation has not taken effect.
+    /// Returns how much longer the load may last if a kind of fault or of operation has not taken
+    /// effect.
     pub fn overtime(self) -> Duration {
         self.0 / 3
     }
 
-    /// How much longer the load may last if the cluster was down for most of it: one overtime to
-    /// recover, and one to serve.
+    /// Returns how much longer the load may last if the cluster was down for most of it: one
+    /// overtime to recover, and one to serve.
     pub fn recovery_overtime(self) -> Duration {
         2 * self.overtime()
     }
 
-    /// How long a copy of a log may take to catch up at the end; usually 10 s, as in Maelstrom.
+    /// Returns the time that a copy of a log may take to catch up at the end; usually 10 s, as in
+    /// Maelstrom.
     pub fn log_catch_up(self) -> Duration {
         self.0 / 3
     }

@@ -1,7 +1,7 @@
-//! The edges of a system of several services: who connects to whom.
+//! Works out the *edges* of a system of several services: which service connects to which.
 //!
-//! Only the running system shows them. Until then, `depends-on` gives a guess, by which flags are
-//! checked and a first schedule is drawn.
+//! Only the running system shows them. Until then, `depends-on` gives a guess, which is used to
+//! check flags and to generate a first schedule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,12 +10,12 @@ use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::Node;
 
-/// What the start of a system of several services has shown.
+/// The facts that the start of a system of several services has shown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedStart {
-    /// The nodes that have opened a connection, each with one that has accepted it.
+    /// The pairs of nodes in which the first has opened a connection to the second.
     pub calls: BTreeSet<(Node, Node)>,
-    /// How long each service took from the start of its processes until it was ready.
+    /// The time that each service took from the start of its processes until it was ready.
     pub times: BTreeMap<String, Duration>,
     /// The services that have something in their data folders.
     pub with_files: BTreeSet<String>,
@@ -31,14 +31,14 @@ pub struct KnownEdge<'a> {
 }
 
 impl ObservedStart {
-    /// Whether the nodes of a service connect to each other.
+    /// Returns whether the nodes of a service connect to each other.
     pub fn has_calls_within(&self, service: &StackService) -> bool {
         let nodes = service.nodes();
         let mut calls = self.calls.iter();
         calls.any(|(from, to)| nodes.contains(from) && nodes.contains(to))
     }
 
-    /// The edges between services that run all the time.
+    /// Returns the observed edges between services that run all the time.
     pub fn edges<'a>(&self, stack: &'a Stack) -> Vec<KnownEdge<'a>> {
         edges_where(stack, |caller, callee| {
             let calls = |from: &Node| callee.nodes().any(|to| self.calls.contains(&(*from, to)));
@@ -47,13 +47,13 @@ impl ObservedStart {
     }
 }
 
-/// The service with this name, or with the node of this name.
+/// Returns the service with this name, or with a node of this name.
 pub fn service_with<'a>(stack: &'a Stack, name: &str) -> Option<&'a StackService> {
     let of_node = || stack.service_of(stack.node(name)?);
     stack.service(name).or_else(of_node)
 }
 
-/// The edges that `depends-on` suggests.
+/// Returns the edges that `depends-on` suggests.
 pub fn guess_edges(stack: &Stack) -> Vec<KnownEdge<'_>> {
     edges_where(stack, |caller, callee| {
         if lasting_dependencies(stack, caller).contains(&callee.name) {
@@ -81,7 +81,8 @@ fn edges_where(
     edges
 }
 
-/// The services without which one must not be started. `alone` describes that one.
+/// Returns the services that must be up before `service` is started. `alone` describes `service` as
+/// a system of its own.
 pub fn needed_at_start(stack: &Stack, service: &StackService, alone: &SystemInfo) -> Vec<String> {
     // A node that is restarted after every failure may start at any time.
     if alone.programs().any(|it| it.restarts.is_some()) {
@@ -90,7 +91,8 @@ pub fn needed_at_start(stack: &Stack, service: &StackService, alone: &SystemInfo
     lasting_dependencies(stack, service)
 }
 
-/// The services on which one depends, directly or through services that run only once.
+/// Returns the services on which a service depends, directly or through services that run only
+/// once.
 pub fn lasting_dependencies(stack: &Stack, service: &StackService) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut waiting: Vec<&String> = service.depends_on.iter().collect();

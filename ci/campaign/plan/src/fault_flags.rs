@@ -1,4 +1,4 @@
-//! The flag `--faults`, and the flags and fields for their options.
+//! Parses and checks the flag `--faults`, and the flags and fields that shape random faults.
 //!
 //! A value may be for one kind of fault: `--targets kill:leader`, `--fault-lasts 1s,partition:3s`.
 
@@ -97,14 +97,15 @@ impl FaultOptions {
         self.fault_interval.is_some() || self.fault_lasts.is_some()
     }
 
-    /// Removes the values that apply to none of `faults`. Returns each as it is typed, with the
-    /// faults that it does apply to; a value that names no kind applies to `any`.
+    /// Removes the values that apply to none of `faults`. Returns each as the user would type it,
+    /// with the faults that it does apply to. A value that names no kind applies to `any`.
     pub fn remove_unused(
         &mut self,
         faults: &[FaultKind],
         any: &[FaultKind],
     ) -> Vec<(String, Vec<FaultKind>)> {
         let mut unused = Vec::new();
+        // This test also records each unused value.
         let mut is_unused = |flag: &str, value: &dyn fmt::Display, kinds: Vec<FaultKind>| {
             let is_unused = !kinds.iter().any(|kind| faults.contains(kind));
             if is_unused {
@@ -125,7 +126,7 @@ impl FaultOptions {
             is_unused("strength", it, named(it.fault))
         });
 
-        // Only faults with the option use these.
+        // These flags apply only to the faults that have the matching option.
         (self.shapes).take_if(|it| is_unused("shapes", it, with(FaultOption::Shape)));
         (self.cuts).take_if(|it| is_unused("cuts", it, with(FaultOption::Cut)));
         (self.clocks).take_if(|it| is_unused("clocks", it, with(FaultOption::Clock)));
@@ -133,12 +134,12 @@ impl FaultOptions {
         (self.crash_within).take_if(|it| is_unused("crash-within", it, with(FaultOption::Crash)));
         (self.crash_lag).take_if(|it| is_unused("crash-lag", it, with(FaultOption::Crash)));
 
-        // These apply to any fault.
+        // These flags apply to any fault.
         (self.max_faulty).take_if(|it| is_unused("max-faulty", it, named(None)));
         (self.quiet).take_if(|it| is_unused("quiet", it, named(None)));
         (self.recovery).take_if(|it| is_unused("recovery", it, named(None)));
 
-        // Each value of these can name its own kind.
+        // Each value of these flags can name its own kind.
         let (interval, lasts) = (&mut self.fault_interval, &mut self.fault_lasts);
         for (flag, paces) in [("fault-interval", interval), ("fault-lasts", lasts)] {
             paces.take_if(|Intervals(all)| {
@@ -149,9 +150,10 @@ impl FaultOptions {
         unused
     }
 
+    /// Copies these flags into the options from which a schedule is generated.
     pub fn apply_to(&self, options: &mut ScheduleOptions) {
         for target in List::items(&self.targets) {
-            // The others are for single services.
+            // Skip named targets and edges, which apply to single services.
             let TargetChoice::Nodes(nodes) = target.value else {
                 continue;
             };
@@ -245,6 +247,7 @@ impl FaultOptions {
 
         let both = List([&faults.0[..], &about].concat());
         let about = List(about);
+        // A role as a target does not apply to partitions, which have a shape for that.
         let has_role = flag.starts_with("--targets") && !flag.contains(':');
         let shapes = if has_role && faults.0.contains(&FaultKind::Partition) {
             "--shapes isolate-leader, "
@@ -260,12 +263,13 @@ impl FaultOptions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FaultsArg {
-    /// Everything that the system and this machine support.
+    /// Every fault that the system and this host support.
     All,
     #[serde(untagged)]
     These(List<FaultKind>),
 }
 
+/// Replaces the name of each package of faults in a list with its faults.
 fn expand_packages(text: &str) -> String {
     let words = text.split(',').map(str::trim);
     let words = words.map(|word| match faults_named(word) {
@@ -283,7 +287,7 @@ impl FromStr for FaultsArg {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
         match expand_packages(text).parse() {
-            // A system may have its own fault with this name.
+            // Try `all` last, because a system may have its own fault with this name.
             Err(_) if text == "all" => Ok(FaultsArg::All),
             these => these.map(FaultsArg::These),
         }
@@ -363,7 +367,7 @@ impl FaultValue for Time {
 }
 
 impl TargetArg {
-    /// The built-in kinds of fault that it applies to, or the kind that it names.
+    /// Returns the built-in kinds of fault that this target applies to, or the kind that it names.
     pub fn kinds(&self) -> Vec<FaultKind> {
         let all = match self.value {
             TargetChoice::Nodes(_) => FaultKind::ON_NODES,
@@ -378,7 +382,8 @@ impl TargetArg {
         self.fault.map_or_else(fitting, |kind| vec![kind])
     }
 
-    /// Like [`Self::kinds`], but a name also holds for a system's own faults.
+    /// Returns whether this target applies to a kind. Like [`Self::kinds`], but a name also applies
+    /// to a system's own faults.
     pub fn applies_to(&self, kind: FaultKind) -> bool {
         let is_for_own = self.fault.is_none() && matches!(self.value, TargetChoice::Named(..));
         self.kinds().contains(&kind) || is_for_own && kind.is_own()
@@ -471,7 +476,7 @@ mod tests {
         let error = "transfer:leader".parse::<TargetArg>().unwrap_err();
         assert_eq!(error, "a transfer may hit one, not leader");
 
-        // Only the system can tell that this is no service.
+        // Only the system can tell that `everyone` is not a service.
         let error = drawn(json!({ "system": "raft", "targets": "kill:everyone" })).unwrap_err();
         assert!(error.contains("majority"), "{error}");
     }

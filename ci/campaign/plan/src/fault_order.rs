@@ -1,4 +1,4 @@
-//! Checks a fault that the user asks for against the system of a run.
+//! Checks a fault that the user asks for during `tribunal up` against the system of the run.
 
 use tribunal_adapter::System;
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
@@ -11,7 +11,7 @@ use super::roles::KnownRoles;
 use super::{Plan, support};
 
 impl Plan {
-    /// The fault without its times. Refuses one that this run cannot have.
+    /// Returns the fault without its times. Refuses a fault that this run cannot have.
     pub fn resolve_order(
         &self,
         order: &FaultOrder,
@@ -27,7 +27,7 @@ impl Plan {
         fault.checked(self.system.nodes.into()).map_err(usage)
     }
 
-    /// Refuses what the nodes were not prepared for when they started.
+    /// Refuses a fault that the nodes were not prepared for when they started.
     fn check_kind(&self, kind: FaultKind, order: &FaultOrder) -> anyhow::Result<()> {
         let (allowed, program) = (&self.faults.kinds, program::name());
         if !allowed.0.contains(&kind) {

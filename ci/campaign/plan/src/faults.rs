@@ -1,4 +1,5 @@
-//! The part of a plan that says which faults a run has.
+//! The part of a plan that says which faults a run has. They come from a schedule file, from
+//! scripts, from the user during the run, or are *drawn*: generated at random from the seed.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,13 +30,13 @@ use super::target_choice::TargetChoice;
 use super::types::{List, NetKind};
 use super::{UserOptions, support};
 
-/// How often the load's time is extended to make room for its faults.
+/// The most times that the load's time is extended to make room for its faults.
 const EXTENSIONS_MAX: u32 = 4;
 
-/// These are default faults only for a service whose `stands` names them.
+/// The kinds that are default faults only for a service whose `stands` names them.
 pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Clock];
 
-/// As defaults, these need neither room among the random faults nor an effect.
+/// The kinds that, as defaults, need neither room among the random faults nor an effect.
 const EXTRA_KINDS: [FaultKind; 5] = [
     FaultKind::HELD_LINKS,
     FaultKind::PowerLoss,
@@ -47,34 +48,37 @@ const EXTRA_KINDS: [FaultKind; 5] = [
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultPlan {
     pub kinds: List<FaultKind>,
-    /// The file with exactly the faults of the run. Without it or scripts, they are drawn.
+    /// The file with exactly the faults of the run. Without a file or scripts, the faults are
+    /// generated at random.
     pub schedule_file: Option<PathBuf>,
-    /// The scripts with all faults of the run, and their file if they have one.
+    /// The scripts with all faults of the run. `scenario_file` is their file, if they have one.
     pub playlist: Option<Playlist>,
     pub scenario_file: Option<PathBuf>,
-    /// Whether the user asks for each fault during the run. `kinds` are those that may come.
+    /// True if the user asks for each fault during the run. `kinds` are then the faults that may
+    /// come.
     pub is_on_demand: bool,
     pub draw: FaultOptions,
-    /// Whether all kinds were requested at once, so that a single one need not take effect.
+    /// True if all kinds were requested at once, so that no single kind must take effect.
     pub has_all_kinds: bool,
     pub is_beyond_contract: bool,
-    /// Whether the kinds are the system's defaults. Those that cannot apply to it are then left out.
+    /// True if the kinds are the system's defaults. Kinds that cannot apply to it are then left
+    /// out.
     pub is_default: bool,
-    /// Set if the run has no scripted scenarios.
+    /// The reason why the run has no scripted scenarios, if it has none.
     pub only_random: Option<OnlyRandom>,
-    /// Whether its soak leaves nearly all other scenarios to other runs.
+    /// True if the run's soak leaves nearly all scenarios but the walk to other runs.
     pub is_only_walk: bool,
-    /// Whether clients ignore their rate while a fault waits for an event.
+    /// True if clients ignore their rate while a fault waits for an event.
     pub has_bursts: bool,
-    /// Whether the campaign file asks for a check between faults, with `paced`.
+    /// True if the campaign file asks for a check between faults, with `paced`.
     pub asks_for_pace: bool,
-    /// Known after the start.
+    /// The facts that the start has shown. `None` before the start.
     pub observed: Option<ObservedStart>,
-    /// The services that the fault `clock` leaves out.
+    /// The services that the fault `clock` leaves out, each with the reason.
     pub without_clock: BTreeMap<String, String>,
 }
 
-/// All else on which the drawn faults depend.
+/// The inputs to generating random faults, other than the `FaultPlan`.
 #[derive(Clone, Copy)]
 pub struct DrawSetting<'a> {
     pub system: &'a SystemPlan,
@@ -99,6 +103,7 @@ impl FaultPlan {
         let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
             without_clock = places::find_services_without_clock(info);
+            // Refuse `clock` without any service for it only if the user named that fault.
             if options.faults.is_some() && !asks_for_all && !options.is_on_demand {
                 places::require_any_clock(info, &without_clock)?;
             }
@@ -152,28 +157,30 @@ impl FaultPlan {
             .bursts
             .unwrap_or(faults.has_steps() && !options.has_fixed_load());
 
-        // The faults that are left decide which flags make sense.
+        // Check the flags last, because the faults that are left decide which flags make sense.
         if faults.is_drawn() {
             faults.check_flags(setting.system)?;
         }
         Ok(faults)
     }
 
+    /// Returns whether the faults are generated at random, and not given by a file or by the user.
     pub fn is_drawn(&self) -> bool {
         self.schedule_file.is_none() && self.playlist.is_none() && !self.is_on_demand
     }
 
-    /// Whether the run generates the scripts of the usual scenarios.
+    /// Returns whether the run generates the scripts of the usual scenarios.
     pub fn has_scripts(&self) -> bool {
         self.is_drawn() && self.only_random.is_none()
     }
 
-    /// Whether it has those, or the scripts of a file. Their steps choose nodes during the run.
+    /// Returns whether the run has scripts, generated or from a file. Their steps choose nodes
+    /// during the run.
     pub fn has_steps(&self) -> bool {
         self.has_scripts() || self.playlist.is_some()
     }
 
-    /// Whether power losses may come that no schedule has announced.
+    /// Returns whether power losses may come that no schedule has announced.
     pub fn may_cut_any_power(&self) -> bool {
         self.schedule_file.is_none() && self.kinds.0.contains(&FaultKind::PowerLoss)
     }
@@ -182,13 +189,14 @@ impl FaultPlan {
         self.kinds.0.iter().any(|kind| !self.is_scripted(*kind))
     }
 
-    /// Whether scenarios give a kind its turns. Whoever names one of the extra kinds wants it at random
-    /// places, too.
+    /// Returns whether scenarios give a kind its turns. A user who names one of the extra kinds
+    /// wants it at random places too.
     pub fn is_scripted(&self, kind: FaultKind) -> bool {
         SCRIPTED_KINDS.contains(&kind) || EXTRA_KINDS.contains(&kind) && self.is_default
     }
 
-    /// Adds `held-links` to the defaults of a run with scenarios. It needs the same links as a partition.
+    /// Adds `held-links` to the defaults of a run with scenarios. That fault needs the same links
+    /// as a partition.
     fn add_held_links(&mut self, setting: DrawSetting<'_>) {
         let (kind, system) = (FaultKind::HELD_LINKS, setting.system);
         let is_promised = |alone: &SystemPlan| alone.fault_budget().of(kind) >= alone.nodes.into();
@@ -205,21 +213,21 @@ impl FaultPlan {
         }
     }
 
-    /// Zero before the start.
+    /// Returns the start time of the slowest service, or zero before the start.
     pub fn slowest_start(&self) -> Duration {
         let times = self.observed.iter().flat_map(|it| it.times.values());
         times.copied().max().unwrap_or_default()
     }
 
-    /// Whether a kind is a default that a correct system may give nothing to hit: nobody reads the
-    /// clock, or the services never talk.
+    /// Returns whether a kind is a default that a correct system may give nothing to hit: no node
+    /// reads the clock, or the services never talk.
     pub fn is_optional(&self, kind: FaultKind, info: &SystemInfo) -> bool {
         let is_between_services =
             kind.is_on_clients() || kind == FaultKind::Partition && info.is_composed();
         self.is_default && (EXTRA_KINDS.contains(&kind) || is_between_services)
     }
 
-    /// The kinds of fault that the user asked for, by name or with a schedule.
+    /// Returns the kinds of fault that the user asked for, by name or with a schedule.
     pub fn requested_kinds(&self, schedule: &Schedule) -> Vec<FaultKind> {
         if self.is_drawn() {
             return self.kinds.0.clone();
@@ -227,7 +235,7 @@ impl FaultPlan {
         schedule.kinds()
     }
 
-    /// The kinds of fault that must take effect.
+    /// Returns the kinds of fault that must take effect.
     pub fn needed_kinds(&self, info: &SystemInfo, schedule: &Schedule) -> Vec<FaultKind> {
         let mut needed = self.requested_kinds(schedule);
         needed.retain(|kind| !info.conventions.optional_faults.contains(kind));
@@ -258,7 +266,7 @@ impl FaultPlan {
         options.damaged_nodes = info.contract.damaged_nodes.map_or(1, |it| it.of(nodes));
         options.can_lose_disks = info.contract.loses_disks;
 
-        // The system fills in what the user left open.
+        // Fill in the system's defaults where the user has left a choice open.
         if self.has_all_kinds && options.shapes.is_empty() {
             options.shapes = known.drawn_shapes();
         }
@@ -285,7 +293,8 @@ impl FaultPlan {
         for (service, system) in &setting.system.services_alone() {
             let options = self.schedule_options(DrawSetting { system, ..setting });
 
-            // A fault on an edge is one on the clients of the service that answers.
+            // A fault on an edge hits the clients of the called service, so that service's contract
+            // must allow it on all nodes.
             for edge in edges.iter_mut().filter(|it| it.services[1] == service.name) {
                 edge.faults
                     .retain(|kind| options.budget.of(*kind) >= options.nodes);
@@ -300,7 +309,7 @@ impl FaultPlan {
         })
     }
 
-    /// Draws faults of these kinds, which are among those of the plan.
+    /// Generates faults of these kinds, which are among those of the plan.
     fn draw_kinds(
         &self,
         kinds: &[FaultKind],
@@ -315,7 +324,7 @@ impl FaultPlan {
         schedule::draw(setting.seed, &options)
     }
 
-    /// These faults for the edges that the start of the system has shown.
+    /// Returns this plan adjusted to the edges that the start of the system has shown.
     pub fn with_observed(&self, observed: ObservedStart, setting: DrawSetting<'_>) -> FaultPlan {
         let mut faults = FaultPlan {
             observed: Some(observed),
@@ -324,7 +333,8 @@ impl FaultPlan {
         let mut placed = faults.kinds.clone();
         placed.0.retain(|kind| faults.has_nodes_for(*kind, setting));
 
-        // A kind that the user named stays on the guessed edges, where it shows that it has no effect.
+        // If a kind that the user named has no place left, keep the guessed edges. The run then
+        // shows that the kind has no effect.
         if placed != faults.kinds && !self.is_default && !self.has_all_kinds {
             return self.clone();
         }
@@ -332,16 +342,17 @@ impl FaultPlan {
         faults
     }
 
-    /// Draws all faults but the last one.
+    /// Generates all random faults except the last one, that of `minority-down`.
     pub fn draw_schedule(&self, setting: DrawSetting<'_>) -> anyhow::Result<Schedule> {
         let mut kinds = self.kinds.0.clone();
         loop {
             match self.draw_kinds(&kinds, setting) {
                 Ok(drawn) => return Ok(drawn),
-                // Of all faults, use those that fit into the time.
+                // With `--faults all`, drop the kinds that do not fit into the time.
                 Err(DrawError::NoRoom { fault }) if self.has_all_kinds && kinds.len() > 1 => {
                     kinds.retain(|kind| *kind != fault);
                 }
+                // Among the defaults, the extra kinds are the first to go.
                 Err(DrawError::NoRoom { .. })
                     if self.is_default && kinds.iter().any(|it| EXTRA_KINDS.contains(it)) =>
                 {
@@ -356,7 +367,7 @@ impl FaultPlan {
         }
     }
 
-    /// Draws as many of the scripted kinds as fit into a few seconds between scripts.
+    /// Generates as many of the scripted kinds as fit into a few seconds between scripts.
     pub(super) fn draw_between_scripts(&self, setting: DrawSetting<'_>) -> Vec<ScheduledFault> {
         let mut brief = self.clone();
         brief.draw.quiet = Some(Time::default());
@@ -372,13 +383,14 @@ impl FaultPlan {
         }
     }
 
-    /// The last fault within one service.
+    /// Chooses the last fault within one service, on as many nodes as it can spare.
     fn draw_last_fault_within(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
         let budget = system.fault_budget();
         let mut kinds = self.kinds.0.clone();
         kinds.retain(|kind| budget.of(*kind) > 0);
 
-        // A restart may take longer than the rest of the run, so it is the last choice.
+        // Avoid faults that end processes if there is a choice, because a restart may take longer
+        // than the rest of the run.
         let has_choice = budget.of(FaultKind::Pause) > 0 || budget.of(FaultKind::Partition) > 0;
         if has_choice && !system.info.is_built_in() {
             kinds.retain(|kind| !kind.ends_processes());
@@ -394,7 +406,7 @@ impl FaultPlan {
         drawn.find(|last| system.must_serve(last))
     }
 
-    /// Draws the nodes that stay broken at the end, in a service that must serve without them.
+    /// Chooses the nodes that stay broken at the end, in a service that must serve without them.
     pub fn draw_last_fault(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
         let mut candidates = Vec::new();
         for (service, alone) in system.services_alone() {
@@ -412,7 +424,8 @@ impl FaultPlan {
         Some(candidates.swap_remove(turn as usize))
     }
 
-    /// The length of a load with room for every kind of fault, which is at least that of `setting`.
+    /// Returns the length of a load with room for every kind of fault. It is at least the length in
+    /// `setting`.
     pub fn time_needed(&self, setting: DrawSetting<'_>) -> Duration {
         let mut time = setting.time;
         if self.kinds.0.is_empty() {
@@ -428,6 +441,7 @@ impl FaultPlan {
             time = time.max(self.schedule_options(setting).time_for_turns());
         }
 
+        // Grow the time by half until a trial schedule has room.
         for _ in 0..EXTENSIONS_MAX {
             let drawn = self.draw_kinds(&self.kinds.0, DrawSetting { time, ..setting });
             if !matches!(drawn, Err(DrawError::NoRoom { .. })) {
@@ -446,7 +460,7 @@ impl FaultPlan {
         KnownRoles::of(&system.info).check_flags(&self.draw)
     }
 
-    /// The kinds for which there are enough nodes, and which the system claims to survive.
+    /// Returns the kinds for which there are enough nodes, and which the system claims to survive.
     fn fitting_kinds(&self, setting: DrawSetting<'_>) -> List<FaultKind> {
         let mut kinds = self.kinds.clone();
         if setting.system.info.stack().is_some() {
@@ -456,6 +470,8 @@ impl FaultPlan {
             return kinds;
         }
 
+        // Ignore the user's targets and shapes here, so that only the cluster's size rules a kind
+        // out.
         let mut at_any_target = self.clone();
         at_any_target.draw.targets = None;
         at_any_target.draw.shapes = None;
@@ -469,7 +485,8 @@ impl FaultPlan {
         kinds
     }
 
-    /// Whether a kind has a place. Whoever names only edges or services wants no faults elsewhere.
+    /// Returns whether a kind has a place in the stack. A user who names only edges or services
+    /// wants no faults elsewhere.
     fn is_aimed_at_service(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
         let targets = List::items(&self.draw.targets);
         let is_place =
@@ -479,7 +496,8 @@ impl FaultPlan {
         !is_left_out && self.has_nodes_for(kind, setting)
     }
 
-    /// The fitting kinds that the system and this machine support. Prints a note about the others.
+    /// Returns the fitting kinds that the system and this host support. Prints a note about the
+    /// others.
     fn supported_kinds(&self, setting: DrawSetting<'_>) -> anyhow::Result<List<FaultKind>> {
         let system = setting.system;
         let adapter = system.info.start(system.bug.as_deref(), system.tuning())?;
@@ -493,7 +511,7 @@ impl FaultPlan {
                 && support::check_faults(&system.info, &*adapter, &[*kind]).is_ok()
         });
 
-        // In a network namespace, the outer process has already printed this.
+        // In a network namespace, the outer process has already printed the note.
         let mut left_out = self.kinds.clone();
         left_out.0.retain(|kind| !kinds.0.contains(kind));
         if !left_out.0.is_empty() && !is_inside() {
@@ -505,16 +523,17 @@ impl FaultPlan {
         Ok(kinds)
     }
 
+    /// Returns whether a kind of fault has any target, by generating a trial schedule.
     fn has_nodes_for(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
         match self.draw_kinds(&[kind], setting) {
             Err(DrawError::NoTarget { .. } | DrawError::NoPlace { .. }) => false,
-            // Each service has its own contract, and none of them allows it.
+            // In a stack, each service has its own contract, and none of them allows this kind.
             Err(DrawError::Budget { .. }) => setting.system.info.stack().is_none(),
             _ => true,
         }
     }
 
-    /// Suggests a change if there are too few nodes.
+    /// Suggests a change of flags for an error in generating the schedule.
     fn draw_hint(&self, error: &DrawError, setting: DrawSetting<'_>) -> Option<String> {
         match error {
             DrawError::NoTarget { .. } => {
@@ -546,7 +565,7 @@ impl FaultPlan {
         }
     }
 
-    /// The reason why a kind of fault may only hit few nodes, and what to change.
+    /// Returns the reason why a kind of fault may hit only a few nodes, and what to change.
     fn limit_hint(&self, kind: FaultKind, system: &SystemPlan) -> Option<String> {
         let asked = Budget {
             all: self.draw.max_faulty.map(usize::from),
@@ -586,7 +605,7 @@ fn requested_kinds(options: &UserOptions, info: &SystemInfo) -> List<FaultKind> 
     }
 }
 
-/// The kinds that `stands` adds to the defaults, if they work on this machine.
+/// Returns the kinds that `stands` adds to the defaults, if they work on this host.
 fn promised_kinds(info: &SystemInfo) -> Vec<FaultKind> {
     let services: Vec<SystemInfo> = match info.stack() {
         Some(stack) => stack
@@ -604,7 +623,7 @@ fn promised_kinds(info: &SystemInfo) -> Vec<FaultKind> {
     kinds
 }
 
-/// A fault of the system's own hides a built-in one with the same name.
+/// Returns all kinds of fault. A system's own fault hides a built-in one with the same name.
 fn all_kinds(info: &SystemInfo) -> Vec<FaultKind> {
     let own = info.own_faults();
     let mut built_in = FaultKind::ALL.to_vec();
@@ -612,8 +631,8 @@ fn all_kinds(info: &SystemInfo) -> Vec<FaultKind> {
     [built_in, own].concat()
 }
 
-/// Some workloads need faults at a pace of their own. It applies unless the user set a pace, or a
-/// load that is too short for it.
+/// Returns the fault options with the workload's own pace, if it has one. That pace does not apply
+/// if the user set a pace, or a load that is too short for it.
 fn with_pace_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) -> FaultOptions {
     let draw = options.draw.clone();
     let Some((interval, lasts)) = workload.defaults.faults else {
@@ -634,8 +653,8 @@ fn with_pace_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) 
     }
 }
 
-/// Lets partitions lose single messages. One that is only held would arrive in the end, even if its
-/// sender forgot to send it again.
+/// Makes partitions lose single messages. A message that is only held would arrive in the end, even
+/// if its sender forgot to send it again.
 fn with_cuts_for(info: &SystemInfo, kinds: &[FaultKind], mut draw: FaultOptions) -> FaultOptions {
     if info.sends_lines() && kinds.contains(&FaultKind::Partition) {
         draw.cuts.get_or_insert(List(vec![Cut::Reset]));
@@ -649,12 +668,14 @@ fn can_have_switch(system: &SystemPlan) -> bool {
         && (is_inside() || netns::probe().is_ok())
 }
 
-/// Whether a fault needs packets, even where the harness knows the messages between the nodes.
+/// Returns whether a fault needs packets, even where the harness knows the messages between the
+/// nodes.
 pub fn is_beyond_routers(fault: FaultKind) -> bool {
     fault == FaultKind::Corrupt || fault.is_on_clients()
 }
 
-/// Prints that there are no partitions. Faults of the system's own may cut links.
+/// Prints a note that a run on other hosts has no partitions, unless the system's own faults cut
+/// links.
 fn note_missing_partitions(info: &SystemInfo) {
     if !info.is_remote() {
         return;

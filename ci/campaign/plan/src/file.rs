@@ -1,5 +1,5 @@
-//! A plan as a campaign file. A run's folder keeps one, so that a replay does not depend on later
-//! defaults.
+//! Writes a plan as a campaign file, and reads it back. A run's folder keeps such a file, so that a
+//! replay does not depend on later defaults.
 
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,8 @@ use super::system::SystemPlan;
 use super::types::{List, NetKind};
 use super::{Plan, UserOptions};
 
-/// A short file leaves these out if they have their default. The others say what is tested.
+/// The keys that a short file leaves out if they have their default. The other keys say what is
+/// tested.
 const KEYS_WITH_DEFAULTS: [&str; 22] = [
     "faults",
     "bursts",
@@ -59,15 +60,16 @@ impl Plan {
         }
     }
 
-    /// A campaign file for exactly this run, in this folder.
+    /// Returns a campaign file for exactly this run, with paths relative to `folder`.
     pub fn to_toml(&self, folder: &Path) -> anyhow::Result<String> {
         let heading = "# One run, with nothing left open; `tribunal replay` runs it again.\n";
         Ok(heading.to_owned() + &self.write_options(folder)? + &self.write_scripts())
     }
 
-    /// The same for a plan with scripts, but without the options that have their defaults.
+    /// Like `to_toml`, for a plan with scripts, but without the options that have their defaults.
     pub fn to_short_toml(&self, folder: &Path) -> anyhow::Result<String> {
         let all = self.to_options();
+        // Find the defaults by resolving a plan from only the main options.
         let main = UserOptions {
             workload: all.workload,
             test: all.test,
@@ -91,10 +93,11 @@ impl Plan {
                 .collect(),
         );
 
-        // In a file with scripts, the default is to have none.
+        // In a file with scripts, maintenance is off by default.
         usual.load.maintenance = false;
 
-        // Clients hurry only for a trigger point.
+        // Clients hurry only for a trigger point. Without one, `bursts` has no effect and counts as
+        // a default.
         let mut defaults = usual.write_options(folder)?;
         let mut steps = self.faults.playlist.iter().flat_map(Playlist::steps);
         if steps.all(|step| step.fault().is_none_or(|it| it.after.is_none())) {
@@ -142,7 +145,7 @@ impl Plan {
         with_names(self.system.names(), || scripts.map(tables::write).collect())
     }
 
-    /// Options that leave nothing to a default.
+    /// Returns the plan as options that leave nothing to a default.
     fn to_options(&self) -> UserOptions {
         let (system, load, faults, checks) = (&self.system, &self.load, &self.faults, &self.checks);
         UserOptions {
@@ -189,7 +192,7 @@ impl Plan {
             all_faults: faults.has_all_kinds.then_some(true),
             bursts: faults.has_bursts.then_some(true),
             paced: self.is_paced().then_some(true),
-            // Its schedule has the faults that the user has asked for.
+            // The schedule already has the faults that the user asked for.
             is_on_demand: false,
             beyond_contract: Some(faults.is_beyond_contract),
 
@@ -199,7 +202,7 @@ impl Plan {
             check_timeout: Some(checks.timeout),
             check_memory: Some(checks.memory),
 
-            // These depend on the folder, or on scripts.
+            // These options depend on the folder, or on scripts.
             checkout: None,
             contract: None,
             limits: None,

@@ -1,4 +1,5 @@
-//! The key `version` of a campaign file. It says what the words of the file mean, whoever has written it.
+//! The key `version` of a campaign file. It fixes the meaning of the file's words, whoever wrote
+//! the file.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The folder of a run, and the link `latest`.
+//! Creates and finds the folders of runs, and maintains the link `latest`.
 
 pub mod messages;
 
@@ -30,7 +30,7 @@ use crate::checks::apply_spec;
 use crate::node_counts::NodesArg;
 use crate::scenarios::tables;
 
-/// The ends of the names of runs.
+/// The suffixes of the names of runs that are not named after a seed.
 pub const BY_PATH: &str = "path";
 pub const BY_CRASHES: &str = "crashes";
 const SEED: &str = "seed";
@@ -39,7 +39,7 @@ const GIT_IGNORE: &str = ".gitignore";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How many runs an error lists.
+/// The number of runs that an error lists.
 const LISTED_MAX: usize = 8;
 
 /// The folder of one run.
@@ -63,7 +63,7 @@ const LISTED_MAX: usize = 8;
 pub struct RunFolder {
     shown: PathBuf,
     absolute: PathBuf,
-    /// Locked while a process uses the run.
+    /// The folder's lock, which is held while a process uses the run.
     _lock: File,
 }
 
@@ -75,7 +75,7 @@ impl RunFolder {
         RunFolder::create_named(out, &plan.system.info.name, &seed)
     }
 
-    /// The same for a run of this system, whose name ends in `what`: a seed or [`BY_PATH`].
+    /// Like `create`, for a run of this system whose name ends in `what`: a seed or [`BY_PATH`].
     pub fn create_named(out: &Path, system: &str, what: &str) -> anyhow::Result<RunFolder> {
         let reading = || format!("create a run's folder in {}", out.display());
         create_out(out).map_err(|error| create_error(out, &error))?;
@@ -85,7 +85,7 @@ impl RunFolder {
         loop {
             let name = format!("{system}-{count:04}-{what}");
             let shown = out.join(&name);
-            // Without a lock, another run may take the same number.
+            // If the file system has no locks, another run may take the same number.
             match fs::create_dir(&shown) {
                 Ok(()) => {
                     let folder = RunFolder::open(&shown).with_context(reading)?;
@@ -98,7 +98,7 @@ impl RunFolder {
         }
     }
 
-    /// The folder of a run, once no other process uses it.
+    /// Opens the folder of a run, waiting until no other process uses it.
     pub fn open(run: &Path) -> io::Result<RunFolder> {
         Ok(RunFolder {
             shown: run.to_owned(),
@@ -115,7 +115,8 @@ impl RunFolder {
         self.save_schedule(plan, schedule)
     }
 
-    /// Adds a script to a campaign file that has some. A night has too many to write them all each time.
+    /// Appends a script to a campaign file that already has scripts. An overnight run has too many
+    /// to write them all each time.
     pub fn append_script(&self, script: &Script) -> anyhow::Result<()> {
         let path = self.absolute.join(CAMPAIGN);
         let file = File::options().append(true).open(&path);
@@ -136,6 +137,7 @@ impl RunFolder {
         if let Err(error) = text.and_then(|text| write(&path, &(pretty(&text) + "\n"))) {
             let why = format!("the verdict could not be saved: {error:#}");
             let note = RunNote::Telling(why.clone());
+            // The verdict may be saved more than once, so add the note only once.
             if !report.notes.contains(&note) {
                 tracing::warn!("{why}");
                 report.notes.push(note);
@@ -171,7 +173,7 @@ impl RunFolder {
         &self.absolute
     }
 
-    /// The path as the user wrote it.
+    /// Returns the path as the user wrote it.
     pub fn shown(&self) -> &Path {
         &self.shown
     }
@@ -207,7 +209,7 @@ fn lock_folder(folder: &Path) -> io::Result<File> {
 
 /// Resolves `latest` and `.` to the run's own folder.
 pub fn resolve_link(run: &Path) -> PathBuf {
-    // With a trailing slash, the path would mean the link's target.
+    // Strip a trailing slash, with which the path would mean the link's target.
     let run: PathBuf = run.components().collect();
     match (run.file_name(), fs::read_link(&run)) {
         (Some(_), Ok(target)) => run.with_file_name(target),
@@ -216,7 +218,7 @@ pub fn resolve_link(run: &Path) -> PathBuf {
     }
 }
 
-/// The folder for new runs: `out`, or else the one that holds `run`.
+/// Returns the folder for new runs: `out`, or else the folder that holds `run`.
 pub fn out_for(out: Option<PathBuf>, run: &Path) -> PathBuf {
     out.unwrap_or_else(|| match resolve_link(run).parent() {
         Some(parent) if parent.as_os_str().is_empty() => ".".into(),
@@ -278,12 +280,13 @@ fn total_nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>
 
 impl CampaignOutline {
     pub fn of_run(run: &Path) -> CampaignOutline {
-        // Errors in the file are reported where all of it is needed.
+        // Ignore errors. They are reported where the whole file is needed.
         toml_fields::read_file(&run.join(CAMPAIGN)).unwrap_or_default()
     }
 }
 
-/// The judge of the run with this history: the `usual` one, at the run's level or consistency model.
+/// Returns the judge of the run with this history: the `usual` one, at the run's level or
+/// consistency model.
 pub fn judge_of(history: &Path, usual: Judge) -> Judge {
     let run = match history.parent() {
         Some(folder) if history.ends_with(HISTORY) => CampaignOutline::of_run(folder),
@@ -305,7 +308,7 @@ fn last_number(out: &Path, system: &str) -> io::Result<u64> {
     Ok(greatest)
 }
 
-/// The `7` in `raft-0007-seed42`.
+/// Parses the number of a run from its name: the `7` in `raft-0007-seed42`.
 fn run_number(name: &str, system: &str) -> Option<u64> {
     let rest = name.strip_prefix(system)?.strip_prefix('-')?;
     let (count, what) = rest.split_once('-')?;
@@ -318,7 +321,7 @@ fn run_number(name: &str, system: &str) -> Option<u64> {
 pub fn point_latest(out: &Path, run: &Path) {
     let name = run.file_name().unwrap_or_default();
     let fresh = out.join(format!(".{LATEST}-{}", std::process::id()));
-    // An interrupted run may have left one.
+    // An interrupted run may have left a link with this name.
     let _ = fs::remove_file(&fresh);
     let made = symlink(name, &fresh);
     if let Err(error) = made.and_then(|()| fs::rename(&fresh, out.join(LATEST))) {
@@ -331,12 +334,14 @@ pub fn point_latest(out: &Path, run: &Path) {
 pub fn remove(out: &Path, run: &Path) {
     let _ = fs::remove_dir_all(run);
     let latest = out.join(LATEST);
+    // `exists` follows the link, so it is false for a link to the removed run.
     if !latest.exists() {
         let _ = fs::remove_file(latest);
     }
 }
 
-/// The error for a folder without `file`. It lists the runs in the folder, and the command to type.
+/// Returns the error for a folder without `file`. It lists the runs in the folder, and the command
+/// to type.
 pub fn no_run_error(folder: &Path, file: &str, command: &str) -> anyhow::Error {
     let shown = folder.display();
     if folder.join(PATH).is_file() {
@@ -359,7 +364,7 @@ pub fn no_run_error(folder: &Path, file: &str, command: &str) -> anyhow::Error {
     ))
 }
 
-/// The error for a run that does not exist, with the one that the user may have meant.
+/// Returns the error for a run that does not exist, with the run that the user may have meant.
 pub fn missing_run_error(run: &Path) -> anyhow::Error {
     let mut hint = missing_path::hint(run);
     let latest = Path::new(OUT).join(LATEST);
@@ -372,7 +377,7 @@ pub fn missing_run_error(run: &Path) -> anyhow::Error {
     ))
 }
 
-/// The runs in a folder that have `file`: `latest` first, then in descending order.
+/// Returns the runs in a folder that have `file`: `latest` first, then in descending order.
 fn runs_in(folder: &Path, file: &str) -> Vec<String> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let runs = entries.filter(|entry| entry.path().join(file).is_file());
@@ -412,7 +417,8 @@ mod tests {
                 scope.spawn(move || {
                     for _ in 0..50 {
                         let mine = RunFolder::create(out, &planned("raft", seed)).unwrap();
-                        // Whatever it points to is there, and begun no earlier.
+                        // `latest` points to a run that exists, and that began no earlier than this
+                        // one.
                         let latest = out.join(LATEST).canonicalize().unwrap();
                         assert!(number(&latest) >= number(mine.shown()));
                     }

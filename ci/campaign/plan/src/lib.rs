@@ -87,17 +87,18 @@ use self::test_plan::TestPlan;
 use self::time::LoadTime;
 use self::types::List;
 
-/// There is a link for every ordered pair of nodes.
+/// The maximum number of nodes. It is small because every ordered pair of nodes has a link.
 const NODES_MAX: u8 = 64;
 
-/// Each client has a connection, and many systems have a thread for each of them.
+/// The maximum number of clients. Each client has a connection, and many systems have a thread for
+/// each connection.
 pub const CONCURRENCY_MAX: u16 = 1024;
 
-/// TOML has no greater number.
+/// The largest seed, which is the largest integer in TOML.
 pub const SEED_MAX: u64 = i64::MAX as u64;
 
-/// A campaign with all its defaults. One function makes each part complete, and refuses what cannot
-/// work.
+/// The options of a run, with all defaults filled in. Each part has one function that completes it
+/// and refuses options that cannot work.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
     pub seed: u64,
@@ -111,7 +112,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// The names that `[cluster] hosts` gives to the nodes.
+    /// Returns the host names that `[cluster] hosts` gives to the nodes.
     pub fn hosts(&self) -> Hosts {
         let service = self.system.info.client_service();
         let Some(Placement::Local(local)) = service.map(|service| service.placement) else {
@@ -120,16 +121,18 @@ impl Plan {
 
         let names = (1..=self.system.nodes).map(node_name);
         let pairs = names.zip(local.hosts.iter().map(|host| host.0.clone()));
+        // Leave out host names that equal the node's own name.
         Hosts(pairs.filter(|(node, host)| node != host).collect())
     }
 
+    /// Builds the plan from the user's options, or says why they cannot work.
     pub fn resolve(options: &UserOptions) -> anyhow::Result<Plan> {
         let system = SystemPlan::resolve(options)?;
         with_names(system.names(), || Plan::for_system(system, options))
     }
 
     fn for_system(system: SystemPlan, options: &UserOptions) -> anyhow::Result<Plan> {
-        // All defaults depend on these.
+        // All other defaults depend on the seed, the workload and the requested time.
         let seed = options.seed.unwrap_or_else(seed::random_seed);
         let workload = load::choose_workload(options, &system.info)?;
         let requested = LoadTime::requested(options, workload)?;
@@ -139,7 +142,7 @@ impl Plan {
         let time = requested.with_room_for(&faults, &system, seed);
         let checks = CheckPlan::resolve(options, &system.info, &load)?;
 
-        // In a network namespace, the outer process has already printed this.
+        // In a network namespace, the outer process has already printed this warning.
         if let Some(bug) = &system.bug
             && !is_inside()
         {
@@ -159,7 +162,7 @@ impl Plan {
         Ok(plan.with_stress(options))
     }
 
-    /// The plan for the run of a series whose seed is `offset` after this one.
+    /// Returns the plan for the run of a series whose seed is `offset` after this plan's seed.
     pub fn in_series(&self, offset: u64) -> Plan {
         Plan {
             seed: self.seed.wrapping_add(offset) & SEED_MAX,
@@ -168,7 +171,8 @@ impl Plan {
         }
     }
 
-    /// The plan with these scripts in place of its faults. With a `time`, they repeat until it is up.
+    /// Returns this plan with the scripts of `playlist` in place of its faults. With a `time`, the
+    /// scripts repeat until that time is up.
     pub fn with_playlist(&self, playlist: Playlist, time: Option<Time>) -> Plan {
         // The nodes stay prepared for a power loss, because that changes their timing.
         let mut kinds = playlist.kinds();
@@ -191,7 +195,7 @@ impl Plan {
         plan
     }
 
-    /// Refuses what the system's adapter, or this machine, cannot do.
+    /// Refuses a plan that the system's adapter, or this host, cannot carry out.
     pub fn check_support(&self, adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
         support::check_use(self)?;
         self.check_script_support(adapter)?;
@@ -199,7 +203,8 @@ impl Plan {
         if self.faults.is_drawn() {
             support::check_faults(&self.system.info, adapter, &kinds)?;
         } else {
-            // `--faults` would drop the user's schedule, so it must not be advised.
+            // Check each kind separately, so that the error does not suggest `--faults`, which
+            // would drop the user's schedule.
             for kind in kinds {
                 support::check_faults(&self.system.info, adapter, &[kind])?;
             }
@@ -210,7 +215,8 @@ impl Plan {
         support::check_syscalls(adapter, schedule)
     }
 
-    /// How long the system may take to work again after a heal: at least four election timeouts.
+    /// Returns the time that the system may take to work again after a heal: at least four election
+    /// timeouts.
     pub fn recovery_limit(&self) -> Duration {
         self.deadlines
             .service()
@@ -218,18 +224,21 @@ impl Plan {
             .max(2 * self.system.blocked_after())
     }
 
-    /// The nodes that wait for a `start`. Their script has the run to itself.
+    /// Returns the nodes that stay down until a `start` step. A script with such nodes is the only
+    /// script of its run.
     pub fn late_nodes(&self) -> Vec<u8> {
         let scripts = self.faults.playlist.iter().flat_map(|it| &it.scripts);
         scripts.flat_map(|it| it.down.clone()).collect()
     }
 
-    /// Half of the clients may only read, so with too few of them no write reaches the leader.
+    /// Returns whether there are enough clients to give every node a writer. Half of the clients
+    /// may only read, so with too few of them no write reaches the leader.
     pub fn has_writers_everywhere(&self) -> bool {
         self.load.concurrency >= 2 * u16::from(self.system.client_nodes())
     }
 
-    /// Whether a cas that is refused without an error must have found another value.
+    /// Returns whether a compare-and-set that is refused without an error must have found another
+    /// value.
     pub fn checks_refused_cas(&self) -> bool {
         let declared = self
             .system
@@ -239,7 +248,7 @@ impl Plan {
         self.load.workload.is_register() && declared != Some(FailedCas::Fail)
     }
 
-    /// Whether the run itself uses the system, with a workload or with the user's tests.
+    /// Returns whether the run itself uses the system, with a workload or with the user's tests.
     pub fn has_clients(&self) -> bool {
         self.load.has_tests || !self.load.workload.has_only_tests()
     }
@@ -249,9 +258,11 @@ impl Plan {
         TestPlan::find(&self.system, &self.load, self.seed)
     }
 
-    /// Whether nodes, drivers or tests reach the nodes on this machine by their host names.
+    /// Returns whether nodes, drivers or tests reach the local nodes by their host names.
     pub fn needs_host_names(&self) -> bool {
         let info = &self.system.info;
+        // Look for a host placeholder in the commands that the user wrote: the test, and the steps
+        // of scripts.
         let steps = self.faults.playlist.iter().flat_map(Playlist::steps);
         let typed = self.load.test.iter().chain(steps.flat_map(Step::templates));
         let mut words = typed.flat_map(|word| Template::parse(word));

@@ -23,7 +23,7 @@ impl CampaignLimits {
         Ok(info.with_limits(&self.0))
     }
 
-    /// Its lines in a campaign file.
+    /// Returns the lines for these limits in a campaign file.
     pub fn lines(&self) -> Vec<String> {
         let LimitsTable {
             start,

@@ -22,34 +22,40 @@ use super::{UserOptions, variety};
 
 // The help of each flag repeats its default, and a test compares them.
 pub const DEFAULT_RATE: f64 = 500.0;
-/// Most operations of `jobs` only poll, and take processor time from the workers.
+/// The default rate of `jobs`. Most of its operations only poll, and take processor time from the
+/// workers.
 const JOBS_RATE: f64 = 100.0;
 const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
 
-/// Enough for a worker to restart, reconnect and work off the backlog of a long fault. Only a run
-/// with a wrong read waits so long.
+/// The default of `limits.settle`. It is enough for a worker to restart, reconnect and work off the
+/// backlog of a long fault. Only a run with a wrong read waits this long.
 const DEFAULT_SETTLE: Duration = Duration::from_secs(30);
 
-/// Celery on Redis looks for abandoned jobs every 100 s, however short its visibility timeout is.
+/// The default of `limits.settle` for `jobs`. Celery on Redis looks for abandoned jobs every 100 s,
+/// however short its visibility timeout is.
 const JOBS_SETTLE: Duration = Duration::from_secs(120);
 
-/// The minimum for small clusters. With fewer clients, operations hardly ever overlap.
+/// The least default number of clients. With fewer, operations hardly ever overlap.
 const CLIENTS_MIN: u16 = 6;
 
 const DEFAULT_TEST_TIMEOUT: Time = Time(Duration::from_secs(60));
 
 /// The default number of executions at once. A test that was written for a cluster of its own may
-/// disturb a copy of itself, but the drivers of a template are meant to meet.
+/// disturb a copy of itself, but the drivers of a template are meant to run together.
 const DEFAULT_PARALLEL: u16 = 1;
 const TEMPLATE_PARALLEL: u16 = 3;
 
-/// No workload comes this far, and a column of 32 bits still holds the keys after it.
+/// The first key of ballast, the writes that only make a system large. No workload gets this far,
+/// and a column of 32 bits still holds the keys after it.
 const FIRST_BALLAST_KEY: i64 = 1 << 30;
 
+/// Mixed into the seed, to give the workload its own stream of random numbers. It spells
+/// "workload".
 const WORKLOAD_STREAM: u64 = 0x776f_726b_6c6f_6164;
 
-/// [`UserOptions`] describes the fields that are flags.
+/// The workload of a run, and the settings of its clients. [`UserOptions`] describes the fields
+/// that are flags.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LoadPlan {
     pub workload: &'static WorkloadInfo,
@@ -60,7 +66,8 @@ pub struct LoadPlan {
     pub rate: f64,
     pub patience: Time,
     pub timeout: Time,
-    /// `None` leaves it to [`Plan::has_mixed_clients`](crate::Plan::has_mixed_clients).
+    /// True if clients retry. `None` leaves that to
+    /// [`Plan::has_mixed_clients`](crate::Plan::has_mixed_clients).
     pub retry: Option<bool>,
     /// The time after the heal in which the stale and eventual reads of a model must become right.
     pub settle: Duration,
@@ -75,12 +82,13 @@ pub struct LoadPlan {
     pub pressure: Time,
     pub maintenance: bool,
 
-    /// The command after `--`, and the folder in which it runs.
+    /// The command after `--`. `test_directory` is the folder in which it runs.
     pub test: Vec<String>,
     pub test_directory: Option<PathBuf>,
-    /// Whether there is such a command, or a `[test]` in the manifest.
+    /// True if there is a command after `--`, or a `[test]` in the manifest.
     pub has_tests: bool,
-    /// Unless it is empty, it replaces the `no-result` of the manifest.
+    /// The exit codes with which a test reports no result. Unless empty, they replace the
+    /// manifest's `no-result`.
     pub no_result: Vec<u8>,
 }
 
@@ -92,7 +100,8 @@ pub struct ClientLimits {
 }
 
 impl LoadPlan {
-    /// `time` is the length of the load before any extension.
+    /// Builds the load from the options and their defaults. `time` is the length of the load before
+    /// any extension.
     pub fn resolve(
         options: &UserOptions,
         system: &SystemPlan,
@@ -135,7 +144,7 @@ impl LoadPlan {
         };
 
         require_positive("--timeout", load.timeout)?;
-        // A user who asks for the faults also brings the clients.
+        // Under `tribunal up`, the user brings the clients, so no test is needed.
         if !options.is_on_demand {
             load.check_tests(info)?;
         }
@@ -143,7 +152,7 @@ impl LoadPlan {
         Ok(load)
     }
 
-    /// The operations that clients perform.
+    /// Returns the operations that clients perform.
     pub fn operations(&self) -> impl Iterator<Item = &'static str> {
         let all = self.workload.operations.iter().copied();
         all.filter(|f| !self.unsupported.contains(f))
@@ -187,15 +196,15 @@ impl LoadPlan {
         })
     }
 
-    /// The write of a script's ballast with this number, from 0: one of a number, or else of a long text.
-    /// `None` if the workload or the client has none.
+    /// Returns the ballast write with this `number`, from 0. It writes `text`, or else a small
+    /// number. `None` if the workload or the client has no such write.
     pub fn ballast(
         &self,
         workload: &dyn Workload,
         number: u64,
         text: Option<&str>,
     ) -> Option<Invocation> {
-        // The calls of a protocol of one's own tell by their types whether they take a text.
+        // The calls of a user's protocol show by their types whether they take a text.
         let takes_texts =
             self.sizes != Sizes::Small || matches!(self.workload.object, ObjectKind::Custom(_));
         let value = match text {
@@ -231,7 +240,7 @@ impl LoadPlan {
             );
         }
 
-        // `adapter check` takes a Compose file without tests.
+        // Exempt containers, because `adapter check` takes a Compose file without tests.
         if let Some(file) = info.file().filter(|_| info.containers.is_none())
             && self.workload.has_only_tests()
             && !self.has_tests
@@ -267,7 +276,8 @@ pub fn choose_workload(
         return Ok(chosen);
     }
 
-    // The objects of built-in protocols are not meant for third-party systems.
+    // List the supported workloads, but not the objects of built-in protocols for a third-party
+    // system.
     let is_offered = |workload: &&&WorkloadInfo| {
         let is_custom = matches!(workload.object, ObjectKind::Custom(_));
         let lacks_tests = workload.has_only_tests() && info.workload != workload.name;
@@ -303,7 +313,8 @@ fn settle_limit(system: &SystemPlan, workload: &WorkloadInfo) -> Duration {
     system.promised_settle().unwrap_or(usual)
 }
 
-/// A table with `recovery-only` may be meant only for the command after `--`.
+/// Returns whether a `[test]` table has tests of its own. A table with `recovery-only` may be meant
+/// only for the command after `--`.
 fn has_own_tests(table: &TestTable) -> bool {
     !table.recovery_only
         || table.command.is_some()
@@ -315,8 +326,8 @@ pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {
     info.manifest()?.says.test.as_ref()
 }
 
-/// The limits of the executions of tests, unless flags say otherwise. `typed` is the command after
-/// `--`.
+/// Returns the limits of the executions of tests, unless flags say otherwise. `typed` is the
+/// command after `--`.
 pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
     let table = test_table(info);
     let usual_parallel = if has_template(info, typed) {
@@ -333,7 +344,8 @@ pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
     }
 }
 
-/// Whether the tests are a folder of commands in the form of Antithesis, and not a single command.
+/// Returns whether the tests are a folder of commands in the form of Antithesis, and not a single
+/// command.
 pub(crate) fn has_template(info: &SystemInfo, typed: &[String]) -> bool {
     let table = test_table(info);
     let has_folder = table.is_some_and(|it| it.folder.is_some());
@@ -341,7 +353,8 @@ pub(crate) fn has_template(info: &SystemInfo, typed: &[String]) -> bool {
     !has_command && (has_folder || info.has_templates())
 }
 
-/// A full path, because tests run in other folders than the harness.
+/// Returns the folder of the tests as an absolute path, because tests run in other folders than the
+/// harness.
 fn choose_test_directory(options: &UserOptions) -> Option<PathBuf> {
     let folder = match &options.test_directory {
         Some(folder) => folder,
@@ -386,8 +399,9 @@ fn check_transaction_flags(options: &UserOptions, workload: &WorkloadInfo) -> an
     refuse!("--{flag} works with the workloads {fitting}, not with {other}; leave it out")
 }
 
-/// A random first key, so that runs against a cluster that keeps its data use different keys. The
-/// clock could be set back and repeat numbers. JSON numbers are exact below 2^53.
+/// Returns a random first key, so that runs against a cluster that keeps its data use different
+/// keys. A key from the clock could repeat if the clock were set back.
 fn unused_keys() -> i64 {
+    // 33 random bits, in steps of 2^20 keys. JSON numbers are exact below 2^53.
     ((random_u64() >> 31) << 20) as i64
 }

@@ -19,7 +19,7 @@ pub enum NodesArg {
 }
 
 impl NodesArg {
-    /// The numbers that this stack has now.
+    /// Returns the current numbers of nodes in this stack.
     pub fn of_stack(stack: &Stack) -> NodesArg {
         let counts = stack
             .lasting_services()
@@ -27,7 +27,7 @@ impl NodesArg {
         NodesArg::PerService(counts.collect())
     }
 
-    /// The number of all nodes that it names.
+    /// Returns the total number of nodes that the flag names.
     pub fn total(&self) -> u64 {
         match self {
             NodesArg::Count(count) => u64::from(*count),
@@ -35,7 +35,8 @@ impl NodesArg {
         }
     }
 
-    /// The numbers for the services of a stack. A plain one is for the service with clients.
+    /// Returns the numbers for the services of a stack. A plain number is for the service with
+    /// clients.
     pub fn counts_in(&self, stack: &Stack) -> anyhow::Result<NodeCounts> {
         let counts = match self {
             NodesArg::PerService(counts) => counts,

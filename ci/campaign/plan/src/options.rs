@@ -247,13 +247,13 @@ fn parse_positive(text: &str) -> Result<f64, String> {
     number.ok_or_else(|| format!("expected a number above 0, not `{text}`"))
 }
 
-/// The flags of a campaign. None is required.
+/// Returns the flags of a campaign. None is required.
 fn flags() -> Command {
     UserOptions::augment_args(Command::default().no_binary_name(true))
 }
 
 impl UserOptions {
-    /// Whether the user has chosen how hard the clients work.
+    /// Returns whether the user has chosen how hard the clients work.
     pub(crate) fn has_fixed_load(&self) -> bool {
         self.rate.is_some() || self.concurrency.is_some()
     }
@@ -273,15 +273,16 @@ impl UserOptions {
             options.scenario_file = Some(path.to_owned());
         }
 
-        // A run's own file means what it did then, whichever command reads it.
+        // A run's own file without a version has the first one, whichever command reads it. So it
+        // means what it did when it was written.
         if path.ends_with(CAMPAIGN) && folder.join(HISTORY).exists() {
             options.version.get_or_insert(FileVersion::First);
         }
         Ok(options)
     }
 
-    /// Reads the options that a run has recorded. Those that are missing did not exist yet, so the run
-    /// was without them.
+    /// Reads the options that a run has recorded. A missing option did not exist yet, so the run
+    /// was without that feature.
     pub fn read_recorded(path: &Path) -> anyhow::Result<UserOptions> {
         let mut options = UserOptions::read(path)?;
         if options.system_name.is_none() {
@@ -293,7 +294,8 @@ impl UserOptions {
         options.relocate_missing(&working_folder());
         options.version.get_or_insert(FileVersion::First);
 
-        // Scenarios are younger than all of these, and `shrink` leaves out defaults.
+        // A file with scenarios is newer than the options below, and lacks them only because
+        // `shrink` leaves out defaults.
         if !options.scenario.is_empty() {
             return Ok(options);
         }
@@ -308,7 +310,7 @@ impl UserOptions {
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
 
-        // A later version may have any other key.
+        // Check the version first, because a later version may have any other key.
         #[derive(Deserialize)]
         struct OnlyVersion {
             #[serde(rename = "version")]
@@ -316,6 +318,7 @@ impl UserOptions {
         }
         toml_fields::read::<OnlyVersion>(text)?;
 
+        // The known keys are the flags, and the keys that only a file has.
         let names = flags.get_arguments().filter_map(Arg::get_long);
         let names = ["system"].into_iter().chain(names).chain([
             "all-faults",
@@ -342,7 +345,8 @@ impl UserOptions {
             });
         }
 
-        // Other keys may name the system's own faults.
+        // Declare the system's own faults before the rest is parsed, because other keys may name
+        // them.
         let paths = toml_fields::read::<CampaignPaths>(text)?.resolve(folder, &working_folder());
         let system = paths.system.as_ref();
         let beside_file = system.map(|name| folder.join(name));
@@ -374,7 +378,8 @@ impl UserOptions {
         Ok(options)
     }
 
-    /// Passes the numbers of a file to the flags, because only these know their ranges.
+    /// Checks the numbers of a file by passing them to the flags, because only the flags know their
+    /// ranges.
     fn check_ranges(&self, table: &DeTable<'_>, flags: &Command) -> Result<(), TomlError> {
         let fields = serde_json::to_value(self).unwrap_or_default();
         for (name, value) in table {
@@ -385,7 +390,7 @@ impl UserOptions {
                 });
             }
 
-            // They are no flags, and their types have their ranges.
+            // These keys are not flags, and their types enforce their ranges.
             if ["repeat", "version"].contains(&&**name.get_ref()) {
                 continue;
             }
@@ -395,7 +400,7 @@ impl UserOptions {
                 (Some(Json::Array(list)), _) if list.first().is_some_and(Json::is_number) => {
                     joined(list, ",")
                 }
-                // JSON has no infinite numbers.
+                // Take a float from the TOML, because JSON has no infinite numbers.
                 (_, Some(float)) => float.to_string(),
                 _ => continue,
             };
@@ -412,8 +417,8 @@ impl UserOptions {
         Ok(())
     }
 
-    /// Puts these flags over a file. They also override its schedule or scripts if they change how faults
-    /// are drawn, and its options for faults that they do not ask for.
+    /// Puts these flags over a file's options. Flags that shape random faults also override the
+    /// file's schedule or scripts. `--faults` drops the file's options for other faults.
     pub fn override_file(self, mut file: UserOptions) -> UserOptions {
         if self.faults.is_some() || self.draw != FaultOptions::default() {
             file.schedule = None;

@@ -1,5 +1,6 @@
 //! Decides which kinds of fault each service and each edge gets, from `--targets`, from what the
-//! service can do, and from what the start has shown.
+//! service can do, and from what the start has shown. An *edge* is the connections from one service
+//! to another.
 
 use std::collections::BTreeMap;
 
@@ -16,23 +17,24 @@ use super::faults::OPT_IN_KINDS;
 use super::target_choice::{TargetChoice, shape_around};
 use super::types::List;
 
-/// Everything on which the places of faults depend.
+/// The inputs that decide where faults go.
 pub struct Places<'a> {
     pub stack: &'a Stack,
     pub kinds: &'a [FaultKind],
     pub draw: &'a FaultOptions,
-    /// `None` before the start.
+    /// The facts that the start has shown. `None` before the start.
     pub observed: Option<&'a ObservedStart>,
-    /// Whether the faults on edges also come between the clients and their services.
+    /// True if the faults on edges also come between the clients and their services.
     pub hits_clients: bool,
-    /// Whether the user has named no kinds.
+    /// True if the user has named no kinds.
     pub is_default: bool,
-    /// See [`find_services_without_clock`].
+    /// The services whose clocks cannot be changed; see [`find_services_without_clock`].
     pub without_clock: &'a BTreeMap<String, String>,
 }
 
 impl Places<'_> {
-    /// The faults of a service. `options` are those for `info`, a system of that service alone.
+    /// Returns the faults of a service. `options` are those for `info`, which describes that
+    /// service as a system of its own.
     pub fn service_options(
         &self,
         service: &StackService,
@@ -80,7 +82,8 @@ impl Places<'_> {
         }
     }
 
-    /// Antithesis pauses a container with test commands and cuts it off, and ends it only on request.
+    /// Returns whether a container with test commands is spared a kill or a disk fault. Antithesis
+    /// pauses such a container and cuts it off, but ends it only on request.
     fn is_spared(&self, service: &StackService, info: &SystemInfo, kind: FaultKind) -> bool {
         let container = info.container_of(Some(&service.name));
         let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
@@ -91,7 +94,8 @@ impl Places<'_> {
             && !self.targets_of(kind).iter().any(is_named)
     }
 
-    /// A service without files has nothing to lose. The user may know better, or want to see that.
+    /// Returns whether a disk fault makes sense for a service. A service without files has nothing
+    /// to lose, but a user who names a target may know better, or want to see that.
     fn has_use_for_disk(&self, service: &StackService, kind: FaultKind) -> bool {
         let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
         let with_files = self.observed.map(|it| &it.with_files);
@@ -99,7 +103,7 @@ impl Places<'_> {
             || self.targets_of(kind).iter().any(is_named)
     }
 
-    /// Whether a kind of fault for edges comes between the clients and a service.
+    /// Returns whether a kind of fault for edges comes between the clients and a service.
     fn is_at_clients(&self, kind: FaultKind) -> bool {
         let is_asked_for =
             |it: &&TargetArg| it.fault.is_some() && !matches!(it.value, TargetChoice::Edge(_));
@@ -113,7 +117,7 @@ impl Places<'_> {
             options.shapes = Shape::DEFAULT.to_vec();
         }
 
-        // The other shapes cut only links within the service.
+        // Shapes without sides cut only links within the service, so they need such links.
         let has_own_links = self.observed.is_none_or(|it| it.has_calls_within(service));
         let is_chosen = self.draw.shapes.is_some();
         options.shapes.retain(|shape| {
@@ -137,6 +141,8 @@ impl Places<'_> {
             return true;
         }
 
+        // Sort the targets into the whole service, parts of it such as its leader, and single
+        // nodes.
         let (mut is_whole, mut parts, mut nodes) = (false, Vec::new(), Vec::new());
         for target in targets {
             match &target.value {
@@ -157,6 +163,7 @@ impl Places<'_> {
         if !is_whole && parts.is_empty() && nodes.is_empty() {
             return false;
         }
+        // Only single nodes were named, so the fault takes one of them at a time.
         if !is_whole && parts.is_empty() {
             service.only.insert(kind, nodes);
             parts.push(Target::One);
@@ -177,7 +184,7 @@ impl Places<'_> {
         }
     }
 
-    /// The faults of every edge that has any.
+    /// Returns the faults of every edge that has any.
     pub fn edge_options(&self) -> Vec<EdgeOptions> {
         let mut all: Vec<EdgeOptions> = Vec::new();
         for &kind in self.kinds.iter().filter(|kind| kind.is_on_clients()) {
@@ -191,7 +198,8 @@ impl Places<'_> {
         all
     }
 
-    /// The edges that `--targets` names, and the known ones that end at a service that it names.
+    /// Returns the edges that `--targets` names, and the known edges that end at a service that it
+    /// names.
     fn edges_of(&self, kind: FaultKind) -> Vec<EdgeOptions> {
         let targets = self.targets_of(kind);
         let named = targets.iter().filter_map(|it| match &it.value {
@@ -246,8 +254,8 @@ impl Places<'_> {
     }
 }
 
-/// The services whose programs cannot get a wrong clock, each with the reason. This reads their files,
-/// which takes a while.
+/// Returns the services whose programs cannot get a wrong clock, each with the reason. This reads
+/// their files, which takes a while.
 pub fn find_services_without_clock(info: &SystemInfo) -> BTreeMap<String, String> {
     let services = info.stack().into_iter().flat_map(Stack::lasting_services);
     let with_reason = |service: &StackService| {
@@ -274,7 +282,7 @@ pub fn require_any_clock(
     }
 }
 
-/// Lets a service hide a role with its name, such as `coordinator`.
+/// Reads a target as a service if one has the name of a role, such as `coordinator`.
 pub fn prefer_services(info: &SystemInfo, mut draw: FaultOptions) -> FaultOptions {
     let is_service = |word: &str| info.stack().is_some_and(|it| it.service(word).is_some());
     for target in draw.targets.iter_mut().flat_map(|all| &mut all.0) {
@@ -287,7 +295,7 @@ pub fn prefer_services(info: &SystemInfo, mut draw: FaultOptions) -> FaultOption
     draw
 }
 
-/// Refuses targets that name what the system does not have.
+/// Refuses targets that name a service, node or role that the system does not have.
 pub fn check_names(info: &SystemInfo, draw: &FaultOptions) -> anyhow::Result<()> {
     for target in List::items(&draw.targets) {
         let checked = match info.stack() {
@@ -302,7 +310,8 @@ pub fn check_names(info: &SystemInfo, draw: &FaultOptions) -> anyhow::Result<()>
         .map_or(Ok(()), |it| refuse_mixed_targets(it, draw))
 }
 
-/// A fault takes either some named nodes of a service, or a part of all its nodes.
+/// Refuses targets that mix two ways of choosing. A fault takes either some named nodes of a
+/// service, or a part of all its nodes.
 fn refuse_mixed_targets(stack: &Stack, draw: &FaultOptions) -> anyhow::Result<()> {
     let targets = List::items(&draw.targets);
     for named in targets {
@@ -350,7 +359,7 @@ fn check_in_stack(target: &TargetChoice, stack: &Stack, info: &SystemInfo) -> Re
         TargetChoice::Named(name, part) => (name, part),
     };
 
-    // The shell has taken the rest of `app->db` for a file to write.
+    // A name that ends in `-` means that the shell took the rest of `app->db` for a redirection.
     if let Some(caller) = name
         .strip_suffix('-')
         .filter(|it| stack.lasting_nodes(it).is_ok())

@@ -9,7 +9,7 @@ pub fn require_positive(flag: &str, time: Time) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Nodes and schedules count in milliseconds, and would round anything finer without a word.
+/// Refuses a time that is finer than milliseconds. Nodes and schedules would round it silently.
 pub fn require_whole_milliseconds(flag: &str, time: Option<Time>) -> anyhow::Result<()> {
     if let Some(time) = time
         && !time.0.subsec_nanos().is_multiple_of(1_000_000)

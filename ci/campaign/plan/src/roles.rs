@@ -1,4 +1,4 @@
-//! The roles that the nodes of a system can have, and the faults that need one.
+//! Finds the roles that the nodes of a system can have, and refuses faults that need another role.
 
 use std::path::Path;
 
@@ -72,7 +72,7 @@ impl<'a> KnownRoles<'a> {
         Ok(())
     }
 
-    /// The shapes that can be drawn, and need no other role.
+    /// Returns the shapes that can be chosen at random, and need no role that the system lacks.
     pub fn drawn_shapes(&self) -> Vec<Shape> {
         let fits =
             |shape: &Shape| *shape != Shape::Links && Role::is_had(shape.role(), &self.roles);
@@ -89,7 +89,7 @@ impl<'a> KnownRoles<'a> {
         )
     }
 
-    /// The targets that need no other role, in words.
+    /// Lists, for a message, the targets that need no role that the system lacks.
     fn list_targets(&self, all: &[Target]) -> String {
         let fits = |target: &Target| Role::is_had(target.role(), &self.roles);
         let fitting = all.iter().copied().filter(fits).collect();
@@ -101,6 +101,7 @@ impl<'a> KnownRoles<'a> {
     }
 }
 
+/// Returns the roles that nodes with these capabilities report.
 fn reported_with(capabilities: &[Capability]) -> Vec<Role> {
     let needed_for = |role: &Role| match role {
         Role::Leader => Capability::Leader,

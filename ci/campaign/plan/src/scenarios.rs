@@ -1,4 +1,5 @@
-//! The scenarios that fit a plan. [`tribunal_scripts::scenarios`] has their steps.
+//! Fits scenarios to a plan, and checks those of a campaign file. [`tribunal_scripts::scenarios`]
+//! has their steps.
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The schedule of a run: drawn from the plan's seed, or read from the plan's file.
+//! Provides the schedule of a run: generated from the plan's seed, or read from the plan's file.
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,15 +21,17 @@ use super::roles::KnownRoles;
 use super::scenarios::expects_steady_pace;
 use super::time::LoadTime;
 
-/// A start that takes longer than the usual gap between two random faults.
+/// The time from which a start is slow: longer than the usual gap between two random faults.
 const SLOW_START: Duration = Duration::from_millis(1500);
 
-/// Random faults last about this long. They are stretched to a slow start, by at most this factor.
+/// The usual length of a random fault. Faults are stretched to match a slow start, by at most
+/// `STRETCH_MAX`.
 const USUAL_FAULT: Duration = Duration::from_secs(2);
 const STRETCH_MAX: u32 = 4;
 
 impl Plan {
-    /// The faults of the file, examples of those in its scripts, or else the random ones.
+    /// Returns the faults of the schedule file, examples of those in the scripts, or else random
+    /// faults.
     pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
         with_names(self.system.names(), || self.read_or_draw_schedule())
     }
@@ -48,7 +50,7 @@ impl Plan {
             });
         }
 
-        // Scripts get half of a long load.
+        // Leave half of a long load to the scripts.
         let mut setting = self.draw_setting();
         if self.faults.has_scripts() {
             let half = DrawSetting {
@@ -64,7 +66,7 @@ impl Plan {
         Ok(schedule)
     }
 
-    /// The random faults of one round of scenarios, for about this time.
+    /// Generates the random faults of one round of scenarios, for about this time.
     pub fn draw_round(&self, round: u64, time: Duration) -> Vec<ScheduledFault> {
         let setting = DrawSetting {
             time,
@@ -76,9 +78,10 @@ impl Plan {
         faults
     }
 
-    /// The fault of the scenario `minority-down`.
+    /// Returns the fault of the scenario `minority-down`, or the reason why the run has none.
     pub fn minority_fault(&self) -> Result<LastFault, Obstacle> {
         let Some(last) = self.faults.draw_last_fault(&self.system, self.seed) else {
+            // Report the most basic obstacle first: the cluster's size, and then its contract.
             let layout = self.layout();
             layout.clusters(3)?;
             if layout.services.iter().all(|it| !it.promises_failover()) {
@@ -90,25 +93,27 @@ impl Plan {
         Ok(last)
     }
 
-    /// Whether the system promises to serve without any one node of a service, and the run can tell.
+    /// Returns whether the system promises to serve without any one node of a service, and the run
+    /// can tell.
     pub fn promises_failover_of(&self, service: &ServiceLayout) -> bool {
         let can_spare = |node: &Node| self.system.serves_without(&[*node]);
         service.nodes.iter().all(can_spare) && self.check_survivors_are_judged().is_ok()
     }
 
     pub(crate) fn check_survivors_are_judged(&self) -> Result<(), Obstacle> {
-        // These have no clients that could tell whether the other nodes serve.
+        // These workloads have no clients that could tell whether the other nodes serve.
         if matches!(self.checks.judge, Judge::Detection | Judge::Tests) {
             return Err(Obstacle::WORKLOAD);
         }
-        // A manifest's contract holds for all its settings. Those of a protocol may change its quorums.
+        // A manifest's contract holds for all its settings, but the settings of a protocol may
+        // change its quorums.
         if self.system.info.is_built_in() && !self.system.set.is_empty() {
             return Err(Obstacle::Needs("a run without --set"));
         }
         Ok(())
     }
 
-    /// Whether the next fault waits until the system works again.
+    /// Returns whether the next fault waits until the system works again.
     pub fn is_paced(&self) -> bool {
         self.faults.has_steps()
             || self.faults.asks_for_pace
@@ -116,30 +121,32 @@ impl Plan {
             || self.has_slow_pace()
     }
 
-    /// Whether its campaign file lists scripts. Otherwise times say all, and the file names a schedule.
+    /// Returns whether the run's campaign file lists scripts. Otherwise the faults' times are
+    /// enough, and the file names a schedule.
     pub fn is_recorded_as_scripts(&self) -> bool {
         self.faults.schedule_file.is_none() && self.is_paced()
     }
 
-    /// Whether random faults follow the system, because nothing else says how far apart they should be.
+    /// Returns whether random faults follow the system's pace, because nothing else says how far
+    /// apart they should be.
     fn has_open_pace(&self) -> bool {
         let is_steady = expects_steady_pace(&self.system.info, self.load.workload, &self.load.test);
         let has_faults = self.faults.is_drawn() && !self.faults.kinds.0.is_empty();
         has_faults && !self.has_known_pace() && !is_steady
     }
 
-    /// Whether the system has started slowly, and the user has set no pace.
+    /// Returns whether the system has started slowly, and the user has set no pace.
     pub(crate) fn has_slow_pace(&self) -> bool {
         !self.has_known_pace() && self.faults.slowest_start() >= SLOW_START
     }
 
-    /// The timers of a built-in system are known.
+    /// Returns whether the user has set a pace, or the system is built in and so has known timers.
     fn has_known_pace(&self) -> bool {
         let draw = &self.faults.draw;
         draw.recovery.is_some() || draw.has_intervals() || self.system.info.is_built_in()
     }
 
-    /// A slow system would not notice short faults.
+    /// Lengthens and spreads out the faults for a slow system, which would not notice short ones.
     fn stretch(&self, faults: &mut [ScheduledFault]) {
         if !self.has_slow_pace() || !self.time.can_grow {
             return;
@@ -192,6 +199,7 @@ impl Plan {
         }
 
         KnownRoles::of(&self.system.info).check_schedule(path, schedule)?;
+        // A fault on the leader of a service needs that service to report one.
         for (service, alone) in &self.system.services_alone() {
             let is_on_leader =
                 |it: &&ScheduledFault| it.targets == Targets::LeaderOf(service.name.clone());
@@ -212,7 +220,7 @@ impl Plan {
         self.faults.schedule_options(self.draw_setting())
     }
 
-    /// The kinds of fault of this plan that may hit a node.
+    /// Returns the kinds of fault of this plan that may hit a node.
     pub fn kinds_for(&self, node: Node) -> Vec<FaultKind> {
         let Some(stack) = self.faults.stack_options(self.draw_setting()) else {
             return self.faults.kinds.0.clone();
@@ -222,7 +230,7 @@ impl Plan {
         own.map_or_else(Vec::new, |it| it.options.faults)
     }
 
-    /// The leader among the peers of a node, if they report one.
+    /// Returns the target for the leader among the peers of a node, if they report one.
     pub fn leader_of(&self, node: Node) -> Option<Targets> {
         let services = self.system.services_alone();
         let (service, alone) = services.iter().find(|(it, _)| it.nodes().contains(&node))?;
@@ -237,7 +245,8 @@ impl Plan {
             .then_some(leader)
     }
 
-    /// The deadlines for faults that wait for a leader. Requested kinds may outlast the load's time.
+    /// Returns the deadlines for faults that wait for a leader. Requested kinds may outlast the
+    /// load's time.
     pub fn fault_window(&self) -> FaultWindow {
         let time = self.time.length.0;
         let quiet = if self.faults.is_drawn() {
@@ -251,11 +260,11 @@ impl Plan {
         }
     }
 
-    /// The plan for a system whose start has shown its edges and its pace.
+    /// Returns the plan for a system whose start has shown its edges and its pace.
     pub fn with_observed(&self, observed: ObservedStart) -> Plan {
         let faults = self.faults.with_observed(observed, self.draw_setting());
 
-        // The guessed edges may have needed more time.
+        // Begin again from the usual length, because the guessed edges may have needed more time.
         let mut time = self.time;
         if time.can_grow {
             time.length = LoadTime::usual(self.load.workload)
@@ -269,7 +278,7 @@ impl Plan {
         }
     }
 
-    /// The edges between services that the start has shown.
+    /// Returns the edges between services that the start has shown.
     pub fn observed_edges(&self) -> Vec<ServiceEdge> {
         let stack = self.system.services();
         let edges = self.faults.observed.iter().flat_map(|it| it.edges(&stack));

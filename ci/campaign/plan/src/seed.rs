@@ -1,8 +1,8 @@
-//! The seeds of runs for which the user gave none.
+//! Chooses the seeds of runs for which the user gave none.
 
 use std::hash::{BuildHasher, Hasher};
 
-/// A random seed is below this, so that it is short enough to type.
+/// The upper bound of a random seed, which keeps it short enough to type.
 const RANDOM_SEED_LIMIT: u64 = 1_000_000;
 
 pub fn random_seed() -> u64 {
@@ -10,5 +10,6 @@ pub fn random_seed() -> u64 {
 }
 
 pub fn random_u64() -> u64 {
+    // The standard library seeds each `RandomState` at random.
     std::hash::RandomState::new().build_hasher().finish()
 }

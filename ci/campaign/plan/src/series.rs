@@ -1,4 +1,5 @@
-//! The part of a plan that says where a run stands among others.
+//! The part of a plan that says whether a run is one of a series, such as a soak. A *swarm* is a
+//! series that chooses each run's options at random.
 
 use tribunal_nemesis::{DiskCall, Node};
 
@@ -6,32 +7,33 @@ use tribunal_nemesis::{DiskCall, Node};
 pub enum SeriesState {
     /// The run must test everything that was asked for by itself.
     Alone,
-    /// The run is one of several, which need an effect of every kind of fault only in all.
+    /// The run is one of several. Each kind of fault needs an effect in only one of them.
     InSeries(DrawnParts),
 }
 
-/// The parts of a plan that a swarm has drawn, and the user has not chosen.
+/// The parts of a plan that a swarm has chosen at random, and not the user.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DrawnParts {
     pub has_faults: bool,
     pub has_rate: bool,
-    /// Whether the soak has written the schedule, to reach a moment or to hit it.
+    /// True if the soak has written the schedule, to reach a trigger point or to hit it.
     pub is_steered: bool,
     pub watch: FileWatch,
 }
 
-/// The calls on files that a run counts, so that its soak learns their moments.
+/// The calls on files that a run counts, so that its soak learns their trigger points.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FileWatch {
     #[default]
     Off,
-    /// All but writes, whose interception slows a node down.
+    /// All calls but writes, whose interception slows a node down.
     WithoutWrites,
     WithWritesOf(Node),
 }
 
 impl SeriesState {
-    /// Nobody expects the clients to reach a rate that a swarm has drawn.
+    /// Returns whether a swarm has chosen the rate. The clients are not expected to reach such a
+    /// rate.
     pub fn has_drawn_rate(self) -> bool {
         matches!(self, SeriesState::InSeries(drawn) if drawn.has_rate)
     }
@@ -44,7 +46,7 @@ impl SeriesState {
         matches!(self, SeriesState::InSeries(drawn) if drawn.watch != FileWatch::Off)
     }
 
-    /// The most frequent kind of call that is counted at a node, if any is.
+    /// Returns the most frequent kind of call that is counted at a node, if any is.
     pub fn counted_calls(self, node: Node) -> Option<DiskCall> {
         let SeriesState::InSeries(drawn) = self else {
             return None;
@@ -62,7 +64,7 @@ impl SeriesState {
         }
     }
 
-    /// Whether other runs may make up for this one if none of its faults takes effect. With
+    /// Returns whether other runs may make up for this one if none of its faults takes effect. With
     /// `--faults all`, that holds only for the run of a swarm, which has few of the kinds.
     pub fn can_leave_faults_to_others(self, has_all_faults: bool) -> bool {
         match self {

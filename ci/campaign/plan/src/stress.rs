@@ -1,7 +1,8 @@
-//! The defaults of the main protocols under the usual scenarios.
+//! Gives the main protocols harsher defaults under the usual scenarios.
 //!
-//! A server's own defaults avoid trouble. In half a minute, it would take no snapshot, hold few elections,
-//! and hardly ever crash between a write and its sync. A flag of the user replaces each of these.
+//! A server's own defaults avoid trouble. In half a minute, it would take no snapshot, hold few
+//! elections, and hardly ever crash between a write and its sync. The user's flags override each of
+//! the defaults here.
 
 use std::time::Duration;
 
@@ -11,26 +12,30 @@ use tribunal_terminal::units::Time;
 
 use crate::{Plan, UserOptions};
 
-/// About one snapshot a second. After a short absence, a node still gets entries.
+/// The number of entries between snapshots: about one snapshot a second. After a short absence, a
+/// node still gets entries.
 const COMPACT_AFTER: u32 = 150;
 
-/// A journal has this size after a few seconds.
+/// The size at which a journal is replaced. A journal reaches it after a few seconds.
 const CHECKPOINT_BYTES: u64 = 16 << 10;
 
-/// A kill arrives within the first time. With the second, any node may be the last one to sync.
+/// The delay of a sync, and its jitter. A kill can arrive within the delay. With the jitter, any
+/// node may be the last one to sync.
 const DISK_DELAY: Time = Time(Duration::from_millis(3));
 const DISK_JITTER: Time = Time(Duration::from_millis(10));
 
-/// Half of a server's timers leave room for more scenarios.
+/// The timers of the nodes. They are half of a server's defaults, which leaves room for more
+/// scenarios.
 const ELECTION_TIMEOUT: Time = Time(Duration::from_millis(150));
 const HEARTBEAT: Time = Time(Duration::from_millis(25));
 
-/// The default size. Larger clusters are busy enough on one host.
+/// The largest cluster that gets the short timers: the default size. Larger clusters are busy
+/// enough on one host.
 const QUICK_NODES_MAX: u8 = 5;
 
 impl Plan {
-    /// Whether half of the clients retry. Only those can have a command applied twice, and only the others
-    /// believe a wrong failure.
+    /// Returns whether half of the clients retry. Only retrying clients can have a command applied
+    /// twice, and only the others believe a wrong failure.
     pub fn has_mixed_clients(&self) -> bool {
         self.system.info.conventions.is_main_protocol
             && self.faults.has_steps()
@@ -38,7 +43,8 @@ impl Plan {
             && self.load.retry.is_none()
     }
 
-    /// The size of a journal at which it is replaced, if scripts can crash a node at the calls for that.
+    /// Returns the size at which a journal is replaced, if scripts can crash a node at the file
+    /// calls for that.
     pub fn checkpoint_bytes(&self) -> Option<u64> {
         if self.system.info.conventions.is_main_protocol
             && self.faults.has_steps()
@@ -49,6 +55,8 @@ impl Plan {
         None
     }
 
+    /// Applies the harsher defaults, if this is a main protocol with the default faults and
+    /// scenarios.
     pub(crate) fn with_stress(mut self, options: &UserOptions) -> Plan {
         let system = &mut self.system;
         if !(system.info.conventions.is_main_protocol
@@ -74,7 +82,8 @@ impl Plan {
             system.disk_jitter = Some(DISK_JITTER);
         }
 
-        // A setting may be a time that depends on these, such as a lease.
+        // Keep the timers if there is any setting, which may be a time that depends on them, such
+        // as a lease.
         let has_own_times = options
             .election_timeout
             .or(options.heartbeat)

@@ -1,4 +1,4 @@
-//! The messages between the nodes of a run, from the journal of the router.
+//! Reads and summarises the messages between the nodes of a run, from the journal of the router.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -33,7 +33,8 @@ impl RoutedMessage {
         self.arrived.unwrap_or(self.sent)
     }
 
-    /// The body, without the numbers that only match answers to requests.
+    /// Returns the message's type and body, without the numbers that only match responses to
+    /// requests.
     pub fn label(&self) -> String {
         let mut body = self.body().clone();
         let kind = body["type"].as_str().unwrap_or("message").to_owned();
@@ -50,7 +51,8 @@ impl RoutedMessage {
     }
 }
 
-/// The messages in the folder of a run. A process may have died while it wrote the last one.
+/// Returns the messages in the folder of a run. Skips unreadable lines, since a process may have
+/// died while it wrote the last one.
 pub fn read_journal(folder: &Path) -> impl Iterator<Item = RoutedMessage> {
     let journal = File::open(folder.join(JOURNAL)).ok().map(BufReader::new);
     let lines = journal.into_iter().flat_map(BufRead::lines);
@@ -58,7 +60,8 @@ pub fn read_journal(folder: &Path) -> impl Iterator<Item = RoutedMessage> {
     lines.filter_map(|line| serde_json::from_str(&line).ok())
 }
 
-/// How many messages nodes have sent to each other, which some exercises limit.
+/// Returns a note on how many messages the nodes have sent to each other, which some exercises
+/// limit.
 pub fn summarize(folder: &Path, operations: u64) -> Option<String> {
     let mut kinds: BTreeMap<String, u64> = BTreeMap::new();
     let (mut sum, mut lost, mut last) = (0, 0, 0);
@@ -68,7 +71,8 @@ pub fn summarize(folder: &Path, operations: u64) -> Option<String> {
         sum += 1;
         last += u64::from(message.arrived.is_none());
         if message.arrived.is_some() {
-            // In the end, the nodes are stopped one after the other, and lose messages.
+            // Count a loss only if a later message arrived. At the end, the nodes are stopped one
+            // after the other, and lose messages.
             lost += std::mem::take(&mut last);
         }
     }

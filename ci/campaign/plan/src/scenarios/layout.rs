@@ -1,4 +1,5 @@
-//! The shape and the contract of a system, as far as scenarios depend on them.
+//! Builds the `Layout` from which scenarios write their scripts: the shape and the contract of a
+//! system, as far as scenarios depend on them.
 
 use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, StackService};
@@ -36,7 +37,8 @@ impl Plan {
             has_jobs: self.load.workload.has_jobs(),
             can_contend: self.faults.has_bursts && self.has_contests(),
             has_slow_disks: self.system.disk_delay.is_some_and(|it| !it.0.is_zero()),
-            // A setting may be a longer timer, such as a lease.
+            // Treat the timeout as unknown if there is any setting, which may be a longer timer
+            // such as a lease.
             election_timeout: match self.system.election_timeout {
                 Some(time) if self.system.set.is_empty() => Some(time.0),
                 _ => None,
@@ -68,6 +70,7 @@ fn service_layout(
         .observed
         .iter()
         .any(|it| it.has_calls_within(service));
+    // In a stack, a service is a cluster only if it has a leader or its nodes talk to each other.
     let works_together = !plan.system.info.is_composed() || leader.is_some() || has_own_links;
     let incoming = edges.iter().filter(|edge| edge.callee == service.name);
 
@@ -92,6 +95,7 @@ fn service_layout(
     }
 }
 
+/// Returns the largest number of nodes without which a service promises to serve.
 fn count_spare_nodes(service: &SystemPlan) -> usize {
     let nodes = Vec::from_iter(1..=service.nodes);
     let can_spare = |count: &usize| {
@@ -102,6 +106,8 @@ fn count_spare_nodes(service: &SystemPlan) -> usize {
     (1..nodes.len()).take_while(can_spare).count()
 }
 
+/// Returns the connections that faults can hit: between services, and from the clients to each
+/// service.
 fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
     let between = plan.faults.stack_options(plan.draw_setting());
     let between = between.map_or_else(Vec::new, |options| options.edges);
@@ -129,6 +135,7 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
     edges
 }
 
+/// Returns the pattern of the log line with which a node announces its election.
 fn election_line(plan: &Plan, service: &StackService) -> Option<LogPattern> {
     let info = &plan.system.info;
     if info.conventions.is_main_protocol && plan.leader_of(1).is_some() {

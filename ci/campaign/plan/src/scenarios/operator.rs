@@ -1,4 +1,5 @@
-//! The commands and starts of a script: whether this system can have them, and their words for a node.
+//! Checks that a system can have the commands and `start` steps of a script, and fills in their
+//! placeholders for a node.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +15,7 @@ use crate::Plan;
 use crate::test_plan::{TestCommand, parse_word, typed_test};
 
 impl Plan {
-    /// The folder in which the commands of steps run.
+    /// Returns the folder in which the commands of steps run.
     pub fn step_directory(&self) -> &Path {
         self.load
             .test_directory
@@ -128,7 +129,8 @@ impl Plan {
         changes.check_settings(node, &step.settings.iter().cloned().collect())
     }
 
-    /// An empty address would look like a violation.
+    /// Refuses placeholders for services or nodes that do not exist. An empty address would look
+    /// like a violation.
     fn check_addresses(&self, node: Node, words: &[Template]) -> Result<(), String> {
         let stack = self.system.services();
         let mut names = words.iter().flat_map(Template::services);

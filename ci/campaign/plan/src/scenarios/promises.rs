@@ -1,4 +1,5 @@
-//! Finds the first step of a script that goes beyond the contract, and the line that would allow it.
+//! Finds the first step of a script that goes beyond the contract, and the line of the campaign
+//! file that would allow it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,7 +30,8 @@ impl Plan {
     ) -> Result<(), WrongStep> {
         let mut faults = Vec::new();
         for (position, fault) in &outline.faults {
-            // Later steps wait for a trigger point, so its fault cannot overlap theirs.
+            // Ignore the trigger point of an untimed step. Later steps wait for it, so its fault
+            // cannot overlap theirs.
             let step = &script.steps[*position];
             let after = fault.after.filter(|_| step.is_timed());
             faults.push(ScheduledFault {
@@ -39,6 +41,7 @@ impl Plan {
         }
 
         if self.find_excess(&faults).is_some() {
+            // Blame the first step whose fault takes the script beyond the contract.
             for (last, (position, _)) in outline.faults.iter().enumerate() {
                 if let Some(why) = self.find_excess(&faults[..=last]) {
                     return Err(WrongStep {
@@ -51,6 +54,8 @@ impl Plan {
         self.check_disks(script, outline)
     }
 
+    /// Describes how these faults exceed the contract of a service, with the remedy. `None` if they
+    /// do not.
     fn find_excess(&self, faults: &[ScheduledFault]) -> Option<String> {
         self.system
             .services_alone()
@@ -71,7 +76,8 @@ impl Plan {
             })
     }
 
-    /// The damage of a schedule was bound when it was drawn.
+    /// Refuses a script that damages or empties more disks than the contract allows. Skips random
+    /// faults, whose damage was limited when they were generated.
     fn check_disks(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
         if script.has_drawn_nodes {
             return Ok(());
@@ -133,8 +139,9 @@ impl Plan {
         Ok(())
     }
 
-    /// Whether its scripts go beyond the contract with the disks: in one round, or in all that have led to
-    /// these faults. A wiped node catches up within its round, but other damage may stay unnoticed.
+    /// Returns whether the plan's scripts go beyond the contract with the disks: in one round, or
+    /// in all rounds that have led to these faults. A wiped node catches up within its round, but
+    /// other damage may stay unnoticed.
     pub fn has_unpromised_damage(&self, played: &[ScheduledFault]) -> bool {
         let Some(playlist) = &self.faults.playlist else {
             return false;
@@ -158,7 +165,7 @@ fn losses_of(position: usize, fault: &ScheduledFault) -> Vec<DiskLoss> {
     let nodes = match &fault.targets {
         _ if fault.fault != FaultKind::Damage => return Vec::new(),
         Targets::Nodes(nodes) => &nodes[..],
-        // Any node may have the role.
+        // A role stands for one unknown node, so count it as node 1.
         _ => &[1],
     };
     let is_whole = fault.damage == Some(Damage::Wipe);
@@ -172,6 +179,7 @@ fn losses_of(position: usize, fault: &ScheduledFault) -> Vec<DiskLoss> {
         .collect()
 }
 
+/// Returns the change to the contract that would allow this fault.
 fn widen_for(fault: &ScheduledFault, system: &SystemPlan) -> WiderContract {
     let (kind, mut wider) = (fault.fault.name(), WiderContract::default());
     match fault.clock {

@@ -1,4 +1,4 @@
-//! The runs that have only random faults, and then a minority down.
+//! Decides which runs have no scripted scenarios, but only random faults and then a minority down.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,7 +13,8 @@ use crate::fault_flags::FaultOptions;
 use crate::faults::DrawSetting;
 use crate::load::has_template;
 
-/// One failover or stall takes seconds. In a shorter load, most kinds of fault would have no turn.
+/// The shortest load with scenarios. One failover or stall takes seconds, so in a shorter load most
+/// kinds of fault would have no turn.
 const TIME_MIN: Duration = Duration::from_secs(10);
 
 /// The reason why a run has no scripts.

@@ -1,4 +1,4 @@
-//! The tables `[[scenario]]` of a campaign file.
+//! Reads and writes the tables `[[scenario]]` of a campaign file.
 
 use std::num::NonZero;
 use std::path::Path;
@@ -46,7 +46,7 @@ pub struct ScenarioTable {
     steps: Vec<String>,
 }
 
-/// The key of a file that cannot have any effect, with the reason.
+/// Returns a key of a file that cannot have any effect, with the reason.
 pub fn find_idle_key(options: &UserOptions) -> Option<(&'static str, &'static str)> {
     if options.scenario.is_empty() {
         let why = "this key is about scenarios; add a [[scenario]], or remove it";
@@ -110,7 +110,7 @@ pub fn read_playlist(
 }
 
 impl ScenarioTable {
-    /// A command follows `--`.
+    /// Returns whether any step may run a command. A command follows `--`.
     pub(crate) fn may_have_commands(&self) -> bool {
         self.steps
             .iter()
@@ -162,6 +162,7 @@ impl ScenarioTable {
             name: self.name.clone(),
             rounds: self.rounds.map_or(1, NonZero::get),
             is_optional: self.optional,
+            // In the first version of the file, a scenario's name implied these two keys.
             is_quiet: workload.has_jobs()
                 && self
                     .quiet
@@ -176,8 +177,8 @@ impl ScenarioTable {
     }
 }
 
-/// The name of a command for maintenance is a step too, unless it is another word of scripts. The fault
-/// `compact` is only for built-in systems, so that name is free.
+/// Parses a step. The name of a maintenance command is a step too, unless scripts already use that
+/// word. The fault `compact` is only for built-in systems, so that name is free.
 fn parse_step(text: &str, system: &SystemPlan) -> Result<Step, String> {
     let first = text.split_whitespace().next().unwrap_or_default();
     let mut names = system.info.services().flat_map(|it| it.maintenance.keys());
@@ -194,6 +195,7 @@ fn parse_step(text: &str, system: &SystemPlan) -> Result<Step, String> {
     step
 }
 
+/// Gives `await failover` its meaning in the first version of the file, that of `await service`.
 fn weaken_failover(step: &mut Step) {
     if let Step::Await(wait) = step
         && wait.condition == Condition::Failover
@@ -235,13 +237,15 @@ pub fn write(script: &Script) -> String {
     text + "]\n"
 }
 
-/// The error for a step of the scenario with this index, with its line if it comes from a file.
+/// Returns the error for a step of the scenario with this index, with its line if it comes from a
+/// file.
 pub fn refusal(file: Option<&Path>, index: usize, name: &str, wrong: WrongStep) -> anyhow::Error {
     let what = format!("step {} of {name}: {}", wrong.position + 1, wrong.why);
     error_at(file, index, ("steps", wrong.position), what)
 }
 
-/// `place` is a key of the scenario, and a position in its list if it has one.
+/// Returns an error that points into the file. `place` is a key of the scenario, and a position in
+/// its list if it has one.
 fn error_at(
     file: Option<&Path>,
     index: usize,

@@ -13,7 +13,8 @@ use crate::roles::KnownRoles;
 use crate::{Plan, support};
 
 impl Plan {
-    /// The faults that the scripts may have. Their nodes and times are only examples.
+    /// Checks the scripts, and returns the faults that they may have. Their nodes and times are
+    /// only examples.
     pub(crate) fn outline_faults(&self, playlist: &Playlist) -> anyhow::Result<Schedule> {
         let mut schedule = Schedule {
             seed: self.seed,
@@ -34,6 +35,7 @@ impl Plan {
         };
         for kind in playlist.kinds() {
             if let Err(error) = support::check_faults(&self.system.info, adapter, &[kind]) {
+                // Report the error at the first step with this kind of fault.
                 let has_kind = |step: &Step| step.fault().is_some_and(|it| it.kind() == kind);
                 self.check_each_script(playlist, |script| {
                     match script.steps.iter().position(has_kind) {
@@ -55,7 +57,7 @@ impl Plan {
         })
     }
 
-    /// The error for a step of the script with this index.
+    /// Returns the error for a step of the script with this index.
     pub fn refuse_step(&self, index: usize, script: &Script, wrong: WrongStep) -> anyhow::Error {
         tables::refusal(
             self.faults.scenario_file.as_deref(),
@@ -107,8 +109,10 @@ impl Plan {
         Ok(outline)
     }
 
+    /// Returns whether the workload has keys that clients can contend for.
     pub(super) fn has_contests(&self) -> bool {
-        // The generator of a workload of one's own is a program, which must not start for this.
+        // The generator of a user's workload is a program, which must not be started just for this
+        // question.
         if self.load.workload.has_own_operations() {
             return false;
         }
@@ -125,7 +129,8 @@ impl Plan {
         Ok(())
     }
 
-    /// The commands of a manifest add a member to a cluster that has all others.
+    /// Refuses overlapping removals of members. The commands of a manifest add a member only to a
+    /// cluster that has all the others.
     fn require_one_removal(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
         let mut removals = Vec::from_iter(&outline.faults);
         removals.retain(|(position, it)| {
@@ -195,7 +200,7 @@ impl Plan {
         Ok(())
     }
 
-    /// This fault as the `last` of a schedule, if the other nodes must serve under it.
+    /// Returns this fault as the `last` of a schedule, if the other nodes must serve under it.
     pub fn promised_survival(&self, fault: &ScheduledFault) -> Option<LastFault> {
         let last = LastFault {
             fault: fault.fault,
