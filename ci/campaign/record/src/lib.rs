@@ -1,9 +1,9 @@
-//! The record of a run: all that happened and is not in its history.
+//! The record of a run: everything that happened and is not in its history of operations.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
-//! The cluster and the conductor fill it, and the judge reads it. It holds plain values, and no
-//! handle of a process.
+//! The cluster and the conductor fill the record, and the judge reads it. It holds plain values,
+//! and no process handles.
 //!
 //! | module | holds |
 //! |---|---|
@@ -81,48 +81,51 @@ pub struct RunRecord {
     pub cpu: CpuUsage,
 }
 
-/// The operations of a run, in sums.
+/// Totals over the operations of a run.
 #[derive(Default)]
 pub struct ClientRecord {
     pub meter: LoadMeter,
     pub exposure: FaultExposure,
-    /// The acknowledged writes that no final read has covered, in words.
+    /// A description of the acknowledged writes that no final read covered.
     pub unread_writes: Option<String>,
     pub has_final_reads: bool,
-    /// The first answer of a driver that could not be read.
+    /// The first response of a driver that could not be parsed.
     pub unreadable_answer: Option<String>,
 }
 
-/// By the calling node and the called one. The times are in order.
+/// The times of calls in ascending order, by the calling node and the called node.
 pub type CallTimes = BTreeMap<(Node, Node), Vec<Instant>>;
 
 /// The nodes of a run, as they and their adapter have described them.
 #[derive(Default)]
 pub struct NodeRecord {
     pub program: TestedProgram,
-    /// Who has connected to whom, if a switch has seen that.
+    /// The connections between nodes, if a virtual network observed them.
     pub calls: Vec<ObservedCalls>,
-    /// Samples of the times at which each caller has sent data, from the first service on.
+    /// Samples of the times at which each caller sent data, from when the cluster first served.
     pub call_times: CallTimes,
-    /// How soon they promise to suspect a failed node, if they are failure detectors.
+    /// The time within which the nodes promise to suspect a failed node, if they are failure
+    /// detectors.
     pub detects: Option<DetectionBound>,
-    /// Which node led when, if the nodes report it.
+    /// The periods in which each node was the leader, if the nodes report that.
     pub leaders: Vec<Leadership>,
     pub roles: Vec<ProbedRole>,
-    /// Which node ran which version when, if any was upgraded.
+    /// The periods in which each node ran each version, if any node was upgraded.
     pub versions: Vec<VersionSpan>,
     pub maintenance: Vec<MaintenanceCounts>,
-    /// Their calls on files, if the run has counted them.
+    /// The nodes' system calls on files, if the run counted them.
     pub file_calls: Vec<NodeCalls>,
-    /// The ends after which a node was restarted.
+    /// The exits after which a node was restarted.
     pub restarts: Vec<ExitEvent>,
-    /// The nodes that failed without io_uring and got it, each with the length of its log at that time.
+    /// The nodes that failed without `io_uring` and were then allowed to use it, each with the
+    /// length of its log at that time.
     pub async_io_grants: BTreeMap<Node, u64>,
     /// The problems of the adapter, such as a driver that had to be restarted.
     pub troubles: Vec<String>,
-    /// The containers that have exited with 0 without ever listening, each with that time of the run.
+    /// The containers that exited with 0 without ever listening, each with the time of its exit in
+    /// the run.
     pub finished_jobs: BTreeMap<Node, Duration>,
-    /// The containers that were never ready, or were repeated jobs, in words.
+    /// Descriptions of the containers that were never ready, or were repeated jobs.
     pub side_services: Vec<String>,
     /// The number of requests that each node has executed, if they share the work and report that.
     pub served: BTreeMap<Node, u64>,
