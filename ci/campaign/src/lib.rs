@@ -1,8 +1,10 @@
-//! Campaigns: a system as real processes, a workload, faults, a verdict.
+//! Runs campaigns: starts a system as real processes, applies a workload and faults, and reaches a
+//! verdict.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
-//! A run has four steps. Each is a crate in this folder, and takes the value of the one before.
+//! A run has four steps. Each is a crate in this folder, and takes the result of the step before
+//! it.
 //!
 //! | step | from, to | knows |
 //! |---|---|---|
@@ -11,7 +13,7 @@
 //! | [`tribunal_conduct`] | plan and cluster, to a record of what happened | no checker but the live check |
 //! | [`tribunal_judge`] | plan and record, to checks, notes and a verdict | no process of the system |
 //!
-//! This crate stands above them:
+//! This crate builds on those four:
 //!
 //! | module | does |
 //! |---|---|
@@ -22,9 +24,9 @@
 //! | [`adapter_check`] | checks the description of a system with a short run |
 //! | [`scripted_cluster`], [`scripted_model`] | lead processes along a path of the model checker |
 //!
-//! No module here knows a page, a command, or a system by its name. Only [`tribunal_judge::traces`] may
-//! distinguish built-in systems from others. All other modules see systems through
-//! `tribunal_adapter`, and faults through `tribunal_nemesis`.
+//! No module here knows an HTML report, a command, or a system by its name. Only
+//! [`tribunal_judge::traces`] may distinguish built-in systems from others. All other modules see
+//! systems through `tribunal_adapter`, and faults through `tribunal_nemesis`.
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 // Windows has no node processes, so code for them is unused there.
@@ -75,10 +77,10 @@ use tribunal_terminal::program;
 
 pub use self::platform::{check_platform, follow_scripts, lacking_addresses, lacking_user};
 
-/// The cluster needs the other cores.
+/// The number of threads of the harness's runtime. The cluster needs the other cores.
 const THREADS: usize = 2;
 
-/// The plan in a run's folder, for `command`.
+/// Reads the plan in a run's folder. Error messages name `command`.
 pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
     if !run.exists() {
         return Err(missing_run_error(run));
@@ -91,6 +93,7 @@ pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
     if !file.exists() {
         return Err(no_run_error(run, CAMPAIGN, command));
     }
+    // An empty replay command marks a run whose clients were the user's own.
     if SavedReport::of_run(run).is_some_and(|report| report.replay.as_deref() == Some("")) {
         let (program, file) = (program::name(), shell_path(&file));
         refuse!(
@@ -101,17 +104,17 @@ pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
     Plan::read_recorded(&file).inspect(|plan| plan.system.declare_names())
 }
 
-/// Runs a future to completion. The box saves compile time: tokio's ways to run a future are
-/// compiled for each type.
+/// Runs a future to completion. Boxing it saves compile time, because tokio's executor is compiled
+/// again for each type of future.
 pub fn block_on<T>(future: impl Future<Output = T>) -> anyhow::Result<T> {
     let future: Pin<Box<dyn Future<Output = T> + '_>> = Box::pin(future);
     Ok(new_runtime(THREADS)?.block_on(future))
 }
 
-/// Brings real processes to the end of a script, and describes them.
+/// A function that takes real processes through a script, and describes their final state.
 pub type ScriptFollower = Box<dyn FnMut(&Script) -> serde_json::Value + Send>;
 
-/// The name of the server whose processes can follow the paths of this model.
+/// Returns the name of the server whose processes can follow the paths of this model.
 pub fn server_of(system: &dyn System) -> anyhow::Result<&'static str> {
     let server = system.part_of().unwrap_or(system.name());
     let servers = registered::all_servers();
