@@ -1,13 +1,13 @@
-//! Linearizability against a *model*: a specification that is only known at run time, such as a
-//! program in another language.
+//! Checks linearizability against a *model*: a specification that is only known at run time, such
+//! as a program in another language.
 //!
 //! Implement [`Model`], create a [`ModelSpec`], and check histories with its [`Spec`]. The search,
-//! its limits and its witnesses are those of the built-in specifications.
+//! its limits and its counterexamples are those of the built-in specifications.
 //!
 //! - A model may allow several outcomes of a step. The search then tries each of them.
-//! - A model may ask for a part of the answer, such as an id that the server chose. If the outcome
-//!   is unknown, the checker guesses that part from the rest of the history.
-//! - A stale read may return the answer of any earlier state, unless it is a final read.
+//! - A model may ask for a part of the response, such as an id that the server chose. If the
+//!   outcome is unknown, the checker guesses that part from the rest of the history.
+//! - A stale read may return the response of any earlier state, unless it is a final read.
 //! - An eventual read may return anything, unless it is a final read.
 //!
 //! A mistake in the model is never a verdict about the history. The verdict is unknown, and
@@ -53,8 +53,8 @@ use self::memo::StepMemo;
 use crate::custom_spec::CustomSpec;
 use crate::{Limits, Options, Prepared, Spec, Verdict};
 
-/// Begins the workload in the header of a history whose operations are the user's own. Such a
-/// history has every answer exactly as it was given.
+/// The prefix of the workload's name in the header of a history with user-defined operations. Such
+/// a history records every response exactly as it was given.
 pub const OWN_WORKLOAD: &str = "own:";
 
 /// A [`Model`] as a specification. It remembers the steps of the model from one check to the next.
@@ -67,7 +67,8 @@ pub struct ModelSpec {
 }
 
 impl ModelSpec {
-    /// Creates a specification, which lives until the program ends. The model is not asked yet.
+    /// Creates a specification, which lives until the program ends. This does not call the model
+    /// yet.
     pub fn new(name: &str, model: Box<dyn Model>) -> &'static ModelSpec {
         Box::leak(Box::new(ModelSpec {
             name: name.to_owned().leak(),
@@ -88,7 +89,7 @@ impl ModelSpec {
         self.name
     }
 
-    /// The operations of the model. Empty if the model cannot describe itself.
+    /// Returns the operations of the model, or none if the model cannot describe itself.
     pub fn operations(&self) -> &[ModelOperation] {
         self.interface().map_or(&[], |it| &it.operations)
     }
@@ -99,8 +100,8 @@ impl ModelSpec {
         self.position(name).map(|place| &self.operations()[place])
     }
 
-    /// An operation in the words of the model: `hold(seat=1, customer=c39) -> true`. `None` if the
-    /// model has no such operation.
+    /// Formats an operation in the model's terms: `hold(seat=1, customer=c39) -> true`. Returns
+    /// `None` if the model has no such operation.
     pub fn label(&self, name: &str, argument: &Value, answer: Option<&Value>) -> Option<String> {
         let call = describe::call_text(self.operation(name)?, argument);
         Some(match answer {
@@ -109,12 +110,13 @@ impl ModelSpec {
         })
     }
 
-    /// The first mistake of the model, with its place.
+    /// Returns the first mistake of the model, with its location.
     pub fn failure(&self) -> Option<String> {
         self.memo.failure()
     }
 
-    /// Like [`ModelSpec::failure`], and lets the next check ask the model again.
+    /// Like [`ModelSpec::failure`], but also clears the mistake, so that the next check calls the
+    /// model again.
     pub fn take_failure(&self) -> Option<String> {
         self.memo.take_failure()
     }
@@ -150,13 +152,15 @@ impl ModelSpec {
             ..Options::new(self.spec())
         };
 
-        // An undecided key may lag too: a wrong answer is harder to refute than a right one to explain.
+        // An undecided key may lag too, because refuting a wrong response is harder than explaining
+        // a correct one.
         let strict = Prepared::of_model(history, self, &options, FinalReads::Current)?;
         let lagging = strict.search_keys(suspects, &options).unexplained;
         if lagging.is_empty() || self.failure().is_some() {
             return Ok(BTreeSet::new());
         }
 
+        // If a key is refuted even with stale final reads, lag is not the cause.
         let lenient = Prepared::of_model(history, self, &options, FinalReads::MayBeStale)?;
         if lenient.search_keys(Some(&lagging), &options).is_any_refuted {
             return Ok(BTreeSet::new());

@@ -1,4 +1,4 @@
-//! A call of a model with its answer, as the history has it.
+//! A call of a model with its response, as the history recorded it.
 
 use std::sync::Arc;
 
@@ -6,29 +6,30 @@ use tribunal_histories::Value;
 
 use super::memo::{ModelCall, Outcome};
 
-/// Calls with the same key are one class: the search cannot tell them apart.
+/// The identity of a *class* of calls. The search cannot distinguish calls with the same key.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct ClassKey {
     pub(super) call: Arc<ModelCall>,
     pub(super) answer: Answer,
-    /// Whether the model must give this answer.
+    /// True if the call completed, so the model must give this response.
     pub(super) completes: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) enum Answer {
     Known(Arc<Value>),
-    /// The history has the argument instead of an answer.
+    /// The completion repeats the argument instead of giving a response.
     Echo,
     Unknown,
 }
 
 impl ClassKey {
-    /// Whether an outcome of the model agrees with the answer in the history.
+    /// Returns whether an outcome of the model agrees with the response in the history.
     pub(super) fn accepts(&self, outcome: &Outcome) -> bool {
         match &self.answer {
             Answer::Known(answer) if self.completes => outcome.has_answer(answer),
             Answer::Echo if self.completes => {
+                // An echo only acknowledges the call, so any sign of success matches it.
                 let is_success = matches!(outcome.answer, Value::Null | Value::Bool(true));
                 is_success || outcome.has_answer(&self.call.argument)
             }

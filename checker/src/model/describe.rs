@@ -1,4 +1,4 @@
-//! Describes the calls, states and refutations of a model in the words of its author.
+//! Describes the calls, states and refutations of a model, in the terms of its author.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,11 +16,12 @@ use crate::interrupt;
 use crate::linearizability::calls::encode::KeyHistory;
 use crate::linearizability::calls::object::Call;
 
-/// The longest value and the longest state in a sentence, in characters.
+/// The maximum length of a value in a sentence, in characters.
 const VALUE_MAX: usize = 120;
+/// The maximum length of a state in a sentence, in characters.
 const STATE_MAX: usize = 240;
 
-/// The number of answers that a sentence lists.
+/// The maximum number of responses that a sentence lists.
 const ANSWERS_MAX: usize = 4;
 
 pub(super) const FEWER_STATES: &str = "a model is checked faster if it keeps only what later \
@@ -30,11 +31,12 @@ pub(super) const FEWER_STATES: &str = "a model is checked faster if it keeps onl
 pub(super) const EVERY_STATE: &str =
     "the search also tries orders that never happened, so an operation must work in every state";
 
-/// A call as it is written in code: `hold(seat=1, customer=c39)`.
+/// Formats a call as it is written in code: `hold(seat=1, customer=c39)`.
 pub(super) fn call_text(operation: &ModelOperation, argument: &Value) -> String {
     let arguments = match argument {
         Value::Null => String::new(),
         Value::Map(fields) => {
+            // Show the fields in the order of the parameters, and unknown fields last.
             let position = |name: &String| operation.parameters.iter().position(|it| it == name);
             let mut fields: Vec<_> = fields.iter().collect();
             fields.sort_by_key(|(name, _)| position(name).unwrap_or(usize::MAX));
@@ -48,7 +50,7 @@ pub(super) fn call_text(operation: &ModelOperation, argument: &Value) -> String 
     format!("{}({})", operation.name, shorten(&arguments, VALUE_MAX))
 }
 
-/// A text has no quotes if it is a word that looks like no other value.
+/// Formats an argument. A string has no quotes if it is a word that looks like no other value.
 fn argument_text(value: &Value) -> String {
     let is_word = |text: &str| {
         text.starts_with(char::is_alphabetic)
@@ -70,7 +72,7 @@ pub(super) fn value_text(value: &Value) -> String {
     }
 }
 
-/// A state as [`states_value`] returned it.
+/// Formats a state that [`states_value`] returned.
 pub(crate) fn shown_state_text(state: &Value) -> String {
     shorten(&state.to_text(), STATE_MAX)
 }
@@ -79,7 +81,7 @@ pub(super) fn state_text(state: &ModelState) -> String {
     shown_state_text(&state_value(state))
 }
 
-/// A set of possible states as a value of a witness.
+/// Converts a set of possible states to a value for a counterexample.
 pub(super) fn states_value(states: &[Arc<ModelState>]) -> Value {
     match states {
         [] => Value::from("any state"),
@@ -91,7 +93,7 @@ pub(super) fn states_value(states: &[Arc<ModelState>]) -> Value {
     }
 }
 
-/// A state that is nested too deeply for a value becomes a text.
+/// Converts a state to a value. A state that is nested too deeply becomes a string.
 fn state_value(state: &ModelState) -> Value {
     serde_json::from_str(state.text()).unwrap_or_else(|_| Value::from(state.text()))
 }
@@ -156,24 +158,25 @@ pub(crate) fn hardest_key<'a>(undecided: impl Iterator<Item = &'a KeyHistory>) -
     ))
 }
 
-/// An answer that the model gives in none of the possible states.
+/// A response that the model gives in none of the possible states. It displays as the sentence that
+/// explains the violation.
 pub(super) struct Refusal<'a> {
     pub(super) operations: &'a [ModelOperation],
     pub(super) class: &'a ClassKey,
-    /// The answers of the model in these states.
+    /// The model's responses in those states.
     pub(super) expected: Vec<Value>,
     pub(super) states: &'a [Arc<ModelState>],
-    /// Whether an earlier state could have answered.
+    /// True if the call was allowed to return an earlier state.
     pub(super) is_stale: bool,
     pub(super) key: Option<&'a Value>,
-    /// The time for which the call was repeated, if it had to be right eventually.
+    /// The time for which the call was repeated, if it only had to be correct eventually.
     pub(super) waited: Option<Duration>,
     pub(super) turning_point: Option<TurningPoint<'a>>,
 }
 
-/// The call before which a refused answer was last possible.
+/// The call before which a refused response was last possible.
 pub(super) struct TurningPoint<'a> {
-    /// Its position in the longest order, counted from 1.
+    /// The call's position in the longest order, counted from 1.
     pub(super) number: usize,
     pub(super) class: &'a ClassKey,
 }
@@ -183,7 +186,7 @@ impl Refusal<'_> {
         call_text(&self.operations[class.call.operation], &class.call.argument)
     }
 
-    /// The answers of the model: `1 or 2`. `None` if it has none.
+    /// Lists the model's responses: `1 or 2`. Returns `None` if it has none.
     fn expected_text(&self) -> Option<String> {
         let expected: BTreeSet<&Value> = self.expected.iter().collect();
         let listed = expected.iter().take(ANSWERS_MAX);
@@ -195,7 +198,8 @@ impl Refusal<'_> {
         }
     }
 
-    /// Compares an answer with the closest expected one, if one of them is too long for a sentence.
+    /// Compares a response with the closest expected one, if any of them is too long for a
+    /// sentence.
     fn describe_difference(&self, answer: &Value) -> Option<String> {
         let is_long = |value: &Value| value.to_string().chars().count() > VALUE_MAX;
         if !is_long(answer) && !self.expected.iter().any(is_long) {
@@ -229,7 +233,8 @@ impl Refusal<'_> {
         Ok(())
     }
 
-    /// "`unpaid` of key 3 was still 2 after 30 s, expected 0".
+    /// Describes an eventual read that never became correct: "`unpaid` of key 3 was still 2 after
+    /// 30 s, expected 0".
     fn write_unsettled(
         &self,
         f: &mut fmt::Formatter<'_>,

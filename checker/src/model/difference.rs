@@ -1,4 +1,5 @@
-//! The part in which two long values differ. Cut to fit a sentence, they may look the same.
+//! Describes where two long values differ. If they were simply cut to fit a sentence, they might
+//! look the same.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +9,15 @@ use super::describe::value_text;
 
 const ELEMENTS_NAMED: usize = 3;
 
-/// The characters of a text that are shown before its first difference.
+/// The number of characters of a string that are shown before its first difference.
 const CONTEXT: usize = 10;
 
-/// A difference, with its size first, so that the closest of several values can be chosen.
+/// A difference between two values. The size comes first, so that sorting finds the closest of
+/// several values.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Difference {
     size: usize,
-    /// The words after "a value that": `lacks 3`.
+    /// The words that follow "a value that" in a sentence, such as `lacks 3`.
     pub(super) words: String,
 }
 
@@ -65,6 +67,7 @@ fn compare_maps(
     expected: &BTreeMap<String, Value>,
     path: &str,
 ) -> Option<Difference> {
+    // Report missing or extra fields first. Otherwise, both maps have the same names.
     let names =
         |fields: &BTreeMap<String, Value>| Vec::from_iter(fields.keys().cloned().map(Value::Text));
     if let Some(difference) = compare_lists(&names(actual), &names(expected), path) {
@@ -74,6 +77,7 @@ fn compare_maps(
     let fields = actual.iter().zip(expected.values());
     let differences =
         fields.filter_map(|((name, one), other)| compare(one, other, &format!("{path}[{name:?}]")));
+    // Describe the first differing field, but count the size of all.
     differences.reduce(|first, next| Difference {
         size: first.size + next.size,
         ..first
@@ -84,7 +88,7 @@ fn compare_lists(actual: &[Value], expected: &[Value], path: &str) -> Option<Dif
     let (missing, extra) = (subtract(expected, actual), subtract(actual, expected));
     let size = missing.len() + extra.len();
 
-    // Only the order differs, or a single element.
+    // If only the order or a single element differs, describe the first position that differs.
     let mut unequal = actual
         .iter()
         .zip(expected)
@@ -105,7 +109,7 @@ fn compare_lists(actual: &[Value], expected: &[Value], path: &str) -> Option<Dif
     })
 }
 
-/// Each element of `others` removes one copy.
+/// Returns the multiset difference: each element of `others` removes one copy from `elements`.
 fn subtract<'a>(elements: &'a [Value], others: &[Value]) -> Vec<&'a Value> {
     let mut counts: BTreeMap<&Value, usize> = BTreeMap::new();
     for other in others {

@@ -1,11 +1,12 @@
-//! Guesses the part of an answer that a model asks for, if the outcome of the operation is unknown.
+//! Guesses the part of a response that a model asks for, if the outcome of the operation is
+//! unknown.
 //!
-//! The server chose a value, and no client received it. Either a later operation has seen that
-//! value, and then it is in the history of the key. Or none has, and then any value will do that
-//! differs from all others and has the same place in their order.
+//! The server chose a value, and no client received it. If a later operation saw that value, it is
+//! in the history of the key. Otherwise, any value will do that differs from all others and has the
+//! same position in their order. Such unseen values are called *gaps*.
 //!
 //! Each guess is one more possible state. So a search first leaves out the values that other
-//! operations have received. Only if that refutes the key does it try all of them, and then only
+//! operations have received. Only if that refutes the key does it try all values, and then only
 //! those up to the point of the refutation.
 //!
 //! For example, `create()` returns an id. One call returned 3, a second timed out, and a later
@@ -24,11 +25,11 @@ use super::class_key::{Answer, ClassKey};
 use super::{ModelSpec, ModelState};
 use super::{numbered, numbers};
 
-/// The number of different answers that show which types an operation returns.
+/// The number of different responses that are sampled to learn which types an operation returns.
 const SAMPLES_MAX: usize = 64;
 
-/// The number of operations in a row whose values may all be unseen. A run replaces a key before it
-/// has more unknown outcomes.
+/// The number of consecutive operations whose values may all be unseen. A run replaces a key before
+/// it has more unknown outcomes.
 const GAP_WIDTH: i64 = 8;
 
 /// The distance of made-up numbers from real ones. It gives them enough digits to be found in the
@@ -49,7 +50,7 @@ impl Scrutiny {
         self != Scrutiny::Quick
     }
 
-    /// Whether every value of the first `count` classes is guessed.
+    /// Returns whether every value of the first `count` classes is guessed.
     pub(super) fn covers(self, count: usize) -> bool {
         match self {
             Scrutiny::Quick => count == 0,
@@ -58,7 +59,7 @@ impl Scrutiny {
     }
 }
 
-/// Some answers of each operation, on any key.
+/// Sample responses of each operation, from any key.
 pub(super) struct AnswerSamples(Vec<BTreeSet<Value>>);
 
 impl AnswerSamples {
@@ -79,11 +80,11 @@ impl AnswerSamples {
     }
 }
 
-/// The values to try for one part of one operation's answer.
+/// The values to try for one part of one operation's response.
 pub(super) struct Guesses {
-    /// Values of the history.
+    /// The values that occur in the history.
     pub(super) seen: BTreeSet<Value>,
-    /// One entry for each form that the part may have.
+    /// The unseen values, with one entry for each form that the part may have.
     pub(super) gaps: Vec<Gaps>,
 }
 
@@ -97,12 +98,13 @@ pub(super) struct Gaps {
 enum Form {
     Number,
     Text,
-    /// A text that ends with a number, such as `job-17` or `1700000000000-3`. A model may parse it.
+    /// A string that ends with a number, such as `job-17` or `1700000000000-3`. A model may parse
+    /// it.
     NumberedText,
 }
 
 impl Form {
-    /// One of many different values of this form that are far above `value`.
+    /// Returns a value of this form far above `value`. Each `count` gives a different one.
     fn far_above(self, value: &Value, count: i64) -> Option<Value> {
         match (self, value) {
             (Form::Number, number) => numbers::add(number, FAR + count),
@@ -116,7 +118,7 @@ impl Form {
 }
 
 impl Guesses {
-    /// For each form: a value above all others, which the state does not contain.
+    /// Returns, for each form, a value above all others that the state does not contain.
     pub(super) fn made_up(&self, state: &ModelState) -> Vec<Value> {
         let mut values = Vec::new();
         for Gaps { form, ascending } in &self.gaps {
@@ -128,7 +130,7 @@ impl Guesses {
     }
 }
 
-/// A request for the guesses for one part of an answer.
+/// A request for the guesses for one part of a response.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) struct Question {
     pub(super) operation: usize,
@@ -136,7 +138,7 @@ pub(super) struct Question {
     pub(super) scrutiny: Scrutiny,
 }
 
-/// The values that one part has in the sampled answers. A guess must look like them.
+/// The values that one part has in the sampled responses. A guess must look like them.
 struct PartSamples<'a>(Vec<&'a Value>);
 
 impl<'a> PartSamples<'a> {
@@ -149,7 +151,8 @@ impl<'a> PartSamples<'a> {
         parts.any(|part| matches!(part, Value::List(_) | Value::Map(_)))
     }
 
-    /// Whether the part may have the type of this value. Samples that are all nil exclude no type.
+    /// Returns whether the part may have the type of this value. Samples that are all nil exclude
+    /// no type.
     fn allow_type_of(&self, value: &Value) -> bool {
         self.0.iter().all(|part| **part == Value::Null)
             || self.0.iter().any(|part| type_of(part) == type_of(value))
@@ -164,18 +167,19 @@ impl<'a> PartSamples<'a> {
     }
 }
 
-/// The numbers and texts in the history of one key.
+/// The numbers and strings in the history of one key.
 pub(super) struct KeyValues {
-    /// Those that an answer had before any argument did. The server has made them up.
+    /// The values that appeared in a response before any argument, so the server made them up.
     from_server: BTreeSet<Value>,
     all: BTreeSet<Value>,
-    /// The answers of the operations that may change the state.
+    /// The responses of the operations that may change the state.
     change_answers: Vec<Arc<Value>>,
+    /// A cache of the guesses for each question.
     known: Mutex<FxHashMap<Question, Option<Arc<Guesses>>>>,
 }
 
 impl KeyValues {
-    /// `classes` are in the order of their first invocation.
+    /// Collects the values of `classes`, which must be in the order of their first invocation.
     pub(super) fn collect(classes: &[ClassKey], model: &ModelSpec) -> KeyValues {
         let mut from_server = BTreeSet::new();
         let mut from_clients = BTreeSet::new();
@@ -201,7 +205,8 @@ impl KeyValues {
         }
     }
 
-    /// Returns `None` if the part may be a list or an object, of which there are too many.
+    /// Returns the guesses for a question, or `None` if the part may be a list or an object, of
+    /// which there are too many.
     pub(super) fn guesses(
         &self,
         question: Question,
@@ -229,7 +234,7 @@ impl KeyValues {
         let mut seen = self.seen_values(question, classes);
         seen.retain(|value| parts.allow_type_of(value));
 
-        // A value that is only returned after the thorough classes is unseen for them.
+        // A value that is only returned after the thorough classes counts as unseen for them.
         let known = match question.scrutiny {
             Scrutiny::Quick => &self.from_server,
             Scrutiny::Thorough { .. } => &seen,
@@ -244,8 +249,8 @@ impl KeyValues {
         Some(Guesses { seen, gaps })
     }
 
-    /// Nil, the booleans, the server's values that no change has returned as this part, and all
-    /// values of the thorough classes.
+    /// Returns the values of the history to try: nil, the booleans, the server's values that no
+    /// change returned as this part, and all values of the thorough classes.
     fn seen_values(&self, question: &Question, classes: &[ClassKey]) -> BTreeSet<Value> {
         let mut seen = BTreeSet::from([Value::Null, Value::Bool(false), Value::Bool(true)]);
 
@@ -282,8 +287,8 @@ impl KeyValues {
             });
         }
 
-        // If all samples are numbered, other texts are unlikely, but a refutation must exclude
-        // them.
+        // If all samples are numbered, other strings are unlikely, but a refutation must rule them
+        // out too.
         if !parts.are_all_numbered() || scrutiny.is_thorough() {
             gaps.push(Gaps {
                 form: Form::Text,
@@ -293,7 +298,7 @@ impl KeyValues {
         gaps
     }
 
-    /// 0, and the numbers that come right after it or after one of the history.
+    /// Returns 0, and the numbers just above 0 or just above a number in the history.
     fn number_gaps(&self) -> Vec<Value> {
         let has_fractions = self.all.iter().any(numbers::is_fraction);
         let mut gaps = vec![Value::Int(0)];
@@ -309,8 +314,8 @@ impl KeyValues {
         gaps
     }
 
-    /// The texts with the form of `example` that are next to the smallest such text, or to one that
-    /// the server returned.
+    /// Returns the strings with the form of `example` that come just after the smallest such
+    /// string, or after one that the server returned.
     fn numbered_gaps(&self, example: &str) -> Vec<Value> {
         let smallest = numbered::smallest_like(example);
         let mut gaps = Vec::new();
@@ -326,7 +331,8 @@ impl KeyValues {
         gaps.into_iter().map(Value::Text).collect()
     }
 
-    /// The texts that come right after the empty one, or after one that the server returned.
+    /// Returns the strings that come just after the empty one, or after one that the server
+    /// returned.
     fn text_gaps(&self) -> Vec<Value> {
         let mut gaps = BTreeSet::new();
         for value in self.from_server.iter().chain([&Value::from("")]) {
@@ -338,7 +344,7 @@ impl KeyValues {
     }
 }
 
-/// All numbers have the same type.
+/// Returns the type of a value. All numbers count as one type.
 fn type_of(value: &Value) -> Discriminant<Value> {
     match value.as_wide_number() {
         Some(_) => discriminant(&Value::Int(0)),
@@ -357,7 +363,7 @@ fn as_text(value: &Value) -> Option<&str> {
     }
 }
 
-/// The part of an answer with this path; nil if there is none.
+/// Returns the part of a response at this path, or nil if there is none.
 pub(super) fn part_at<'a>(answer: &'a Value, path: &[Value]) -> &'a Value {
     let mut part = Some(answer);
     for step in path {
@@ -372,7 +378,8 @@ pub(super) fn part_at<'a>(answer: &'a Value, path: &[Value]) -> &'a Value {
     part.unwrap_or(&Value::Null)
 }
 
-/// The numbers and texts in a value. The name of a field may be an id, also a numeric one.
+/// Returns the numbers and strings in a value. Field names count too, because they may be ids, even
+/// numeric ones.
 fn atoms(value: &Value) -> Vec<Value> {
     match value {
         Value::Null | Value::Bool(_) => Vec::new(),

@@ -26,7 +26,7 @@ pub trait Model: Send + Sync + 'static {
 /// The description of a model.
 #[derive(Clone, Debug)]
 pub struct ModelInterface {
-    /// Its operations.
+    /// The operations that the model supports.
     pub operations: Vec<ModelOperation>,
     /// The state of every key before its first operation.
     pub initial: ModelState,
@@ -36,15 +36,15 @@ pub struct ModelInterface {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ModelOperation {
-    /// Its name in histories.
+    /// The operation's name in histories.
     pub name: String,
-    /// Whether it changes the state.
+    /// The way in which the operation uses the state.
     #[serde(default)]
     pub access: Access,
-    /// The names of its parameters, in the order in which reports show them.
+    /// The names of the operation's parameters, in the order in which reports show them.
     #[serde(default)]
     pub parameters: Vec<String>,
-    /// The file and the line of its definition, for errors.
+    /// The file and line of the operation's definition, for error messages.
     #[serde(default)]
     pub place: Option<String>,
 }
@@ -53,15 +53,15 @@ pub struct ModelOperation {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Access {
-    /// It may change the state.
+    /// The operation may change the state.
     #[default]
     Change,
-    /// It changes nothing.
+    /// The operation changes nothing.
     Read,
-    /// It changes nothing, and any earlier state may answer it.
+    /// The operation changes nothing, and may return the response of any earlier state.
     StaleRead,
-    /// It changes nothing, and may give any answer until the system has settled. Only the last one
-    /// of each node that a history marks as final is judged.
+    /// The operation changes nothing, and may return anything until the system has settled. Only
+    /// each node's last read that the history marks as final is checked.
     Eventually,
 }
 
@@ -71,7 +71,7 @@ impl Access {
         self != Access::Change
     }
 
-    /// Returns true if a wrong answer may still become right when the read is repeated.
+    /// Returns true if a wrong response may still become correct when the read is repeated.
     pub fn can_lag(self) -> bool {
         matches!(self, Access::StaleRead | Access::Eventually)
     }
@@ -93,17 +93,17 @@ impl ModelState {
         }
     }
 
-    /// The state as JSON, with the fields of objects in the order of their names.
+    /// Returns the state as JSON, with the fields of objects sorted by name.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The text that the model saved with the state.
+    /// Returns the text that the model saved with the state.
     pub fn saved(&self) -> Option<&str> {
         self.saved.as_deref()
     }
 
-    /// The approximate size in bytes, with the headers of its three allocations.
+    /// Returns the approximate size in bytes, including the headers of its three allocations.
     pub(super) fn bytes(&self) -> usize {
         2 * size_of::<ModelState>() + self.text.len() + self.saved().map_or(0, str::len)
     }
@@ -126,33 +126,33 @@ impl Hash for ModelState {
 /// An operation that a model is asked to perform.
 #[derive(Clone, Copy, Debug)]
 pub struct StepRequest<'a> {
-    /// The state before it.
+    /// The state before the operation.
     pub state: &'a ModelState,
     /// The name of the operation.
     pub operation: &'a str,
-    /// Its argument.
+    /// The argument of the operation.
     pub argument: &'a Value,
-    /// The parts of the answer that the model has asked for.
+    /// The parts of the response that the model has asked for.
     pub parts: &'a [AnswerPart],
     /// True if the request is sent again to see whether the reply is the same.
     pub is_repeat: bool,
 }
 
-/// A part of the server's answer.
+/// A part of the server's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct AnswerPart {
-    /// The names of fields and the positions in lists that lead to it; empty for the whole answer.
+    /// The field names and list positions that lead to the part; empty for the whole response.
     pub path: Vec<Value>,
-    /// Its value; nil if the answer has no such part.
+    /// The part's value; nil if the response has no such part.
     pub value: Value,
 }
 
 /// The reply of a model to a [`StepRequest`].
 #[derive(Clone, Debug)]
 pub enum StepReply {
-    /// Everything that a correct object may do. Empty if the model refuses the given parts.
+    /// All outcomes that a correct object may have. Empty if the model refuses the given parts.
     Outcomes(Vec<ModelOutcome>),
-    /// The model needs the part of the answer with this path.
+    /// The model needs the part of the response at this path.
     Ask(Vec<Value>),
     /// The model failed at this step, and can still perform others.
     Error(ModelError),
@@ -161,11 +161,11 @@ pub enum StepReply {
 /// One way in which a correct object may perform an operation.
 #[derive(Clone, Debug)]
 pub struct ModelOutcome {
-    /// The state after it; `None` if the state is the same as before.
+    /// The state after the operation; `None` if the state is unchanged.
     pub state: Option<ModelState>,
-    /// The answer.
+    /// The response.
     pub answer: Value,
-    /// True if the answer is a list whose elements may come in any order.
+    /// True if the response is a list whose elements may come in any order.
     pub is_unordered: bool,
 }
 

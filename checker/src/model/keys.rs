@@ -18,11 +18,11 @@ use crate::linearizability::calls::encode::{KeyHistory, KeyReader, collect_keys}
 use crate::linearizability::calls::object::{CallClass, Object};
 use crate::specification::{Effect, RawCall};
 
-/// A search looks at its time limit between moves. Only if one move outlasts the limit by this much
-/// is the model no longer asked.
+/// The time by which one move may overrun the time limit before the model is no longer called. A
+/// search normally checks its limit only between moves.
 const DEADLINE_GRACE: Duration = Duration::from_secs(2);
 
-/// The demand on the stale and eventual reads that a history marks as final.
+/// The requirement on the stale and eventual reads that a history marks as final.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FinalReads {
     Current,
@@ -37,7 +37,7 @@ pub(crate) fn split_keys(
     limits: &Limits,
     final_reads: FinalReads,
 ) -> Result<Vec<KeyHistory>, HistoryError> {
-    // Without a description of the model, there is no verdict to find.
+    // A model that cannot describe itself gives no verdict, so there is nothing to check.
     if model.interface().is_none() {
         return Ok(Vec::new());
     }
@@ -63,7 +63,7 @@ pub(crate) fn split_keys(
     collect_keys(history, pairs, model.spec(), &new_reader, &current)
 }
 
-/// Creates the reader of one key for a live check, which knows only the beginning of the history.
+/// Creates the decoder of one key for a live check, which knows only the beginning of the history.
 pub(crate) fn live_decoder(model: &'static ModelSpec) -> Box<dyn OpDecoder> {
     ModelDecoder::boxed(Arc::new(CheckContext {
         model,
@@ -73,8 +73,8 @@ pub(crate) fn live_decoder(model: &'static ModelSpec) -> Box<dyn OpDecoder> {
     }))
 }
 
-/// The operations whose completions all repeat their argument. In Jepsen's histories and in those
-/// of built-in workloads, that only acknowledges a write.
+/// Finds the operations whose completions all repeat their argument. In Jepsen's histories and in
+/// those of built-in workloads, such a completion only acknowledges a write.
 fn echoing_operations(history: &History, pairs: &[Pair], model: &ModelSpec) -> BTreeSet<usize> {
     if history.header.workload.starts_with(OWN_WORKLOAD) {
         return BTreeSet::new();
@@ -96,8 +96,8 @@ fn echoing_operations(history: &History, pairs: &[Pair], model: &ModelSpec) -> B
     echoing
 }
 
-/// The positions of the final reads that must be current. A read is repeated while its node is
-/// behind, so only the last answer of each node counts.
+/// Returns the positions of the final reads that must be current. A read is repeated while its node
+/// is behind, so only the last response of each node counts.
 fn last_final_reads(history: &History, pairs: &[Pair]) -> BTreeSet<u32> {
     #[derive(PartialEq, Eq, PartialOrd, Ord)]
     enum Source<'a> {
@@ -119,7 +119,7 @@ fn last_final_reads(history: &History, pairs: &[Pair]) -> BTreeSet<u32> {
     last.into_values().collect()
 }
 
-/// Assigns classes to the operations on one key.
+/// Sorts the operations on one key into classes, which have the same call and response.
 struct ModelDecoder {
     context: Arc<CheckContext>,
     keys: Vec<ClassKey>,
@@ -142,7 +142,8 @@ impl ModelDecoder {
             return class;
         }
 
-        // In a prefix, the call may still be open. A model that asks for its answer gets the real one.
+        // In a prefix, the call may still be open, so it needs a class for that too. That class
+        // keeps the real response, in case the model asks for it.
         let mut unknown = self.classes.len() as u32;
         if key.completes {
             unknown = self.intern(ClassKey {

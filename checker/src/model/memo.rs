@@ -1,8 +1,8 @@
 //! Remembers the steps that a model has taken, and checks its replies.
 //!
-//! Asking a model takes a thousand times as long as a step of a built-in specification. Keys begin
-//! in the same state, and a live check goes through the same steps again and again, so all searches
-//! share one memory.
+//! Asking a model takes a thousand times as long as a step of a built-in specification. All keys
+//! begin in the same state, and a live check repeats the same steps many times, so all searches
+//! share one cache.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -15,21 +15,23 @@ use super::describe::{self, call_text, state_text};
 use super::{AnswerPart, ModelError, ModelOutcome, ModelSpec, ModelState, StepReply, StepRequest};
 use crate::heap_size;
 
-/// The memory is emptied at this size. It holds about 100,000 steps of a small model.
+/// The size at which the cache is emptied. It holds about 100,000 steps of a small model.
 const BYTES_MAX: usize = 64 << 20;
 
-/// A model that uses a clock or a global variable shows that at once, so the first steps are all
-/// asked twice. Later, a sample costs 3 % of the time.
+/// The number of initial steps that are all requested twice. A model that uses a clock or a global
+/// variable shows that at once.
 const FIRST_REPEATED: usize = 500;
+/// After those, one step in this many is requested twice, which costs 3 % of the time.
 const REPEAT_PERIOD: usize = 32;
 
-/// An operation of the model, by its position, with its argument.
+/// An operation of the model, identified by its position, with its argument.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) struct ModelCall {
     pub(super) operation: usize,
     pub(super) argument: Value,
 }
 
+/// A request to the model, which is also the key of the cache.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct Step {
     pub(super) state: Arc<ModelState>,
@@ -48,7 +50,7 @@ pub(super) enum Reply {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Outcome {
     pub(super) state: Arc<ModelState>,
-    /// Sorted if it is unordered.
+    /// The response, sorted if it is unordered.
     pub(super) answer: Value,
     pub(super) is_unordered: bool,
 }
@@ -65,6 +67,7 @@ impl Outcome {
 /// The model has made a mistake, which [`ModelSpec::failure`] describes.
 pub(super) struct ModelFailed;
 
+/// The cache of a model's replies, and its first mistake.
 #[derive(Default)]
 pub(super) struct StepMemo {
     steps: Mutex<KnownSteps>,
@@ -83,12 +86,12 @@ struct KnownSteps {
 #[derive(Clone)]
 struct KnownReply {
     reply: Arc<Reply>,
-    /// Whether the model has given it twice.
+    /// True if the model has given this reply twice.
     is_confirmed: bool,
 }
 
 impl StepMemo {
-    /// Keeps the first mistake. Later ones often follow from it.
+    /// Records a mistake. Only the first is kept, because later ones often follow from it.
     pub(super) fn fail(&self, why: String) -> ModelFailed {
         self.failure.lock().get_or_insert(why);
         self.has_failed.store(true, Relaxed);
@@ -115,14 +118,16 @@ impl StepMemo {
 }
 
 impl ModelSpec {
-    /// Returns the reply to a step. With `must_confirm`, the model has given that reply twice.
+    /// Returns the reply to a step. If `must_confirm` is true, the model must have given that reply
+    /// twice.
     pub(super) fn reply(&self, step: &Step, must_confirm: bool) -> Result<Arc<Reply>, ModelFailed> {
         if self.memo.has_failed.load(Relaxed) {
             return Err(ModelFailed);
         }
 
-        // The lock is free while the model works, so that other threads can go on.
+        // Release the lock before calling the model, so that other threads can continue.
         let known = self.memo.steps.lock().replies.get(step).cloned();
+        // `is_confirmed` is true if the reply is to be requested a second time below.
         let (reply, is_confirmed) = match known {
             Some(known) if known.is_confirmed || !must_confirm => return Ok(known.reply),
             Some(known) => (known.reply, true),
@@ -144,7 +149,7 @@ impl ModelSpec {
         Ok(reply)
     }
 
-    /// Reports a mistake at a step. Its place is that of the operation, unless there is a better one.
+    /// Reports a mistake at a step. Its location is `place`, or else the operation's definition.
     pub(super) fn fail_at(&self, step: &Step, place: Option<&str>, what: &str) -> ModelFailed {
         let operation = &self.operations()[step.call.operation];
         let place = place.or(operation.place.as_deref());
@@ -184,6 +189,7 @@ impl ModelSpec {
         Ok(Reply::Outcomes(outcomes))
     }
 
+    /// Requests a step again, and fails if the reply differs from the `first`.
     fn confirm(&self, step: &Step, first: &Reply) -> Result<(), ModelFailed> {
         let second = self.ask(step, true)?;
         if second == *first {
@@ -200,7 +206,8 @@ impl ModelSpec {
     }
 }
 
-/// Gives each outcome its state, and removes every order that means nothing.
+/// Normalises outcomes so that they can be compared: fills in unchanged states, and sorts
+/// everything whose order has no meaning.
 fn in_standard_form(outcomes: Vec<ModelOutcome>, before: &Arc<ModelState>) -> Vec<Outcome> {
     let mut all = Vec::with_capacity(outcomes.len());
     for outcome in outcomes {
@@ -230,7 +237,7 @@ fn sorted(mut value: Value) -> Value {
     value
 }
 
-/// The size of an entry. States that it shares with other entries count each time.
+/// Returns the size of a cache entry. A state that several entries share counts each time.
 fn bytes_of(step: &Step, reply: &Reply) -> usize {
     let entry = size_of::<(Step, KnownReply)>() + size_of::<ModelCall>() + size_of::<Reply>();
     let mut bytes = entry + step.state.bytes() + heap_size::value(&step.call.argument);

@@ -1,10 +1,12 @@
-//! Arithmetic on texts that end with a number, such as `job-17` or `1700000000000-3`.
+//! Arithmetic on strings that end with a number, such as `job-17` or `1700000000000-3`. `guesses`
+//! uses it to make up ids of the right form.
 
 pub(super) fn is_numbered(text: &str) -> bool {
     text.ends_with(is_digit)
 }
 
-/// Adds to the last number, and keeps its leading zeros. `None` if there is none, or a huge one.
+/// Adds to the last number, and keeps its leading zeros. Returns `None` if there is no number, or
+/// it is huge.
 pub(super) fn add(text: &str, amount: i64) -> Option<String> {
     let stem = text.trim_end_matches(is_digit);
     let digits = &text[stem.len()..];
@@ -18,7 +20,7 @@ pub(super) fn add(text: &str, amount: i64) -> Option<String> {
     Some(format!("{stem}{sum:0width$}"))
 }
 
-/// The same text with 0 for each number. Only a number with leading zeros keeps its width.
+/// Returns the string with 0 for each number. Only a number with leading zeros keeps its width.
 pub(super) fn smallest_like(text: &str) -> String {
     let zeroed = |piece: &str| match piece.chars().next() {
         Some('0') => "0".repeat(piece.len()),
@@ -28,18 +30,18 @@ pub(super) fn smallest_like(text: &str) -> String {
     pieces(text).map(zeroed).collect()
 }
 
-/// Whether two texts differ only in their numbers.
+/// Returns whether two strings differ only in their numbers.
 pub(super) fn have_same_form(one: &str, other: &str) -> bool {
     let form = |text| pieces(text).map(|piece| piece.trim_matches(is_digit));
     form(one).eq(form(other))
 }
 
-/// The numbers from left to right, by which texts of one form are ordered.
+/// Returns the numbers in a string from left to right. Strings of one form are ordered by them.
 pub(super) fn numbers(text: &str) -> Vec<u128> {
     pieces(text).filter_map(|it| it.parse().ok()).collect()
 }
 
-/// Splits a text into its numbers and what is between them.
+/// Splits a string into its numbers and the text between them.
 fn pieces(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let is_number = is_digit(rest.chars().next()?);

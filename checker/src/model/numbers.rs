@@ -10,7 +10,8 @@ pub(super) fn is_fraction(value: &Value) -> bool {
         .is_some_and(|it| it.contains(['.', 'e']))
 }
 
-/// `None` if the value is no finite number, or a whole one beyond 128 bits.
+/// Adds `amount` to a value. Returns `None` if the value is not a finite number, or is an integer
+/// beyond 128 bits.
 pub(super) fn add(value: &Value, amount: i64) -> Option<Value> {
     if is_fraction(value) {
         return Some(Value::from_float(to_float(value)? + amount as f64));
@@ -19,7 +20,7 @@ pub(super) fn add(value: &Value, amount: i64) -> Option<Value> {
     Value::number(&sum.to_string())
 }
 
-/// The floating-point numbers that follow a value, in ascending order.
+/// Returns the floating-point numbers that follow a value, in ascending order.
 pub(super) fn fractions_above(value: &Value) -> impl Iterator<Item = Value> {
     let start = to_float(value).filter(|number| number.is_finite());
     let all = std::iter::successors(start, |number| Some(number.next_up()));

@@ -1,4 +1,4 @@
-//! The states and steps of one key.
+//! Runs a model on one key, as numbered states and steps that the search can use.
 //!
 //! A step leads to a set of states of the model, of which a search chooses one. Where that set
 //! cannot be computed, the step leads to [`KeySteps::ANY`], in which every call is possible. So a
@@ -41,15 +41,17 @@ use crate::interrupt;
 use crate::linearizability::calls::object::{DeadEnd, DynSteps, StateId};
 use crate::linearizability::limiter::HeapSize;
 
-/// A larger set of states makes one move take seconds, since the model is asked for each of them.
+/// The maximum size of a set of possible states. With more, one move takes seconds, because the
+/// model is called for each state.
 const POSSIBLE_MAX: usize = 2_000;
 
-/// Everything that the keys of one check share.
+/// The data that the keys of one check share.
 pub(super) struct CheckContext {
     pub(super) model: &'static ModelSpec,
-    /// `None` in a live check, which cannot guess: the values may not have been seen yet.
+    /// Sample responses for guessing. `None` in a live check, which cannot guess, because the
+    /// values may not have been seen yet.
     pub(super) samples: Option<AnswerSamples>,
-    /// The operations whose answers only repeat the argument.
+    /// The operations whose responses only repeat the argument.
     pub(super) echoing: BTreeSet<usize>,
     pub(super) deadline: Option<Instant>,
 }
@@ -70,7 +72,7 @@ impl CheckContext {
 pub(super) enum Doubt {
     ModelFailed,
     TooManyStates,
-    /// The model asked for a part of an unknown answer that is a list or an object.
+    /// The model asked for a part of an unknown response that is a list or an object.
     CannotGuess,
     OutOfTime,
 }
@@ -85,7 +87,7 @@ impl From<ModelFailed> for Doubt {
 pub(super) struct KeySteps {
     context: Arc<CheckContext>,
     classes: Vec<ClassKey>,
-    /// Collected at the first guess. Most keys need none.
+    /// The values in the key's history, collected at the first guess. Most keys never need them.
     values: OnceLock<KeyValues>,
     scrutiny: Mutex<Scrutiny>,
     table: Mutex<StateTable>,
@@ -98,7 +100,7 @@ pub(super) struct KeySteps {
 
 impl KeySteps {
     pub(super) const INITIAL: StateId = 0;
-    /// Stands for every state. Its set is empty.
+    /// The state that represents every state. Its set is empty.
     const ANY: StateId = 1;
 
     pub(super) fn new(context: Arc<CheckContext>, classes: Vec<ClassKey>) -> KeySteps {
@@ -131,7 +133,7 @@ impl KeySteps {
         Arc::clone(&table.sets[state as usize])
     }
 
-    /// Takes a step that is not in the table yet. `None` if the call is impossible.
+    /// Computes a step that is not in the table yet. Returns `None` if the call is impossible.
     fn compute_step(&self, state: StateId, class: &ClassKey) -> Option<StateId> {
         let before = self.states(state);
         let after = match self.successors(&before, class) {
@@ -145,7 +147,8 @@ impl KeySteps {
         Some(self.table.lock().intern(after.into()))
     }
 
-    /// The states after a call in any of the states `before`, if the model gives its answer there.
+    /// Returns the states that can follow a call from any of the states `before`, keeping only
+    /// outcomes with the recorded response.
     fn successors(
         &self,
         before: &[Arc<ModelState>],
@@ -182,7 +185,7 @@ impl DynSteps for KeySteps {
             return next;
         }
 
-        // The lock is free meanwhile, since this reads and extends the table.
+        // Do not hold the lock here, because `compute_step` reads and extends the table.
         let next = self.compute_step(state, &self.classes[class as usize]);
         let mut table = self.table.lock();
         table.steps.insert((state, class), next);
@@ -194,8 +197,8 @@ impl DynSteps for KeySteps {
         let classes: Vec<u32> = classes.collect();
         let end = self.replay_order(state, &classes)?;
 
-        // An order through `ANY` is no proof. A live check needs none: it only looks for
-        // violations.
+        // An order through `ANY` is no proof. A live check needs no proof, because it only looks
+        // for violations.
         if end == KeySteps::ANY && !self.context.is_live() {
             return None;
         }

@@ -1,8 +1,8 @@
 //! Asks a model for the outcomes of one call in one state.
 //!
-//! Instead of outcomes, the model may reply with a question for a part of the answer, such as the
-//! id that `create()` returned. It is then asked again with that part. If the history has no
-//! answer, it is asked once for each guess, and the outcomes of all guesses are possible.
+//! Instead of outcomes, the model may reply with a request for a part of the response, such as the
+//! id that `create()` returned. It is then called again with that part. If the history has no
+//! response, the model is called once for each guess, and the outcomes of all guesses are possible.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -19,12 +19,12 @@ use crate::model::{AnswerPart, ModelState};
 /// The number of unseen values that are tried one by one, if bisection finds none.
 const GAPS_TRIED: usize = 64;
 
-/// A model that asks for more parts of one answer probably asks forever.
+/// The maximum number of parts of one response. A model that asks for more probably asks forever.
 const PARTS_MAX: usize = 64;
 
 impl KeySteps {
-    /// All outcomes of a call in a state, including those with another answer than the recorded
-    /// one.
+    /// Returns all outcomes of a call in a state, including those whose response differs from the
+    /// recorded one.
     pub(super) fn outcomes(
         &self,
         state: &Arc<ModelState>,
@@ -40,7 +40,7 @@ impl KeySteps {
         Ok(outcomes)
     }
 
-    /// Asks the model, and supplies the parts of the answer that it asks for.
+    /// Calls the model, and supplies the parts of the response that it asks for.
     fn add_outcomes(
         &self,
         step: &mut Step,
@@ -56,7 +56,7 @@ impl KeySteps {
         let is_guess = !step.parts.is_empty() && !matches!(answer, Answer::Known(_));
         match &*model.reply(step, self.scrutiny().is_thorough())? {
             Reply::Outcomes(all) => outcomes.extend_from_slice(all),
-            // A guess may have a form that no real answer has.
+            // Ignore an error after a guess, which may have a form that no real response has.
             Reply::Error(_) if is_guess => {}
             Reply::Error(error) => {
                 let what = format!("failed: {}\n  {EVERY_STATE}", error.text);
@@ -76,7 +76,7 @@ impl KeySteps {
         Ok(())
     }
 
-    /// Returns whether the model accepts the part.
+    /// Adds the outcomes for one value of a part. Returns whether the model accepts that value.
     fn try_part(
         &self,
         step: &mut Step,
@@ -100,7 +100,7 @@ impl KeySteps {
         Ok(outcomes.len() > known)
     }
 
-    /// Adds the outcomes for every value that a part of an unknown answer may have had.
+    /// Adds the outcomes for every value that a part of an unknown response may have had.
     fn guess_part(
         &self,
         step: &mut Step,
@@ -118,8 +118,8 @@ impl KeySteps {
         Ok(())
     }
 
-    /// The outcomes for the smallest of these values that the model accepts. If values must grow,
-    /// that one leaves the most room for later ones.
+    /// Returns the outcomes for the smallest of these values that the model accepts. If values must
+    /// grow, the smallest leaves the most room for later ones.
     fn smallest_accepted(
         &self,
         step: &mut Step,
@@ -127,6 +127,7 @@ impl KeySteps {
         ascending: &[Value],
     ) -> Result<Vec<Outcome>, Doubt> {
         let mut smallest = Vec::new();
+        // Bisect, assuming that the model accepts all values above some bound.
         let (mut low, mut high) = (0, ascending.len());
         while low < high {
             let middle = low + (high - low) / 2;
@@ -139,7 +140,7 @@ impl KeySteps {
             }
         }
 
-        // Bisection can miss values that have an upper bound too.
+        // Bisection can miss the accepted values if they also have an upper bound.
         if smallest.is_empty() && self.scrutiny().is_thorough() {
             for value in ascending.iter().take(GAPS_TRIED) {
                 if self.try_part(step, path, value, &Answer::Unknown, &mut smallest)? {

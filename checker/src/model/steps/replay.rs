@@ -8,10 +8,11 @@ use rustc_hash::FxHashSet;
 use super::KeySteps;
 use crate::linearizability::calls::object::{DeadEnd, DynSteps, StateId};
 
-/// An order is replayed with all its possible states, as long as there are at most this many.
+/// The maximum number of possible states that a replay carries along at once.
 const REPLAYED_MAX: usize = 64;
 
-/// The number of earlier states in which a refuted call is tried. That takes about a second.
+/// The maximum number of earlier states in which a refuted call is tried. That takes about a
+/// second.
 const LOOKED_BACK_MAX: usize = 5_000;
 
 /// The result of a replay with all possible states.
@@ -23,7 +24,7 @@ enum Replayed {
 }
 
 impl KeySteps {
-    /// A state after these calls; `None` if they are impossible in this order.
+    /// Returns a state after these calls, or `None` if they are impossible in this order.
     pub(super) fn replay_order(&self, start: StateId, classes: &[u32]) -> Option<StateId> {
         match self.replay_all(start, classes) {
             Replayed::Reached(state) => Some(state),
@@ -45,7 +46,7 @@ impl KeySteps {
         Replayed::Reached(state)
     }
 
-    /// One possible state after these calls, by a depth-first search through the choices.
+    /// Finds one possible state after these calls, by a depth-first search through the choices.
     fn replay_one(&self, start: StateId, classes: &[u32]) -> Option<StateId> {
         let mut visited = FxHashSet::default();
         let mut open = vec![(0, start)];
@@ -69,8 +70,8 @@ impl KeySteps {
         None
     }
 
-    /// The position in the longest order of the call that has made the refuted one impossible: that
-    /// call was possible before it, and in no later state.
+    /// Finds the position, in the longest order, of the call that made the refuted call impossible.
+    /// The refuted call was possible just before that position, and in no later state.
     pub(super) fn turning_point(&self, dead_end: &DeadEnd<'_>) -> Option<usize> {
         let states = self.states_along(dead_end.order)?;
 
@@ -84,7 +85,8 @@ impl KeySteps {
         position.filter(|position| *position < dead_end.order.len())
     }
 
-    /// The states before each call of an order, and after the last. `None` if they are too many.
+    /// Returns the states before each call of an order, and after the last. Returns `None` if a set
+    /// of possible states is too large.
     fn states_along(&self, order: &[u32]) -> Option<Vec<StateId>> {
         let mut states = vec![KeySteps::INITIAL];
         for class in order {

@@ -8,12 +8,12 @@ use crate::heap_size;
 use crate::linearizability::calls::object::StateId;
 use crate::model::ModelState;
 
-/// Sorted by text.
+/// A set of possible states, sorted by their text.
 pub(super) type PossibleStates = Arc<[Arc<ModelState>]>;
 
 #[derive(Default)]
 pub(super) struct StateTable {
-    /// Each set at its number. The table is empty before the first step.
+    /// The sets, indexed by their numbers. The table is empty before the first step.
     pub(super) sets: Vec<PossibleStates>,
     numbers: FxHashMap<PossibleStates, StateId>,
     /// The result of each class in each set; `None` if the call is impossible there.
