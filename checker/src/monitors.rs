@@ -64,7 +64,7 @@ pub struct Interval<O> {
     pub completed: Option<u32>,
 }
 
-/// The verdict of a monitor on a history that qualifies.
+/// The verdict of a monitor on a history that it supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// The history is not linearizable.
@@ -86,7 +86,7 @@ impl Decision {
         Decision::Refuted { blame }
     }
 
-    /// Gives the operations other numbers, and leaves out those that get none.
+    /// Renumbers the operations, and leaves out those for which `number` returns `None`.
     pub(crate) fn renumber(self, number: impl Fn(u32) -> Option<u32>) -> Self {
         let renamed = |operations: Vec<u32>| operations.into_iter().filter_map(&number).collect();
         match self {
@@ -104,7 +104,7 @@ type Blame = Vec<u32>;
 /// The reason why a monitor found no order.
 enum Failure {
     Refuted(Blame),
-    /// A limit was met, or the history does not qualify.
+    /// A limit was reached, or the monitor does not support the history.
     Undecided,
 }
 
@@ -134,13 +134,14 @@ fn check_limit(limiter: &mut Limiter<'_>, bytes: usize) -> Result<(), Failure> {
 /// A position in the order of all invocations and completions, or [`NEVER`].
 type Time = u64;
 
-/// Later than all positions, which have 32 bits, and small enough to compute with.
+/// A time after all positions, which have 32 bits. It is small enough for arithmetic not to
+/// overflow.
 const NEVER: Time = 1 << 40;
 
-/// No operation.
+/// The marker for no operation.
 const NONE: u32 = u32::MAX;
 
-/// An operation with a time that belongs to it. Sorts by time.
+/// An operation with one of its times. Sorts by time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct TimedOp {
     time: Time,
@@ -154,7 +155,7 @@ impl TimedOp {
 }
 
 impl<O> Interval<O> {
-    /// Another operation at the same time.
+    /// Returns an interval with the same times and another operation.
     pub(crate) fn with<P>(&self, operation: P) -> Interval<P> {
         Interval {
             operation,
@@ -172,8 +173,10 @@ impl<O> Interval<O> {
     }
 }
 
-/// All invocations and completions, sorted by time. At the same position, invocations come first.
+/// Returns all invocations and completions, sorted by time. At the same position, invocations come
+/// first.
 fn endpoints<O>(intervals: &[Interval<O>]) -> impl Iterator<Item = Endpoint> + use<O> {
+    // Doubling the position leaves the lowest bit to mark a completion.
     let mut ends = Vec::with_capacity(2 * intervals.len());
     for (operation, interval) in (0..).zip(intervals) {
         ends.push((2 * u64::from(interval.invoked), operation));

@@ -32,13 +32,13 @@ pub struct Operation {
     pub leaves: Option<i128>,
 }
 
-/// Approximate memory for each operation, in bytes.
+/// The approximate memory for each operation, in bytes.
 const OP_BYTES: usize = 512;
 
-/// Refutes the history of one counter that begins with `initial`, in O(n log n). `None` if all
-/// values are within their bounds. No number may exceed 2^100, nor the sum of all deltas. The
-/// operations to blame are the one out of bounds, and the one that set the bound, unless that is
-/// the initial value.
+/// Refutes the history of one counter that begins with `initial`, in O(n log n). Returns `None` if
+/// all values are within their bounds. No number may exceed 2^100, nor may the sum of all deltas.
+/// Blames the operation that is out of bounds, and the operation that set the bound, unless the
+/// initial value did.
 pub fn refute(intervals: &[Interval<Operation>], initial: i128) -> Option<Decision> {
     refute_within(intervals, initial, &mut Limiter::none())
 }
@@ -71,17 +71,18 @@ pub(crate) fn refute_within(
 /// The lower bounds on the value, during a sweep over all invocations and completions.
 struct LowerBounds<'a> {
     intervals: &'a [Interval<Operation>],
-    /// 1, or -1 for reversed signs.
+    /// 1 for lower bounds, or -1 for upper bounds, which reverse all signs.
     sign: i128,
     /// The sum of the decrements that have begun.
     begun: i128,
     /// The sum of the decrements that are still running.
     open: i128,
-    /// The number of completed operations that returned a value.
+    /// The number of completed operations that returned a value, plus one for the initial value.
     ended: usize,
-    /// The bound that each of them sets now, before the subtraction of later decrements.
+    /// The bound that each of those operations currently sets, before later decrements are
+    /// subtracted.
     least: MaxTree,
-    /// Facts about the invocation of each operation.
+    /// The state of the sweep at the invocation of each operation.
     began: Vec<AtInvocation>,
 }
 
@@ -91,7 +92,7 @@ struct AtInvocation {
     bound: (i128, u32),
     /// The number of completed operations that returned a value.
     ended: usize,
-    /// The decrements that could still come after it, relative to all that had begun.
+    /// The decrements that could still come after the operation, relative to all that had begun.
     lowers: i128,
 }
 
@@ -99,6 +100,7 @@ impl<'a> LowerBounds<'a> {
     fn new(intervals: &'a [Interval<Operation>], initial: i128, sign: i128) -> Self {
         let reads = intervals.iter().filter(|it| it.operation.leaves.is_some());
         let mut least = MaxTree::new(1 + reads.count());
+        // The initial value acts as a first read.
         least.set(0, (sign * initial, NONE));
         LowerBounds {
             intervals,
@@ -122,7 +124,8 @@ impl<'a> LowerBounds<'a> {
         self.open += decrement;
     }
 
-    /// Returns the operations to blame if the operation returned a value below its bound.
+    /// Handles a completion. If the operation returned a value below its bound, the error has the
+    /// operations to blame.
     fn complete(&mut self, number: u32) -> Result<(), Blame> {
         let delta = self.signed_delta(number);
         let decrement = delta.min(0);
@@ -134,7 +137,8 @@ impl<'a> LowerBounds<'a> {
             self.least.raise_before(began.ended, delta);
         }
 
-        // Compare the value just before the operation with what all other decrements can leave.
+        // Compare the value just before the operation with the lowest value that all other
+        // decrements can leave.
         let Some(leaves) = self.intervals[number as usize].operation.leaves else {
             return Ok(());
         };
@@ -147,6 +151,7 @@ impl<'a> LowerBounds<'a> {
                 .collect());
         }
 
+        // The returned value sets a new bound for later operations.
         self.least.set(self.ended, (leaves + began.lowers, number));
         self.ended += 1;
         Ok(())

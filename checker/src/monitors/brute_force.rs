@@ -12,19 +12,19 @@ use super::{Decision, Interval, ItemOp};
 
 type Intervals<O> = Vec<Interval<<O as SimObject>::Operation>>;
 
-/// A monitor, with what the tests need to know of it.
+/// A monitor, with the facts about it that the tests need.
 pub(super) struct MonitorCase<O: SimObject> {
     pub decide: fn(&[Interval<O::Operation>]) -> Option<Decision>,
-    /// A random operation, which may be wrong.
+    /// Generates a random operation, which may be wrong.
     pub any: fn(&mut Random) -> O::Operation,
-    /// Whether the monitor must decide the history.
+    /// Returns whether the monitor must decide the history.
     pub qualifies: fn(&[Interval<O::Operation>]) -> bool,
-    /// Whether the blamed operations must be invalid by themselves.
+    /// True if the blamed operations must be invalid by themselves.
     pub blames_what_has_no_order: bool,
 }
 
-/// The tests of a monitor: against brute force, and with long histories, of which one operation in
-/// so many has an unknown outcome.
+/// Defines the tests of a monitor: against brute force, and on long histories. In those, one
+/// operation in `$unknown_one_in` has an unknown outcome.
 macro_rules! tried {
     ($($case:ident),+; $unknown_one_in:expr) => {
         fn it_agrees_with_brute_force(part: usize) {
@@ -45,7 +45,7 @@ macro_rules! tried {
 }
 pub(super) use tried;
 
-/// A history with peeks, in the form that the monitors of containers take.
+/// Converts a history with peeks to the form that the monitors of containers take.
 pub(super) fn item_ops<O>(
     history: &[Interval<OrPeek<O>>],
     item_op: fn(&O) -> ItemOp,
@@ -102,7 +102,7 @@ fn brute_force<O: SimObject + Eq + Hash>(history: &[Interval<O::Operation>]) -> 
     rest(history, 0, &O::default(), &mut FxHashSet::default())
 }
 
-/// Whether an order is a valid one of the history.
+/// Returns whether `order` is a linearization of the history.
 fn is_valid_order<O: SimObject>(history: &[Interval<O::Operation>], order: &[u32]) -> bool {
     let mut placed = vec![false; history.len()];
     let mut object = O::default();
@@ -121,7 +121,7 @@ fn is_valid_order<O: SimObject>(history: &[Interval<O::Operation>], order: &[u32
     all.all(|(interval, placed)| placed || interval.completed.is_none())
 }
 
-/// A valid history in which operations begin and end close to their effect.
+/// Generates a valid history in which operations begin and end close to their effect.
 fn small_history<O: SimObject>(random: &mut Random, length: usize) -> Intervals<O> {
     let mut object = O::default();
     let widths = [2, 4, 7, 12, 40];
@@ -137,7 +137,7 @@ fn small_history<O: SimObject>(random: &mut Random, length: usize) -> Intervals<
         }
     });
     let mut history: Intervals<O> = places.collect();
-    // The index must not reveal the order.
+    // Shuffle the operations, so that their indices do not reveal the order.
     for place in 1..history.len() {
         let other = random.below(place as u64 + 1) as usize;
         history.swap(place, other);
@@ -145,6 +145,8 @@ fn small_history<O: SimObject>(random: &mut Random, length: usize) -> Intervals<
     history
 }
 
+/// Makes one random change: replaces, swaps or removes an operation, or shrinks or moves its
+/// interval.
 fn mutate<O: SimObject>(random: &mut Random, history: &mut Intervals<O>, any: O::Operation) {
     let place = random.below(history.len() as u64) as usize;
     let other = random.below(history.len() as u64) as usize;
@@ -171,10 +173,11 @@ fn mutate<O: SimObject>(random: &mut Random, history: &mut Intervals<O>, any: O:
     }
 }
 
-/// For each shape. `ORACLE_HISTORIES=1000000 cargo test monitors` tests more.
+/// The number of histories of each shape. `ORACLE_HISTORIES=1000000 cargo test monitors` tests
+/// more.
 const HISTORIES: usize = 10_000;
 
-/// All histories that the monitor refutes are invalid, and it finds most invalid ones.
+/// Asserts that the monitor refutes only invalid histories, and that it finds most of them.
 pub(super) fn assert_refutes<O: SimObject + Eq + Hash>(case: &MonitorCase<O>, part: usize) {
     of_each_shape(case, part, |counts, histories, shape| {
         assert!(counts.refuted > histories / 10, "{shape}");
@@ -182,7 +185,7 @@ pub(super) fn assert_refutes<O: SimObject + Eq + Hash>(case: &MonitorCase<O>, pa
     });
 }
 
-/// The monitor agrees with the brute-force search.
+/// Asserts that the monitor agrees with the brute-force search.
 pub(super) fn assert_agrees<O: SimObject + Eq + Hash>(case: &MonitorCase<O>, part: usize) {
     of_each_shape(case, part, |counts, histories, shape| {
         assert!(counts.valid > histories / 5, "{shape}");
@@ -200,7 +203,8 @@ fn of_each_shape<O: SimObject + Eq + Hash>(
     let asked = std::env::var("ORACLE_HISTORIES").ok();
     let histories = asked.and_then(|text| text.parse().ok());
     let histories = histories.unwrap_or(HISTORIES / part);
-    // The maximum length, and one in how many outcomes is unknown.
+    // Each shape is a maximum length, and the odds of an unknown outcome: one in this many, or none
+    // if 0.
     let shapes = [(5, 0), (8, 0), (11, 0), (5, 4), (8, 6), (11, 8)];
     for (seed, (length, unknown_one_in)) in (1..).zip(shapes) {
         let counts = compare(case, seed, histories, length, unknown_one_in);
@@ -210,7 +214,8 @@ fn of_each_shape<O: SimObject + Eq + Hash>(
     }
 }
 
-/// About half of the operations with an unknown outcome never happened.
+/// Compares the monitor with brute force on random histories. About half of the operations with an
+/// unknown outcome never happened.
 fn compare<O: SimObject + Eq + Hash>(
     case: &MonitorCase<O>,
     seed: u64,
@@ -270,8 +275,8 @@ fn compare<O: SimObject + Eq + Hash>(
     counts
 }
 
-/// Long histories are valid if the simulated object is correct, and invalid if it fails. The
-/// monitor decides both quickly.
+/// Asserts that the monitor quickly decides long histories: valid if the simulated object is
+/// correct, and invalid if it fails.
 pub(super) fn check_long<O: SimObject>(case: &MonitorCase<O>, unknown_one_in: u64, part: usize) {
     let length = 100_000 / part;
     for clients in [4, 16, 64] {

@@ -1,4 +1,5 @@
-//! The common part of queues, stacks and priority queues: each value is put in and taken once.
+//! The common part of the monitors of queues, stacks and priority queues, in which each value is
+//! put in once and taken once.
 
 mod gather;
 
@@ -19,7 +20,8 @@ pub(crate) enum ItemOp {
     Peek(Option<u32>),
 }
 
-/// Translates a history. `None` if `limiter` refuses the memory.
+/// Translates a history to operations on a container. Returns `None` if `limiter` refuses the
+/// memory.
 pub(super) fn translate<O>(
     intervals: &[Interval<O>],
     role: impl Fn(&O) -> ItemOp,
@@ -32,10 +34,10 @@ pub(super) fn translate<O>(
     Some(roles.collect())
 }
 
-/// Approximate memory for each operation during the search, in bytes.
+/// The approximate memory for each operation during the search, in bytes.
 pub(super) const OP_BYTES: usize = 100;
 
-/// Stands for one of the takes with an unknown outcome.
+/// A placeholder for one of the takes with an unknown outcome.
 const PENDING: u32 = NONE - 1;
 
 /// A value and the operations on it.
@@ -48,14 +50,16 @@ pub(super) struct Lifespan {
     pub put: u32,
     pub put_from: Time,
     pub put_until: Time,
-    /// [`NONE`] if it is never taken.
+    /// The take of the value; [`NONE`] if it is never taken.
     pub take: u32,
     pub take_until: Time,
     /// The earliest completion of an operation that saw the value.
     pub seen: Time,
+    /// The operation that set `seen`.
     seen_by: u32,
     /// The latest invocation on the value, and so the earliest time at which it can be taken.
     pub take_from: Time,
+    /// The operation that set `take_from`.
     take_from_by: u32,
 }
 
@@ -69,7 +73,7 @@ impl Lifespan {
         self.take == PENDING
     }
 
-    /// The time during which the value is certainly inside. `of` is its index.
+    /// Returns the time during which the value is certainly inside. `of` is the value's index.
     pub(super) fn inside(&self, of: usize) -> BusySpan {
         BusySpan {
             after: self.put_until,
@@ -82,7 +86,7 @@ impl Lifespan {
 #[derive(Clone, Copy)]
 pub(super) struct PeekOp {
     value: u32,
-    /// Not before the put of the value began.
+    /// The earliest time of the peek, which is not before the value's put began.
     pub from: Time,
     pub until: Time,
     pub operation: u32,
@@ -99,7 +103,7 @@ struct EmptyRead {
 /// The history of a container, by value.
 #[derive(Clone, Default)]
 pub(super) struct Contents {
-    /// Sorted by the earliest time at which they can be taken.
+    /// The values, sorted by the earliest time at which they can be taken.
     pub values: Vec<Lifespan>,
     peeks: Vec<PeekOp>,
     empties: Vec<EmptyRead>,
@@ -109,15 +113,16 @@ pub(super) struct Contents {
 
 pub(super) type OrderFn<'a> = dyn Fn(&Contents, &mut Limiter<'_>) -> Result<Vec<u32>, Failure> + 'a;
 
-/// Decides a history. `order` finds an order of contents, or operations that refute the history.
+/// Decides a history. The callback `order` finds an order of the contents, or operations that
+/// refute the history.
 ///
 /// A take with an unknown outcome may have taken any value, or none. Three attempts handle that:
-/// 1. None of them took anything. An order proves the history valid.
-/// 2. Every value that stayed inside may leave once the first of them has begun, as if there were
+/// 1. No such take removed anything. An order proves the history valid.
+/// 2. Every value that stayed inside may leave once the first such take has begun, as if there were
 ///    enough takes. If there is no order, the history is invalid. An order counts if enough takes
 ///    are early enough.
-/// 3. Values leave one by one, each time one that is to blame. An order proves the history valid,
-///    but a failure proves nothing.
+/// 3. Blamed values leave one by one. An order proves the history valid, but a failure proves
+///    nothing.
 pub(super) fn decide(
     intervals: &[Interval<ItemOp>],
     order: &OrderFn<'_>,
@@ -139,7 +144,7 @@ pub(super) fn decide(
     release_one_by_one(intervals, contents, blame, order, limiter)
 }
 
-/// The third attempt of [`decide`]. `blame` refutes `contents` as it is.
+/// Makes the third attempt of [`decide`]. `blame` refutes `contents` as it is.
 fn release_one_by_one(
     intervals: &[Interval<ItemOp>],
     mut contents: Contents,
@@ -148,7 +153,7 @@ fn release_one_by_one(
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
     for _ in 0..STEPS_MAX / intervals.len() {
-        // The value must leave while an operation to blame is still running.
+        // The value must leave while a blamed operation is still running.
         let until = blame
             .iter()
             .filter(|&&operation| !is_put(intervals, operation))
@@ -171,7 +176,8 @@ fn is_put(intervals: &[Interval<ItemOp>], operation: u32) -> bool {
     matches!(intervals[operation as usize].operation, ItemOp::Put(_))
 }
 
-/// Limits the third attempt to a few seconds, as the number of operations that are ordered again.
+/// The total number of operations that the third attempt may order again, which limits it to a few
+/// seconds.
 const STEPS_MAX: usize = 4_000_000;
 
 impl Contents {
@@ -188,8 +194,8 @@ impl Contents {
         sort_by_u64(&mut self.values, |held| held.take_from);
     }
 
-    /// Assigns a value that is to blame to the last take with an unknown outcome that began early
-    /// enough. `None` if there is no such value or take.
+    /// Assigns a blamed value to the last take with an unknown outcome that began early enough.
+    /// Returns `None` if there is no such value or take.
     fn release_one(&mut self, blame: &[u32], until: Time) -> Option<()> {
         let mut held = self.values.iter();
         let place = held.position(|held| !held.is_taken() && blame.contains(&held.put))?;
@@ -213,13 +219,14 @@ impl Contents {
         self.pending.iter().map(|take| take.time)
     }
 
-    /// The beginnings of the operations that change nothing: peeks, and takes that found no value.
+    /// Returns the start times of the operations that change nothing: peeks, and takes that found
+    /// no value.
     pub(super) fn read_starts(&self) -> impl Iterator<Item = Time> {
         let peeks = self.peeks.iter().map(|peek| peek.from);
         peeks.chain(self.empties.iter().map(|empty| empty.from))
     }
 
-    /// The take with an unknown outcome that begins after `used` others.
+    /// Returns the take with an unknown outcome that begins after `used` others.
     pub(super) fn pending_take(&self, used: usize) -> TimedOp {
         self.pending
             .get(used)
@@ -227,25 +234,28 @@ impl Contents {
             .unwrap_or(TimedOp::new(NEVER, PENDING))
     }
 
-    /// The peeks at a value, sorted by invocation.
+    /// Returns the peeks at a value, sorted by invocation.
     pub(super) fn peeks_of(&self, held: &Lifespan) -> &[PeekOp] {
         let from = self.peeks.partition_point(|peek| peek.value < held.value);
         let rest = &self.peeks[from..];
         &rest[..rest.partition_point(|peek| peek.value == held.value)]
     }
 
-    /// The operations that determine when these values were inside, and when they were next.
+    /// Returns the operations that determine when these values were inside, and when they were next
+    /// to be taken.
     pub(super) fn blame(&self, of: &[usize]) -> Blame {
         let mut blame = Blame::new();
         for &place in of {
             let held = &self.values[place];
             blame.extend_from_slice(&[held.put, held.take, held.seen_by, held.take_from_by]);
         }
+        // Drop the placeholders `PENDING` and `NONE`.
         blame.retain(|&operation| operation < PENDING);
         blame
     }
 
-    /// The earliest moment for each operation that found the container empty, sorted.
+    /// Returns the earliest possible moment of each operation that found the container empty,
+    /// sorted.
     ///
     /// These moments do not depend on the order of the other operations. Given any order, the
     /// values that can lie before the moment can all come first, and the others after it. Both
@@ -260,6 +270,8 @@ impl Contents {
         for empty in &self.empties {
             let moment = next_gap(empty.from);
             if moment > empty.until {
+                // The container was never empty during the operation. Blame the values that cover
+                // its interval.
                 let mut blame = self.blame(&min_cover(self.stretches(), empty.from, empty.until));
                 blame.push(empty.operation);
                 return Err(blame);
@@ -271,8 +283,8 @@ impl Contents {
         Ok(moments)
     }
 
-    /// When the values are inside. The first value that may stay can leave once one take with an
-    /// unknown outcome has begun, the second once there are two, and so on.
+    /// Returns the spans during which the values are inside. The first value that may stay can
+    /// leave once one take with an unknown outcome has begun, the second once two have, and so on.
     fn stretches(&self) -> Vec<BusySpan> {
         let inside = (0..).zip(&self.values);
         let mut inside: Vec<BusySpan> = inside.map(|(of, held)| held.inside(of)).collect();
@@ -286,8 +298,8 @@ impl Contents {
         inside
     }
 
-    /// Assigns takes with an unknown outcome to the places that need one, earliest first. `None` if
-    /// there are too few, or they began too late.
+    /// Replaces each `PENDING` in the order with a take of unknown outcome, earliest first. Returns
+    /// `None` if there are too few takes, or they began too late.
     fn assign_pending(
         &self,
         intervals: &[Interval<ItemOp>],

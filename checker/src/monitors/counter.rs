@@ -1,4 +1,4 @@
-//! Counters whose adds all have the same delta.
+//! Monitors counters whose adds all have the same delta.
 //!
 //! Such a counter is a [`log`] of equal entries, whose reads return its length.
 //!
@@ -26,11 +26,11 @@ pub enum Operation {
     Read(i64),
 }
 
-/// Approximate memory for each operation, in bytes.
+/// The approximate memory for each operation, in bytes.
 const OP_BYTES: usize = 136;
 
-/// Decides the history of one counter that begins with `initial`, in O(n log n). `None` if the adds
-/// have different deltas, or one of 0.
+/// Decides the history of one counter that begins with `initial`, in O(n log n). Returns `None` if
+/// the adds have different deltas, or a delta of 0.
 pub fn decide(intervals: &[Interval<Operation>], initial: i64) -> Option<Decision> {
     decide_within(intervals, initial, &mut Limiter::none())
 }
@@ -65,6 +65,7 @@ pub(crate) fn decide_within(
     }
 
     let mut found = log::find_order(&on_log, &entries[..longest], limiter);
+    // Blame only reads, because the adds are interchangeable.
     if let Err(Failure::Refuted(blame)) = &mut found {
         blame.retain(|&blamed| intervals.get(blamed as usize).is_some_and(|op| !is_add(op)));
     }
@@ -75,7 +76,8 @@ fn is_add(interval: &Interval<Operation>) -> bool {
     matches!(interval.operation, Operation::Add(_))
 }
 
-/// The common delta, or 1 if there are no adds.
+/// Returns the delta that all adds share, or 1 if there are no adds. Returns `None` if the deltas
+/// differ, or one is 0.
 fn common_delta(intervals: &[Interval<Operation>]) -> Option<i64> {
     let mut step = None;
     for interval in intervals {
@@ -88,7 +90,7 @@ fn common_delta(intervals: &[Interval<Operation>]) -> Option<i64> {
     Some(step.unwrap_or(1))
 }
 
-/// The number of adds after which the counter has this value.
+/// Returns the number of adds after which the counter has this value, if there is such a number.
 fn adds_seen(value: i64, initial: i64, step: i64) -> Option<usize> {
     let moved = i128::from(value) - i128::from(initial);
     let step = i128::from(step);

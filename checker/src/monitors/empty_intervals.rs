@@ -16,7 +16,7 @@ use crate::sort::sort_by_u64;
 pub(super) struct BusySpan {
     pub after: Time,
     pub before: Time,
-    /// The value.
+    /// The index of the value.
     pub value: usize,
 }
 
@@ -26,7 +26,7 @@ pub(super) fn gap_finder(stretches: Vec<BusySpan>) -> impl Fn(Time) -> Time {
     let mut all: Vec<_> = all.filter(|(after, before)| after < before).collect();
     all.sort_unstable();
 
-    // Disjoint and sorted.
+    // Merge the stretches, so that they are disjoint and sorted.
     let mut merged: Vec<(Time, Time)> = Vec::new();
     for (after, before) in all {
         match merged.last_mut() {
@@ -42,7 +42,7 @@ pub(super) fn gap_finder(stretches: Vec<BusySpan>) -> impl Fn(Time) -> Time {
     }
 }
 
-/// A minimal set of stretches that together cover `from..=until`.
+/// Returns the values of a minimal set of stretches that together cover `from..=until`.
 pub(super) fn min_cover(mut stretches: Vec<BusySpan>, from: Time, until: Time) -> Vec<usize> {
     sort_by_u64(&mut stretches, |stretch| stretch.after);
 

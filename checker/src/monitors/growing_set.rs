@@ -1,9 +1,9 @@
-//! Sets with adds but no removes, and with reads of the whole set.
+//! Monitors sets with adds but no removes, and with reads of the whole set.
 //!
-//! An element is present from the first add that took effect. So every operation on it bounds that
-//! moment. It comes after the invocation of an add that may be the first, and of any operation that
-//! did not find the element. It comes before the completion of every add, and of any operation that
-//! found it.
+//! An element is present from the first add that took effect. So every operation on the element
+//! bounds that moment. The moment comes after the invocation of an add that may be the first, and
+//! of any operation that did not find the element. It comes before the completion of every add, and
+//! of any operation that found the element.
 //!
 //! All reads must be ordered by inclusion. This places each element between two reads, or after all
 //! of them if no read saw it. The order of elements between the same two reads does not matter. The
@@ -41,14 +41,14 @@ pub enum Operation<L> {
     Contains {
         /// The element.
         element: u32,
-        /// The answer.
+        /// True if the element was found.
         present: bool,
     },
     /// Returns all elements.
     Read(L),
 }
 
-/// Approximate memory for each operation without its list, in bytes.
+/// The approximate memory for each operation without its list, in bytes.
 const OP_BYTES: usize = 256;
 
 /// Decides the history of one set, in O(n log n) plus the total length of all reads.
@@ -71,17 +71,17 @@ struct ElementBounds {
     new_by: Option<u32>,
     /// The earliest add that may have been the first.
     earliest: TimedOp,
-    /// The element appears after this.
+    /// The latest invocation of an operation that did not find the element.
     not_before: TimedOp,
-    /// The element appears before this.
+    /// The earliest completion of an operation that added or found the element.
     until: TimedOp,
-    /// The smallest read that saw it.
+    /// The smallest read that saw the element.
     read: Option<u32>,
-    /// The number of different sizes among smaller reads.
+    /// The group of that read: the number of different sizes among smaller reads.
     group: u32,
-    /// The last read whose list was found to contain it.
+    /// The last read whose list was found to contain the element.
     listed: u32,
-    /// The time at which it appears in the order.
+    /// The time at which the element appears in the order.
     since: Option<Time>,
 }
 
@@ -97,13 +97,13 @@ impl ElementBounds {
         since: None,
     };
 
-    /// The add that makes it a member.
+    /// Returns the add that makes the element a member.
     fn first_add(&self) -> Option<u32> {
         let earliest = Some(self.earliest.operation).filter(|&add| add != NONE);
         self.new_by.or(earliest)
     }
 
-    /// Returns true if any operation proves that it was present.
+    /// Returns true if any operation proves that the element was present.
     fn is_required(&self) -> bool {
         self.read.is_some() || self.until.operation != NONE
     }
@@ -119,10 +119,10 @@ struct GroupedRead {
 struct GrowingSet<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
     elements: Vec<ElementBounds>,
-    /// The element of each operation; [`NONE`] for reads, and for operations that say nothing.
+    /// The element of each operation; [`NONE`] for reads, and for operations that reveal nothing.
     about: Vec<u32>,
     places: FxHashMap<u32, u32>,
-    /// Completed reads, the smallest first.
+    /// The completed reads, smallest first.
     reads: Vec<GroupedRead>,
     /// Two adds that both reported the same element as new.
     twice: Option<Vec<u32>>,
@@ -180,6 +180,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                 self.twice.get_or_insert_with(|| vec![first, add]);
             }
             (Some(false), _) if is_known => {}
+            // An add that did not report a result may have been the first.
             _ => bounds.earliest = bounds.earliest.min(invocation),
         }
         place
@@ -294,7 +295,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         seen_by.into_iter().chain([read]).collect()
     }
 
-    /// An order, or the operations to blame.
+    /// Returns an order, or the operations to blame.
     fn order(&mut self) -> Result<Vec<u32>, Blame> {
         if let Some(twice) = self.twice.take() {
             return Err(twice);
@@ -363,7 +364,8 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         }
     }
 
-    /// The steps that must be ordered: reads, and the adds that make a member.
+    /// Returns the steps that must be ordered: the reads, and the adds that make an element a
+    /// member.
     fn steps(&self) -> Result<Vec<OrderStep>, Blame> {
         let mut steps = Vec::with_capacity(self.elements.len() + self.reads.len());
         for (place, element) in (0..).zip(&self.elements) {
@@ -406,7 +408,7 @@ enum Turn {
 }
 
 impl Turn {
-    /// The operation on a finer scale of time, which has room for the turns.
+    /// Returns the operation with its time on a finer scale, which has room for the turns.
     fn place(self, time: Time, operation: u32) -> TimedOp {
         TimedOp::new(4 * time + self as Time, operation)
     }
@@ -418,12 +420,12 @@ struct OrderStep {
     from: TimedOp,
     until: TimedOp,
     operation: u32,
-    /// The element that it adds; `None` for a read.
+    /// The element that the step adds; `None` for a read.
     element: Option<u32>,
 }
 
 impl OrderStep {
-    /// A key that sorts the adds of a group before its reads. Steps of one stage commute.
+    /// Returns a key that sorts the adds of a group before its reads. Steps of one stage commute.
     fn stage(&self) -> (u32, bool) {
         (self.group, self.element.is_none())
     }

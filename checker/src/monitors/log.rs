@@ -1,13 +1,13 @@
-//! Append-only lists that are read as a whole.
+//! Monitors append-only lists that are read as a whole.
 //!
 //! The longest read determines how the list begins. Every other read must be a prefix of it. An
-//! append that returned its position determines the entry there. What remains open is which append
-//! made each of the other entries, and when.
+//! append that returned its position determines the entry there. The monitor must still decide
+//! which append made each of the other entries, and when.
 //!
 //! Entries are made as late as possible: when an append ends without an entry, or when a read ends
 //! that saw more entries than exist. Among the running appends that could make an entry, the one
-//! that ends first makes it. One with an unknown outcome is used only if there is no other. An
-//! append without a remaining entry comes after all known entries.
+//! that ends first makes it. An append with an unknown outcome is used only if there is no other.
+//! An append without a remaining entry comes after all known entries.
 //!
 //! No valid order has fewer entries at any time, and this choice of appends leaves the most room
 //! for later ones. So the history is invalid if a read begins after more entries than it saw, or if
@@ -41,14 +41,14 @@ pub enum Operation<L> {
     AppendAt {
         /// The value.
         value: u32,
-        /// The number of entries before it.
+        /// The number of entries before the new one.
         index: usize,
     },
     /// Returns all values.
     Read(L),
 }
 
-/// Approximate memory in bytes, without the lists of reads.
+/// The approximate memory for each operation without its list, in bytes.
 const OP_BYTES: usize = 320;
 const ENTRY_BYTES: usize = 48;
 
@@ -89,7 +89,8 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
     to_decision(found)
 }
 
-/// An order of operations whose reads are all prefixes of `list`, or the operations to blame.
+/// Finds an order of operations whose reads are all prefixes of `list`. If there is none, the error
+/// has the operations to blame.
 pub(super) fn find_order<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
     list: &[u32],
@@ -124,7 +125,7 @@ impl<L: AsRef<[u32]>> Operation<L> {
     }
 }
 
-/// Running appends without an entry, the next to end on top.
+/// The running appends that have no entry yet, with the next to end on top.
 type OpenAppends = BinaryHeap<Reverse<(Time, u32)>>;
 
 /// Appends of the same value that did not return a position.
@@ -135,14 +136,14 @@ struct EqualAppends {
     entries: VecDeque<usize>,
 }
 
-/// The facts about an entry.
+/// The facts that are known about an entry.
 #[derive(Clone, Copy)]
 enum KnownEntry {
-    /// This append made it.
+    /// This append made the entry.
     By(u32),
-    /// It has this value.
+    /// The entry has this value.
     Is(u32),
-    /// It exists.
+    /// The entry exists, but its value is unknown.
     Any,
 }
 
@@ -161,7 +162,7 @@ fn known_entries<L>(
             continue;
         }
         if index >= intervals.len() {
-            // There are fewer operations than that.
+            // The list cannot be that long, because there are fewer operations.
             return Err(vec![append]);
         }
 
@@ -177,6 +178,7 @@ fn known_entries<L>(
     Ok(entries)
 }
 
+/// Sweeps over all invocations and completions, and makes each entry as late as possible.
 struct LogSweep<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
     entries: Vec<KnownEntry>,
@@ -187,7 +189,7 @@ struct LogSweep<'a, L> {
     same: FxHashMap<u32, EqualAppends>,
     /// All running appends, if there are entries with unknown values.
     open: Option<OpenAppends>,
-    /// Reads that wait for more entries, by the number that they saw.
+    /// The reads that wait for more entries, by the number of entries that they saw.
     reads: FxHashMap<usize, Vec<u32>>,
     done: Vec<bool>,
     order: Vec<u32>,
@@ -196,8 +198,8 @@ struct LogSweep<'a, L> {
 }
 
 impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
-    /// The state before the first operation. Returns operations to blame if positions and the
-    /// longest read contradict each other.
+    /// Creates the state before the first operation. If the returned positions contradict the
+    /// longest read, the error has the operations to blame.
     fn new(intervals: &'a [Interval<Operation<L>>], list: &[u32]) -> Result<Self, Blame> {
         let entries = known_entries(intervals, list)?;
 
@@ -253,7 +255,7 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         Ok(())
     }
 
-    /// The next entry with an unknown value.
+    /// Returns the next entry with an unknown value.
     fn next_of_any(&self) -> Option<usize> {
         self.open.as_ref()?;
         let mut left = self.entries[self.made..].iter();
@@ -266,6 +268,7 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         if end.completes {
             return self.extend_to(seen, read);
         }
+        // The read began after the list had outgrown its result.
         if seen < self.made || self.is_past {
             return Err(vec![read, self.moved_by]);
         }
@@ -278,7 +281,8 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         Ok(())
     }
 
-    /// Makes entries up to this number, because the operation `ends`.
+    /// Makes entries until there are `entries`. `ends` is the operation whose completion forces
+    /// them.
     fn extend_to(&mut self, entries: usize, ends: u32) -> Result<(), Blame> {
         while self.made < entries {
             self.moved_by = ends;
@@ -292,7 +296,7 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         Ok(())
     }
 
-    /// The append that makes the next entry.
+    /// Chooses the append that makes the next entry.
     fn next_append(&mut self, ends: u32) -> Result<u32, Blame> {
         let (open, value) = match self.entries[self.made] {
             KnownEntry::By(append) => {
@@ -320,7 +324,7 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         }
     }
 
-    /// The first remaining append of this value, or of any value.
+    /// Returns the first unused append of this value, or of any value.
     fn first_unused(&self, value: Option<u32>) -> u32 {
         let appends = (0..).zip(self.intervals).filter(|&(append, interval)| {
             let can_make_it = match interval.operation {
@@ -360,7 +364,7 @@ mod tests {
         }
     }
 
-    /// Of two values alone.
+    /// Generates a random operation on only two values.
     fn any_of_two(random: &mut Random) -> Operation<Vec<u32>> {
         match any(random) {
             Operation::Append(value) => Operation::Append(value % 2),

@@ -1,4 +1,4 @@
-//! Priority queues in which few values are equal.
+//! Monitors priority queues in which few values are equal.
 //!
 //! The value with the lowest priority never blocks another one. It can only be polled at a moment
 //! when the queue is otherwise empty, and choosing that moment does not affect the rest of the
@@ -15,9 +15,10 @@
 //!
 //! If the insert of 1 lasted until 6, the poll could come before it, and the history would be valid.
 //!
-//! A peek needs such a moment too, between the insert and the poll of its value. It gets the last one.
-//! If that is before the end of the insert, the value enters earlier than it must. This blocks
-//! nothing new, because values of higher priority are inside for all of the added time.
+//! A peek needs such a moment too, between the insert and the poll of its value. The peek gets the
+//! last such moment. If that is before the end of the insert, the value enters earlier than it
+//! must. This blocks nothing new, because values of higher priority are inside for all of the added
+//! time.
 //!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
@@ -49,14 +50,14 @@ pub enum Operation {
 /// The value with the highest priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum First {
-    /// The smallest one.
+    /// The smallest value leaves first.
     Smallest,
-    /// The largest one.
+    /// The largest value leaves first.
     Largest,
 }
 
-/// Decides the history of one priority queue, in O(n log n). `None` for some histories with polls of
-/// unknown outcome, and for some invalid ones with many equal values.
+/// Decides the history of one priority queue, in O(n log n). Returns `None` for some histories with
+/// polls of unknown outcome, and for some invalid ones with many equal values.
 pub fn decide(intervals: &[Interval<Operation>], first: First) -> Option<Decision> {
     let limiter = &mut Limiter::none();
     decide_ops(&translate(intervals, item_op, limiter)?, first, limiter)
@@ -119,7 +120,7 @@ fn find_order(
 /// The moments at which operations see one value.
 #[derive(Clone)]
 struct ValueTimes {
-    /// [`NEVER`] if the value stays inside.
+    /// The moment of the poll; [`NEVER`] if the value stays inside.
     poll: Time,
     peeks: Vec<TimedOp>,
 }
@@ -176,8 +177,8 @@ fn time_completed_ops(
     Ok(times)
 }
 
-/// Blames a value, and values of `higher` priority that together are inside `during` a whole
-/// operation on it.
+/// Blames a value, and values of `higher` priority that together are inside `during` the whole of
+/// an operation on it.
 fn blame_blockers(
     contents: &Contents,
     value: usize,
@@ -217,7 +218,7 @@ fn time_pending_polls(
     }
 }
 
-/// The time during which a value is inside if no poll of unknown outcome takes it.
+/// Returns the time during which a value is inside if no poll of unknown outcome takes it.
 fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
     let mut inside = held.inside(value);
     if held.may_stay() {
@@ -231,8 +232,9 @@ fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
 /// be taken, or another poll or a peek begins.
 struct FreeMoments {
     moments: Vec<Time>,
-    /// The number of values that must have left by then, minus the polls that could have taken
-    /// them. Far above zero if a value is certainly inside.
+    /// For each moment, the number of values that must have left by then, minus the polls that
+    /// could have taken them. A moment is free unless this is positive, and it is far above zero if
+    /// a value is certainly inside.
     excess: CountTree,
 }
 
@@ -270,7 +272,7 @@ impl FreeMoments {
 
     /// Closes the moments at which a value must be inside.
     fn close(&mut self, held: &Lifespan) {
-        /// More than the number of operations.
+        /// A count that exceeds the number of operations, so that no polls can offset it.
         const MANY: i64 = 1 << 32;
         if held.may_stay() {
             self.add(held.put_until + 1, NEVER + 1, 1);
@@ -373,7 +375,7 @@ mod tests {
         assert_agrees(&WITH_PEEKS, part);
     }
 
-    /// The same with the order of priorities turned round.
+    /// Decides the history with the order of priorities reversed.
     fn largest_first(intervals: &[Interval<Operation>]) -> Option<Decision> {
         let turned = intervals.iter().map(|interval| Interval {
             operation: match interval.operation {

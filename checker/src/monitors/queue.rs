@@ -1,4 +1,4 @@
-//! FIFO queues in which every enqueued value is distinct.
+//! Monitors FIFO queues in which every enqueued value is distinct.
 //!
 //! A value must come before another if its enqueue ended before the other's began, or if an
 //! operation that saw it in front did. Each of the two relations is an interval order, and a cycle
@@ -40,8 +40,8 @@ pub enum Operation {
     Peek(Option<u32>),
 }
 
-/// Decides the history of one queue, in O(n log n). `None` if a value is enqueued twice, and for
-/// some histories with dequeues of unknown outcome.
+/// Decides the history of one queue, in O(n log n). Returns `None` if a value is enqueued twice,
+/// and for some histories with dequeues of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
     let role = |operation: &Operation| match *operation {
         Operation::Enqueue(value) => ItemOp::Put(value),
@@ -82,8 +82,9 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
     Ok(builder.order)
 }
 
-/// The values before each cut, and those after the last one. A value comes before the first cut by
-/// which it can be gone. One that may stay comes before the first cut by which it must be gone.
+/// Groups the values by the cut that they precede, with a last group after all cuts. A value comes
+/// before the first cut by which it can be gone. A value that may stay comes before the first cut
+/// by which it must be gone.
 fn split_values(values: &[Lifespan], cuts: &[&[TimedOp]]) -> Vec<Vec<usize>> {
     let mut parts = vec![Vec::new(); cuts.len() + 1];
     for (value, held) in values.iter().enumerate() {
@@ -97,18 +98,18 @@ fn split_values(values: &[Lifespan], cuts: &[&[TimedOp]]) -> Vec<Vec<usize>> {
     parts
 }
 
-/// One span is before another if it ends before the other begins.
+/// A span of time. One span is before another if it ends before the other begins.
 #[derive(Clone, Copy, Debug)]
 struct TimeSpan {
     from: Time,
     until: Time,
 }
 
-/// The time in which a value is in front. Each position has two steps here, which leaves a gap
-/// between a span that ends there and one that begins.
+/// The time in which a value is in front. Positions are doubled here, which leaves a gap between a
+/// span that ends at a position and one that begins there.
 struct FrontTime {
     time: TimeSpan,
-    /// True if the value is in front all of this time, and false if at some moment of it.
+    /// True if the value is in front for all of this time, and false if only at some moment of it.
     is_tight: bool,
     /// The values whose time in front moved the beginning and the end of this one.
     bounds: [Option<usize>; 2],
@@ -123,7 +124,7 @@ struct TightSpan {
 
 impl FrontTime {
     fn new(held: &Lifespan) -> Self {
-        // One operation that saw the value ended before another one began.
+        // The span is tight if one operation that saw the value ended before another one began.
         let is_tight = held.seen < held.take_from;
         let (from, until) = if is_tight {
             (2 * held.seen + 1, 2 * held.take_from - 1)
@@ -149,18 +150,19 @@ impl FrontTime {
         }
     }
 
-    /// The value, with those in `bounds`.
+    /// Returns `value`, together with the values in `bounds`.
     fn with_bounds(&self, value: usize) -> Vec<usize> {
         self.bounds.into_iter().flatten().chain([value]).collect()
     }
 }
 
+/// Returns the tight span that strictly contains `step`, if there is one.
 fn span_around(tight: &[TightSpan], step: Time) -> Option<&TightSpan> {
     let begun = tight.partition_point(|span| span.time.from < step);
     tight[..begun].last().filter(|span| step < span.time.until)
 }
 
-/// Computes when the values are in front, outside the times that belong to others.
+/// Computes when each value is in front, outside the times that belong to other values.
 fn front_times(contents: &Contents) -> Result<Vec<FrontTime>, Blame> {
     let mut fronts: Vec<FrontTime> = contents.values.iter().map(FrontTime::new).collect();
 
@@ -191,6 +193,7 @@ fn front_times(contents: &Contents) -> Result<Vec<FrontTime>, Blame> {
     Ok(fronts)
 }
 
+/// Builds the order of operations, one independent part at a time.
 struct OrderBuilder<'a> {
     contents: &'a Contents,
     fronts: Vec<FrontTime>,
@@ -214,6 +217,7 @@ impl OrderBuilder<'_> {
     ) -> Result<(), Failure> {
         let contents = self.contents;
         let values = self.sort_part(part, limiter)?;
+        // Before a cut, all values must leave. In the last part, those at the back may stay.
         let leaving = if is_last {
             self.last_in_front(&values)
         } else {
@@ -225,6 +229,7 @@ impl OrderBuilder<'_> {
         for (place, value) in values.into_iter().enumerate() {
             let held = &contents.values[value];
             enqueues.push(held.put_from, held.put);
+            // A value cannot be seen before it was enqueued.
             reads.now = reads.now.max(enqueues.now);
             for peek in contents.peeks_of(held) {
                 reads.push(peek.from, peek.operation);
@@ -245,8 +250,8 @@ impl OrderBuilder<'_> {
         Ok(())
     }
 
-    /// The place of the last value that must come to the front. The values from there on that may
-    /// stay do so.
+    /// Returns the position of the last value that must come to the front. From there on, the
+    /// values that may stay do so.
     fn last_in_front(&self, values: &[usize]) -> usize {
         let last = values.iter().rposition(|&value| {
             let held = &self.contents.values[value];
@@ -267,7 +272,7 @@ impl OrderBuilder<'_> {
         self.order.extend(enqueues.map(|enqueue| enqueue.operation));
     }
 
-    /// The values in the order in which they pass through the queue.
+    /// Returns the values in the order in which they pass through the queue.
     fn sort_part(&self, part: &[usize], limiter: &mut Limiter<'_>) -> Result<Vec<usize>, Failure> {
         let values = &self.contents.values;
         let enqueues = part.iter().map(|&value| TimeSpan {
@@ -292,7 +297,8 @@ impl OrderBuilder<'_> {
             }
 
             let Some(place) = ready.pop() else {
-                // The first value to be enqueued cannot be the first to leave.
+                // No value is minimal in both relations: the first to be enqueued cannot be the
+                // first to leave.
                 let firsts = relations
                     .iter()
                     .filter_map(|relation| relation.first_to_end(&done));
@@ -331,7 +337,7 @@ impl Timeline {
     }
 }
 
-/// The values of a part that are minimal in both relations, by their places in it.
+/// The values of a part that are minimal in both relations, by their positions in the part.
 struct ReadyValues {
     /// The number of relations in which each value is minimal.
     minimal_in: Vec<u8>,
@@ -363,7 +369,8 @@ impl ReadyValues {
         }
     }
 
-    /// Takes values that may stay only if no other one is ready, those that block most others first.
+    /// Takes a ready value. Values that may stay come last, and among them those that block the
+    /// most others come first.
     fn pop(&mut self) -> Option<usize> {
         self.certain
             .pop()
@@ -371,7 +378,7 @@ impl ReadyValues {
     }
 }
 
-/// Finds the minimal elements of an interval order as others are done.
+/// Finds the minimal elements of an interval order, while other elements are removed.
 struct MinimalSpans {
     spans: Vec<TimeSpan>,
     by_from: Vec<u32>,
@@ -404,6 +411,7 @@ impl MinimalSpans {
         let Some(&first) = self.by_until.get(self.ended) else {
             return;
         };
+        // A span is minimal if it begins no later than the first remaining span ends.
         let until = self.spans[first as usize].until;
         while let Some(&value) = self.by_from.get(self.begun)
             && self.spans[value as usize].from <= until
@@ -413,7 +421,7 @@ impl MinimalSpans {
         }
     }
 
-    /// The value that ends first among those that are not done.
+    /// Returns the value that ends first among those that are not done.
     fn first_to_end(&self, done: &[bool]) -> Option<usize> {
         let mut left = self.by_until[self.ended..].iter().map(|&it| it as usize);
         left.find(|&value| !done[value])

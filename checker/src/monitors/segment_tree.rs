@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::{NONE, Time};
 
-/// Finds small numbers in a range.
+/// A segment tree that finds small numbers in a range.
 pub(super) struct MinTree {
     /// The numbers begin at `width`. Each node before them is the minimum of its two children.
     nodes: Vec<Time>,
@@ -35,6 +35,7 @@ impl MinTree {
         while node > 1 {
             node /= 2;
             let least = self.nodes[2 * node].min(self.nodes[2 * node + 1]);
+            // If this node is unchanged, so are its ancestors.
             if self.nodes[node] == least {
                 break;
             }
@@ -51,9 +52,10 @@ impl MinTree {
         least
     }
 
-    /// A place in `from..to` with a number of at most `bound`.
+    /// Finds a position in `from..to` whose number is at most `bound`.
     pub(super) fn find(&self, from: usize, to: usize, bound: Time) -> Option<usize> {
         let mut node = self.any_node(from, to, |node| self.nodes[node] <= bound)?;
+        // Descend to a leaf, and go right only if the left child is too large.
         while node < self.width {
             node *= 2;
             node += usize::from(self.nodes[node] > bound);
@@ -61,7 +63,7 @@ impl MinTree {
         Some(node - self.width)
     }
 
-    /// The first matching node among those that cover the range.
+    /// Returns the first node that passes `test`, among the nodes that cover the range.
     fn any_node(
         &self,
         from: usize,
@@ -89,16 +91,17 @@ impl MinTree {
     }
 }
 
-/// Counts that begin at zero and change by ranges. A place is free if its count is not above zero.
+/// A segment tree of counts that begin at zero and change by ranges. A position is *free* if its
+/// count is not above zero.
 pub(super) struct CountTree {
-    /// The smallest count below each node, without what was added to its ancestors.
+    /// The smallest count below each node, without the amounts that were added to its ancestors.
     least: Vec<i64>,
     /// The amount that was added to everything below each node.
     added: Vec<i64>,
     width: usize,
 }
 
-/// No subtraction can make such a count free again.
+/// The count of a closed position. No subtraction can make it free again.
 const CLOSED: i64 = i64::MAX / 2;
 
 impl CountTree {
@@ -135,7 +138,7 @@ impl CountTree {
         self.renew_above(last);
     }
 
-    /// Ensures that a place is never free again.
+    /// Ensures that a position is never free again.
     pub(super) fn close(&mut self, place: usize) {
         self.add_to_node(self.width + place, CLOSED);
         self.renew_above(self.width + place);
@@ -149,6 +152,8 @@ impl CountTree {
         self.free_below::<true>(1, 0, self.width, 0, &(from..to))
     }
 
+    /// Finds the first or last free position of `range` below `node`. The node covers `begin..end`,
+    /// and `above` is the amount added by its ancestors.
     fn free_below<const IS_LAST: bool>(
         &self,
         node: usize,
@@ -180,6 +185,7 @@ impl CountTree {
         self.added[node] += by;
     }
 
+    /// Recomputes the ancestors of `node`.
     fn renew_above(&mut self, mut node: usize) {
         while node > 1 {
             node /= 2;
@@ -189,8 +195,8 @@ impl CountTree {
     }
 }
 
-/// Finds the highest of some numbers, each with an owner, while prefixes of them are raised.
-/// Numbers that were not set count as [`LOWEST`].
+/// A segment tree that finds the highest of some numbers, each with an owner, while prefixes of
+/// them are raised. Numbers that were not set count as [`LOWEST`].
 pub(super) struct MaxTree {
     nodes: Vec<MaxNode>,
     width: usize,
@@ -229,7 +235,7 @@ impl MaxTree {
         self.renew_above(node);
     }
 
-    /// Raises all numbers before this place. Later calls of [`MaxTree::set`] are not affected.
+    /// Raises all numbers before this position. Later calls of [`MaxTree::set`] are not affected.
     pub(super) fn raise_before(&mut self, place: usize, by: i128) {
         let node = self.width + place;
         self.nodes[node].raises += by;

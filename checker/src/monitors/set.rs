@@ -1,10 +1,10 @@
-//! Sets whose adds and removes report whether they changed anything.
+//! Monitors sets whose adds and removes report whether they changed anything.
 //!
 //! Elements are independent, so each is a single bit. A successful add flips it up, a successful
 //! remove flips it down, and all other operations only see it. The bit is flipped as late as
 //! possible: when an operation ends that needs it. Among the operations that can flip it, the one
-//! that ends first is used. One with an unknown outcome is used only if there is no other, because
-//! it can also take effect later.
+//! that ends first is used. An operation with an unknown outcome is used only if there is no other,
+//! because it can also take effect later.
 //!
 //! This history is invalid, because no remove lets the second add flip the bit again:
 //!
@@ -50,7 +50,7 @@ pub enum Operation {
     Contains {
         /// The element.
         element: u32,
-        /// The answer.
+        /// True if the element was found.
         present: bool,
     },
 }
@@ -58,7 +58,7 @@ pub enum Operation {
 /// The effect of an operation on the element's bit.
 #[derive(Clone, Copy, Debug)]
 enum BitOp {
-    /// Changes it to this value.
+    /// Changes the bit to this value.
     Flip(bool),
     /// Sees this value.
     See(bool),
@@ -73,7 +73,8 @@ impl Operation {
         }
     }
 
-    /// `None` if the operation did not report it.
+    /// Returns the operation's effect on the bit, or `None` if the operation did not report its
+    /// result.
     fn bit_op(&self) -> Option<BitOp> {
         Some(match *self {
             Operation::Add { added, .. } if added? => BitOp::Flip(true),
@@ -84,7 +85,7 @@ impl Operation {
         })
     }
 
-    /// The bit that the operation leaves if its outcome is unknown and it took effect.
+    /// Returns the bit that the operation leaves if its outcome is unknown and it took effect.
     fn may_flip(&self) -> Option<bool> {
         match self {
             Operation::Add { .. } => Some(true),
@@ -94,11 +95,11 @@ impl Operation {
     }
 }
 
-/// Approximate memory for each operation, in bytes.
+/// The approximate memory for each operation, in bytes.
 const OP_BYTES: usize = 100;
 
-/// Decides the history of one set, in O(n log n). `None` if a completed add or remove did not
-/// report whether it changed anything.
+/// Decides the history of one set, in O(n log n). Returns `None` if a completed add or remove did
+/// not report whether it changed anything.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
     decide_within(intervals, &mut Limiter::none())
 }
@@ -129,9 +130,10 @@ pub(crate) fn decide_within(
     Some(Decision::Order(sweep.order))
 }
 
-/// No operation is left that could flip the bit.
+/// The error that no operation is left that could flip the bit.
 struct NoFlip;
 
+/// Sweeps over all invocations and completions, and flips each element's bit as late as possible.
 struct SetSweep<'a> {
     intervals: &'a [Interval<Operation>],
     elements: Vec<ElementBit>,
@@ -144,22 +146,22 @@ struct SetSweep<'a> {
     order: Vec<u32>,
 }
 
-/// The state of an element. In pairs, index 0 is for flips to absent, and 1 for flips to present.
+/// The state of an element. In each pair, index 0 is for absent, and index 1 for present.
 #[derive(Default)]
 struct ElementBit {
     present: bool,
-    /// Operations that must flip the bit before they end.
+    /// The operations that must flip the bit before they end, with the first to end on top.
     flips: [BinaryHeap<Reverse<(u32, u32)>>; 2],
-    /// Operations with an unknown outcome, which may flip it at any later time.
+    /// The operations with an unknown outcome, which may flip the bit at any later time.
     optional: [Vec<u32>; 2],
-    /// Operations that must see the bit before they end.
+    /// The operations that must see the bit before they end.
     sights: [Vec<u32>; 2],
-    /// Operations that explain the current state by themselves.
+    /// The operations that explain the current state by themselves, for a counterexample.
     reason: Vec<u32>,
 }
 
 impl<'a> SetSweep<'a> {
-    /// `None` if the history does not qualify, or a limit is reached.
+    /// Prepares the sweep. Returns `None` if the history is not supported, or a limit is reached.
     fn new(intervals: &'a [Interval<Operation>], limiter: &mut Limiter<'_>) -> Option<Self> {
         let mut places = FxHashMap::default();
         let mut element_of = Vec::with_capacity(intervals.len());

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use super::{Interval, bounds, counter, growing_set, log, priority_queue, queue, set, stack};
 
-/// Random numbers that are the same in every run.
+/// A xorshift generator, whose numbers are the same in every run.
 pub struct Random(pub u64);
 
 impl Random {
@@ -29,14 +29,15 @@ pub trait SimObject: Clone + Default {
     /// known.
     fn step(&mut self, operation: &Self::Operation, is_known: bool) -> bool;
 
-    /// A possible next operation with its result. `fresh` is a new value.
+    /// Generates a possible next operation with its result. `fresh` is a new value.
     fn draw(&self, random: &mut Random, fresh: u32) -> Self::Operation;
 
-    /// Corrupts the state. False if there is not enough in it for that to show.
+    /// Corrupts the state. Returns false if the object holds too little for that to show.
     fn corrupt(&mut self) -> bool;
 }
 
-/// A history of clients that never pause. The object is corrupted after `wrong_at` operations.
+/// Simulates a history of clients that never pause. The object is corrupted after `wrong_at`
+/// operations.
 pub fn simulate<O: SimObject>(
     random: &mut Random,
     operations: usize,
@@ -46,7 +47,7 @@ pub fn simulate<O: SimObject>(
 ) -> Vec<Interval<O::Operation>> {
     let mut object = O::default();
     let mut history: Vec<Option<Interval<O::Operation>>> = Vec::new();
-    // When each client's operation began, and whether it has taken effect.
+    // For each client: when its operation began, whether it has taken effect, and its number.
     let mut open: Vec<Option<(u32, bool, usize)>> = vec![None; clients];
     let (mut place, mut begun) = (0, 0);
     while begun < operations || open.iter().any(Option::is_some) {
@@ -70,6 +71,7 @@ pub fn simulate<O: SimObject>(
                     invoked,
                     completed: None,
                 });
+                // A client that gives up leaves its operation without a completion.
                 (!random.one_in(unknown_one_in)).then_some((invoked, true, number))
             }
             Some((_, true, number)) => {
@@ -155,7 +157,7 @@ impl SimObject for SimStack {
     }
 }
 
-/// Sorted, with the smallest element first.
+/// A priority queue that returns the smallest element first.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct PriorityQueue(BTreeSet<(u32, u32)>);
 
@@ -189,7 +191,7 @@ impl SimObject for PriorityQueue {
 
     fn draw(&self, random: &mut Random, fresh: u32) -> priority_queue::Operation {
         match random.below(2) {
-            // Distinct and unordered.
+            // Multiplying by an odd constant keeps the values distinct, and scrambles their order.
             0 => priority_queue::Operation::Insert(fresh.wrapping_mul(0x9e37_79b1)),
             _ => priority_queue::Operation::Poll(self.first()),
         }
@@ -203,7 +205,7 @@ impl SimObject for PriorityQueue {
 
 /// A container whose own operations include no peek.
 pub trait SimContainer: SimObject {
-    /// The value that leaves next.
+    /// Returns the value that leaves next.
     fn first(&self) -> Option<u32>;
 }
 
@@ -447,7 +449,7 @@ impl SimObject for RepetitiveLog {
     }
 }
 
-/// The same, but half of the appends return their position.
+/// A `RepetitiveLog` in which half of the appends return their position.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct IndexedLog(RepetitiveLog);
 

@@ -1,4 +1,4 @@
-//! LIFO stacks in which every pushed value is distinct.
+//! Monitors LIFO stacks in which every pushed value is distinct.
 //!
 //! A value is certainly inside from the end of its push to the beginning of its pop. The history is
 //! divided step by step:
@@ -45,8 +45,8 @@ pub enum Operation {
     Pop(Option<u32>),
 }
 
-/// Decides the history of one stack, in O(n log n). `None` if a value is pushed twice, and for some
-/// histories with pops of unknown outcome.
+/// Decides the history of one stack, in O(n log n). Returns `None` if a value is pushed twice, and
+/// for some histories with pops of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
     let limiter = &mut Limiter::none();
     decide_ops(&translate(intervals, item_op, limiter)?, limiter)
@@ -91,6 +91,7 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
             continue;
         }
 
+        // There is no cut, so one value must lie below all others.
         let bottom = stack.remove_bottom(from, last, limiter)?;
         let held = &contents.values[bottom.value];
         order.push(held.put);
@@ -105,17 +106,18 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
 /// A value that can be below all others of its part.
 struct Bottom {
     value: usize,
-    /// The moments of its peeks, sorted.
+    /// The moments of the value's peeks, sorted.
     peeks: Vec<TimedOp>,
 }
 
-/// A peek during which some other value is always inside, so that its own cannot be at the bottom.
+/// A peek during which some other value is always inside, so that the peeked value cannot be at the
+/// bottom.
 struct BlockedPeek {
     value: usize,
     peek: PeekOp,
 }
 
-/// A step of the division. Recursion would go as deep as the stack is high.
+/// A step of the division. Tasks replace recursion, which would go as deep as the stack is high.
 enum StackTask {
     /// Finds an order of the operations on this range of values.
     Arrange(usize, usize),
@@ -131,14 +133,15 @@ struct StackValues<'a> {
     /// The number of values that forbid a cut after each value: those popped later but pushed
     /// before.
     cuts: CountTree,
-    /// The end of a value's push.
+    /// The end of each value's push.
     put_until: MinTree,
-    /// The beginning of a value's push, until it is known to be early enough for the bottom of the
-    /// current part. That remains true in smaller parts.
+    /// The beginning of each value's push, until it is known to be early enough for the bottom of
+    /// the current part. That remains true in smaller parts.
     put_from: MinTree,
-    /// The same for the end of the pop, subtracted from [`NEVER`].
+    /// The end of each value's pop, subtracted from [`NEVER`], until it is known to be late enough
+    /// for the bottom.
     take_until: MinTree,
-    /// The number of these two conditions that are still open.
+    /// For each value, the number of these two conditions that are not met yet.
     unready: MinTree,
     /// The last remaining value up to each value, as a union-find structure. Positions are one
     /// higher, and 0 stands for none.
@@ -173,9 +176,10 @@ impl<'a> StackValues<'a> {
         self.cuts.add(from, value, by);
     }
 
-    /// The last remaining value in `from..to`.
+    /// Returns the last remaining value in `from..to`.
     fn last(&mut self, from: usize, to: usize) -> Option<usize> {
         let mut place = to;
+        // Follow the union-find links, and shorten the path on the way.
         while self.left[place] as usize != place {
             let next = self.left[place] as usize;
             self.left[place] = self.left[next];
@@ -184,7 +188,7 @@ impl<'a> StackValues<'a> {
         place.checked_sub(1).filter(|&last| last >= from)
     }
 
-    /// The end of the values in `from..to` that can be gone at `time`.
+    /// Returns the end of the range of values in `from..to` that can be gone at `time`.
     fn gone_by(&self, from: usize, to: usize, time: Time) -> usize {
         from + self.take_from[from..to].partition_point(|&earliest| earliest <= time)
     }
@@ -244,14 +248,14 @@ impl<'a> StackValues<'a> {
     fn mark_candidates(&mut self, from: usize, last: usize) {
         let to = last + 1;
 
-        // Its push must begin before any other push ends.
+        // The bottom value's push must begin before any other push ends.
         let first_put = self.put_until.min_in(from, to);
         while let Some(value) = self.put_from.find(from, to, first_put) {
             self.put_from.set(value, Time::MAX);
             self.unready.set(value, self.unready.get(value) - 1);
         }
 
-        // Its pop must end after all other pops have begun.
+        // The bottom value's pop must end after all other pops have begun.
         let last_take = NEVER - self.held[last].take_from;
         while let Some(value) = self.take_until.find(from, to, last_take) {
             self.take_until.set(value, Time::MAX);
@@ -259,7 +263,8 @@ impl<'a> StackValues<'a> {
         }
     }
 
-    /// The sorted moments for the peeks at a lifted value, or a peek that has none.
+    /// Returns the sorted moments for the peeks at a lifted value, or a peek that has no possible
+    /// moment.
     fn time_peeks(&self, value: usize, from: usize, to: usize) -> Result<Vec<TimedOp>, PeekOp> {
         let mut moments = Vec::new();
         for peek in self.contents.peeks_of(&self.held[value]) {
@@ -272,7 +277,7 @@ impl<'a> StackValues<'a> {
         Ok(moments)
     }
 
-    /// The first moment from `time` on at which no value in `from..to` must be inside.
+    /// Returns the first moment from `time` on at which no value in `from..to` must be inside.
     fn next_gap(&self, from: usize, to: usize, time: Time) -> Time {
         let gone = self.gone_by(from, to, time);
         if self.put_until.min_in(gone, to) >= time {
@@ -293,13 +298,14 @@ impl<'a> StackValues<'a> {
         self.put_until.set(value, self.held[value].put_until);
     }
 
-    /// Removes a lifted value for good.
+    /// Removes a lifted value permanently.
     fn forget(&mut self, value: usize) {
         self.cuts.close(value);
         self.left[value + 1] = value as u32;
     }
 
-    /// Operations on `from..=last` that have no valid order, because no value can be at the bottom.
+    /// Returns operations on `from..=last` that have no valid order, because no value can be at the
+    /// bottom.
     fn blame(&self, from: usize, last: usize, mut blocked: Vec<BlockedPeek>) -> Blame {
         let left: Vec<usize> = (from..=last)
             .filter(|&value| self.left[value + 1] as usize == value + 1)
@@ -321,8 +327,8 @@ impl<'a> StackValues<'a> {
         blame
     }
 
-    /// Of the values that are `left` in a part: the first one pushed, the last one popped, and others
-    /// of which one is always inside in between.
+    /// Picks the values that span a part, from those that are `left`: the first pushed, the last
+    /// popped, and enough others that one is always inside in between.
     fn spanning_values(&self, left: &[usize]) -> Vec<usize> {
         let (Some(&first_gone), Some(&last)) = (left.first(), left.last()) else {
             return Vec::new();

@@ -1,4 +1,5 @@
-//! Groups the operations of a history by value.
+//! Groups the operations on a container by value, for the monitors of queues, stacks and priority
+//! queues.
 
 use rustc_hash::FxHashMap;
 
@@ -8,7 +9,8 @@ use crate::monitors::{Interval, NEVER, NONE, TimedOp, check_limit};
 use crate::sort::sort_by_u64;
 
 impl Contents {
-    /// Fails if a value was put in twice, some operations have no valid order, or `limiter` stops.
+    /// Groups the operations. Fails if a value was put in twice, some operations have no valid
+    /// order, or `limiter` stops.
     pub(super) fn new(
         intervals: &[Interval<ItemOp>],
         limiter: &mut Limiter<'_>,
@@ -81,12 +83,15 @@ impl Contents {
         Ok(())
     }
 
-    /// Narrows the time in which an operation can have taken effect, by others on the same value.
+    /// Narrows the time in which each operation can have taken effect, using the other operations
+    /// on the same value.
     fn narrow(&mut self) -> Result<(), Blame> {
         for held in &mut self.values {
+            // The value was seen before its put began.
             if held.seen < held.put_from {
                 return Err(vec![held.put, held.seen_by]);
             }
+            // The take ended before another operation on the value began.
             if held.take_until < held.take_from {
                 return Err(vec![held.put, held.take, held.take_from_by]);
             }
@@ -116,7 +121,8 @@ impl Lifespan {
 struct ValueIndex {
     held: Vec<Lifespan>,
     places: FxHashMap<u32, u32>,
-    /// Puts with an unknown outcome whose value was never seen. They are ignored.
+    /// The puts with an unknown outcome whose value has not been seen. They are ignored unless it
+    /// is.
     unseen: FxHashMap<u32, u32>,
 }
 
@@ -151,7 +157,8 @@ impl ValueIndex {
         place
     }
 
-    /// The value that an operation saw.
+    /// Returns the lifespan of the value that the operation `by` saw. Fails if nothing put that
+    /// value.
     fn find_value(
         &mut self,
         value: u32,
@@ -160,6 +167,7 @@ impl ValueIndex {
     ) -> Result<&mut Lifespan, Failure> {
         let place = match self.places.get(&value) {
             Some(&place) => place as usize,
+            // Seeing the value proves that a put with an unknown outcome took effect.
             None => match self.unseen.remove(&value) {
                 Some(put) => self.add(value, put, &intervals[put as usize]),
                 None => return Err(Failure::Refuted(vec![by])),

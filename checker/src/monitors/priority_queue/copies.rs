@@ -1,9 +1,9 @@
-//! Priority queues with equal values.
+//! Monitors priority queues with equal values.
 //!
-//! Equal values never block each other, and a poll may have taken any of them. So a history is valid
-//! exactly if it is valid for some assignment of inserts to polls. One valid assignment is enough.
-//! An invalid history needs a proof for all of them, so the operations to blame are tried with every
-//! assignment.
+//! Equal values never block each other, and a poll may have taken any of them. So a history is
+//! valid exactly if it is valid for some assignment of inserts to polls. One valid assignment is
+//! enough. A refutation must hold for all assignments, so the blamed operations are tried with
+//! every one.
 //!
 //! This history is valid if the first poll took the first 7, and invalid with the other assignment:
 //!
@@ -22,17 +22,18 @@ use crate::linearizability::limiter::Limiter;
 use crate::monitors::container::ItemOp;
 use crate::monitors::{Decision, Interval, NONE, TimedOp};
 
-/// The number of assignments that one round tries. Their number can be factorial in that of polls.
+/// The maximum number of assignments that one round tries. Their total can be factorial in the
+/// number of polls.
 const CHOICES_MAX: u32 = 1000;
-/// The number of polls that one round assigns again.
+/// The maximum number of polls that one round reassigns.
 const POLLS_MAX: usize = 16;
-/// The number of rounds. Each of them decides the whole history once.
+/// The maximum number of rounds. Each decides the whole history once.
 const ROUNDS_MAX: usize = 100;
 
-/// Approximate memory for the operations on each value, in bytes.
+/// The approximate memory for each operation, in bytes.
 const OP_BYTES: usize = 200;
 
-/// The number of earlier polls of the same value that are searched for one to exchange inserts with.
+/// The number of earlier polls of the same value that are searched for an exchange of inserts.
 const SWAP_WINDOW: usize = 64;
 
 /// The operations on a queue, and the insert assigned to each poll.
@@ -62,8 +63,8 @@ impl<'a> Matching<'a> {
         values.windows(2).any(|both| both[0] == both[1])
     }
 
-    /// Assigns inserts to polls. `None` if `limiter` refuses the memory, or if there is a peek, which
-    /// may have seen any of the copies.
+    /// Assigns inserts to polls. Returns `None` if `limiter` refuses the memory, or if there is a
+    /// peek, which may have seen any of the copies.
     pub(super) fn new(
         intervals: &'a [Interval<ItemOp>],
         limiter: &mut Limiter<'_>,
@@ -97,7 +98,7 @@ impl<'a> Matching<'a> {
         })
     }
 
-    /// The value that an operation inserts or returns.
+    /// Returns the value that an operation inserts or returns.
     fn value(&self, operation: u32) -> Option<u32> {
         let interval = self.intervals.get(operation as usize)?;
         match interval.operation {
@@ -155,7 +156,8 @@ impl<'a> Matching<'a> {
         None
     }
 
-    /// The blamed operations, all others on their `values`, and the polls of unknown outcome.
+    /// Returns the blamed operations, all other operations on their `values`, and the polls of
+    /// unknown outcome.
     fn related_ops(&self, blamed: &BTreeSet<u32>, values: &BTreeSet<u32>) -> Vec<u32> {
         let mut related = Vec::new();
         for (operation, interval) in (0..).zip(self.intervals) {
@@ -170,7 +172,7 @@ impl<'a> Matching<'a> {
         related
     }
 
-    /// The polls of those `values` that were inserted several times.
+    /// Returns the polls of those `values` that were inserted several times.
     fn ambiguous_polls(&self, values: &BTreeSet<u32>) -> Vec<u32> {
         values
             .iter()
@@ -221,6 +223,7 @@ impl<'a> Matching<'a> {
         rank: &dyn Fn(u32) -> u32,
         limiter: &mut Limiter<'_>,
     ) -> Option<Decision> {
+        // Use the number of each insert as its value, which makes all values distinct.
         let role = |&number: &u32| {
             let interval = &self.intervals[number as usize];
             interval.with(match interval.operation {
