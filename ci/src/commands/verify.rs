@@ -239,7 +239,7 @@ mod tests {
         FirstReading::of(&[file.to_owned()], &reading).judge(&reading, None)
     }
 
-    /// Judges a run's folder whose history holds these lines.
+    /// Checks a run's folder whose history holds these lines.
     fn judge_lines(lines: &[&str]) -> anyhow::Result<FileReport> {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("history.jsonl"), lines.join("\n")).unwrap();

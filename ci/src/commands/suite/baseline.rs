@@ -36,6 +36,7 @@ impl Comparison {
     }
 }
 
+/// The figures of one entry that the baseline records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct EntryFigures {

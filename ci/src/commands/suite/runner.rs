@@ -86,6 +86,7 @@ pub struct EntryResult {
     pub found: Option<DetectionRate>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<ShrinkOutcome>,
+    /// The differences from the baseline that fail the entry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<String>,
     /// The differences from the baseline that do not fail the entry.
@@ -102,6 +103,7 @@ pub struct EntryResult {
     /// The fastest failing run, if it is to be shrunk.
     #[serde(skip)]
     pub failing: Option<FailingRun>,
+    /// The entry's position among those that this suite or shard runs.
     #[serde(skip)]
     pub place: usize,
     #[serde(skip)]

@@ -36,7 +36,7 @@ pub fn print_result(item: &EntryResult, format: OutputFormat) {
     for detail in details(item) {
         eprintln!("             {detail}");
     }
-    // On GitHub, errors become annotations.
+    // On GitHub, print the failure as an annotation too.
     if std::env::var_os("GITHUB_ACTIONS").is_some() && format == OutputFormat::Human {
         // A failed write does not matter: the summary shows the failure too.
         let _ = output::print_line(&annotation(item));

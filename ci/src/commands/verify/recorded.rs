@@ -35,6 +35,7 @@ pub struct RecordedRun {
     /// Faults that the system does not claim to survive. A violation under them proves nothing.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub beyond_contract: Vec<String>,
+    /// A sentence on how the run's verdict differs from that of `verify`, if it does.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub differs: Option<String>,
 }
