@@ -1,4 +1,4 @@
-//! Asks Compose for its project. It reads its own file, so nothing here knows YAML.
+//! Asks Compose for its project as JSON. Compose reads its own file, so nothing here parses YAML.
 //!
 //! | module | holds |
 //! |---|---|
@@ -51,7 +51,7 @@ impl<'a> Compose<'a> {
     pub fn read_project(&self, progress: Progress<'_>) -> Result<Project, String> {
         let output = run_to_success(&mut self.config()).map_err(|it| without_log_fields(&it))?;
         let warnings = without_log_fields(&String::from_utf8_lossy(&output.stderr));
-        // Nearly all older files have this key, and it says nothing about a run.
+        // Nearly all older files have the key `version`, and it does not affect a run.
         for warning in warnings
             .lines()
             .filter(|it| !it.contains("`version` is obsolete"))
@@ -66,7 +66,8 @@ impl<'a> Compose<'a> {
         serde_json::from_value(project).map_err(unreadable)
     }
 
-    /// The value of a variable. Only Compose knows those of the `.env` file.
+    /// Returns the value of a variable: from the command line, the environment, or the `.env` file,
+    /// which only Compose reads.
     pub fn variable(&self, name: &str) -> Option<String> {
         let chosen = self.request.variables.get(name).cloned();
         chosen.or_else(|| std::env::var(name).ok()).or_else(|| {
@@ -116,7 +117,7 @@ impl<'a> Compose<'a> {
         if self.request.undeclared.is_empty() {
             return Ok(());
         }
-        // Versions before 2.26 cannot list them.
+        // Versions before 2.26 cannot list the variables, so the check is skipped.
         let listed = output_of(self.config().arg("--variables")).ok();
         let listed = listed.and_then(|it| serde_json::from_str::<BTreeMap<String, Json>>(&it).ok());
         let Some(listed) = listed else {
@@ -131,7 +132,8 @@ impl<'a> Compose<'a> {
         Ok(())
     }
 
-    /// The list lacks the variables of other files, and those that a service only passes on.
+    /// Returns whether the project differs without this variable. Compose's list lacks the
+    /// variables of other files, and those that a service only passes on.
     fn changes_project(&self, name: &str, project: &Json) -> bool {
         let without = output_of(self.config().env_remove(name)).ok();
         let without = without.and_then(|it| serde_json::from_str::<Json>(&it).ok());
@@ -149,7 +151,8 @@ fn unknown_variable(name: &str, listed: &BTreeMap<String, Json>) -> String {
     format!("--set: it has no variable `{name}`; {remedy}")
 }
 
-/// The file that Compose adds to one with a usual name, unless it is given any with `--file`.
+/// Returns the override file that Compose would add to a file with a usual name. With `--file`,
+/// Compose does not add it by itself.
 fn override_file(file: &Path) -> Option<PathBuf> {
     if !FILE_NAMES.contains(&file.file_name()?.to_str()?) {
         return None;
@@ -158,7 +161,8 @@ fn override_file(file: &Path) -> Option<PathBuf> {
     paths.into_iter().find(|path| path.is_file())
 }
 
-/// Compose prints a file that it could read again, so it doubles each dollar.
+/// Undoes Compose's escaping: it prints a file that it could read again, so it doubles each dollar
+/// sign.
 fn unescape_dollars(value: &mut Json) {
     match value {
         Json::String(text) => *text = text.replace("$$", "$"),
@@ -182,7 +186,8 @@ fn without_log_fields(text: &str) -> String {
     lines.join("\n")
 }
 
-/// The inner error has the last lines of a command that has failed.
+/// Runs a command and shows its output line by line. The inner error has the last lines if the
+/// command failed.
 fn run_with_progress(
     mut command: Command,
     progress: Progress<'_>,
@@ -193,12 +198,12 @@ fn run_with_progress(
         .stdout(writer.try_clone()?)
         .stderr(writer);
     let mut child = command.spawn()?;
-    // It holds the pipe open.
+    // `command` still holds the pipe's write end, so the loop below would never end.
     drop(command);
 
     let mut last_lines = VecDeque::new();
     for line in BufReader::new(reader).split(b'\n') {
-        // A counter overwrites itself, so only its last state remains.
+        // A progress counter overwrites itself with `\r`, so show only its last state.
         let line = String::from_utf8_lossy(&line?).into_owned();
         let shown = line.trim().rsplit('\r').next().unwrap_or_default();
         let line = without_log_fields(shown);

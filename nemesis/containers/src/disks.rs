@@ -1,4 +1,6 @@
-//! Creates the volumes and overlays of a run. The files of the user and of images are only read.
+//! Creates the volumes and overlays of a run. The user's files and those of images are only read.
+//!
+//! An overlay shows a read-only *lower* folder with the changes that are kept in an *upper* folder.
 
 mod mount_point;
 pub mod overlay;
@@ -21,8 +23,8 @@ use crate::session;
 use crate::stack::TextFile;
 use crate::tools::output_of;
 
-/// The disks of a run's containers. When it is dropped, the folder of the run has only files that
-/// its user can read and delete.
+/// The disks of a run's containers. After it is dropped, the run's folder has only files that the
+/// user can read and delete.
 #[derive(Debug)]
 pub struct RunDisks {
     run: PathBuf,
@@ -31,7 +33,8 @@ pub struct RunDisks {
 }
 
 impl RunDisks {
-    /// Creates all that the launchers need. The calling thread must have mounts of its own.
+    /// Creates everything that the launchers need. The calling thread must have its own mount
+    /// namespace.
     pub fn create(layout: &RunLayout, run: &Path) -> Result<RunDisks, String> {
         session::entrust(run);
         let mut disks = RunDisks {
@@ -64,7 +67,8 @@ impl RunDisks {
         fs::write(file, serde_json::to_vec(&view)?)
     }
 
-    /// Two overlays with the same layers would not see each other's changes.
+    /// Mounts a shared overlay once for all its users. Two overlays with the same layers would not
+    /// see each other's changes.
     fn mount_shared(&mut self, storage: &Storage) -> Result<(), String> {
         if let Storage::Overlay {
             lower,
@@ -82,17 +86,18 @@ impl RunDisks {
 impl Drop for RunDisks {
     fn drop(&mut self) {
         for target in &self.mounted {
-            // A mount that stays ends with this process.
+            // Several overlays may be stacked here. A mount that remains ends with this process.
             while umount2(target, MntFlags::MNT_DETACH).is_ok() {}
         }
-        // An earlier one may have created the folder that a later one is in.
+        // Drop the mount points in reverse: an earlier one may have created the folder that holds a
+        // later one.
         self.mount_points.reverse();
         session::clean_up(&self.run);
     }
 }
 
-/// Covers the overlays that a container shares with tests by new ones. An overlay does not notice changes
-/// to its layers, so the old one would still show what a power loss has taken.
+/// Mounts new overlays over those that a container shares with tests. An overlay does not notice
+/// changes to its layers, so the old one would still show data that a power loss has removed.
 pub fn renew_overlays(launch: &Launch) -> Result<(), String> {
     for mount in &launch.mounts {
         if let Storage::Overlay {
@@ -109,6 +114,7 @@ pub fn renew_overlays(launch: &Launch) -> Result<(), String> {
     Ok(())
 }
 
+/// Writes a node's launch file, and creates its storage.
 fn prepare_node(launch: &Launch) -> io::Result<()> {
     let scratch = launch.node.scratch();
     fs::create_dir_all(&scratch)?;
@@ -119,7 +125,7 @@ fn prepare_node(launch: &Launch) -> io::Result<()> {
     own_user::hand_over(launch)
 }
 
-/// Creates the places of a container's files, as far as they do not exist.
+/// Creates the folders and files of a container's mounts that do not exist yet.
 pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
     for NodeMount {
         storage, target, ..
@@ -138,7 +144,7 @@ pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
             Storage::Folder { seeds, .. } => create_folder(place, seeds)?,
             Storage::Overlay { lower, .. } => create_layer(place, lower, &launch.run)?,
             Storage::Copy { of, .. } => {
-                // Only the folder of the original may have kept it secret.
+                // Keep the copy private: the original may have been protected only by its folder.
                 fs::set_permissions(parent, Permissions::from_mode(0o700))?;
                 fs::copy(of, place).map_err(|error| naming(of, &error))?;
                 copy_owner_and_mode(of, place)?;
@@ -189,14 +195,16 @@ fn create_folder(path: &Path, seeds: &[PathBuf]) -> io::Result<()> {
     copied.map(drop).map_err(io::Error::other)
 }
 
-/// An overlay shows the owner and the permissions of its upper layer.
+/// Creates the upper layer of an overlay. It gets the owner and the permissions of `lower`, because
+/// an overlay shows those of its upper layer.
 fn create_layer(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
     fs::create_dir_all(upper)?;
     copy_owner_and_mode(lower, upper)?;
     hide_runs(upper, lower, run)
 }
 
-/// A service that mounts its project would see the runs in it, and among them its own changes.
+/// Hides the folder of runs in an overlay. Otherwise a service that mounts its project would see
+/// the runs, including its own changes.
 fn hide_runs(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
     let lower = lower.canonicalize()?;
     let runs = run.parent().filter(|runs| *runs != lower).unwrap_or(run);
@@ -206,7 +214,7 @@ fn hide_runs(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
 
     copy_parents(runs, &upper.join(hidden))?;
 
-    // A device with the number 0 marks a name as deleted.
+    // In an overlay, a character device with the number 0 marks a name as deleted.
     Ok(mknod(
         &upper.join(hidden),
         SFlag::S_IFCHR,
@@ -222,6 +230,7 @@ fn copy_owner_and_mode(from: &Path, to: &Path) -> io::Result<()> {
     fs::set_permissions(to, about.permissions())
 }
 
+/// Adds the path to an error.
 fn naming(path: &Path, error: &io::Error) -> io::Error {
     io::Error::other(format!("{}: {error}", path.display()))
 }

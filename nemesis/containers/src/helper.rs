@@ -18,7 +18,7 @@ use crate::images::unpack;
 use crate::launcher::{self, client};
 use crate::{HELPER_COMMAND, START_FAILURE, session};
 
-/// This program, about to do a job.
+/// Returns a command that runs this program as a helper for `job`.
 pub fn command(job: &str) -> Result<Command, String> {
     let program =
         std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;

@@ -27,7 +27,7 @@ pub struct DockerImage {
     root_fs: RootFs,
 }
 
-/// Docker prints `null` for what is missing.
+/// The configuration of an image. Docker prints `null` for missing values.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ImageConfig {
@@ -42,7 +42,7 @@ pub struct ImageConfig {
     pub healthcheck: Option<ImageHealthCheck>,
 }
 
-/// Times are nanoseconds, and zero means the default.
+/// The health check of an image. Times are in nanoseconds, and zero means the default.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ImageHealthCheck {
@@ -67,7 +67,7 @@ impl DockerImage {
             return names.iter().cloned().zip(images).collect();
         }
 
-        // The answer for several does not say which of them are missing.
+        // The response for several images does not say which are missing, so ask for each.
         let find = |name: &String| {
             Some((
                 name.clone(),
@@ -77,8 +77,8 @@ impl DockerImage {
         names.iter().filter_map(find).collect()
     }
 
-    /// The name of its files in the cache. The services that are built from one Dockerfile have
-    /// different ids and the same layers.
+    /// Returns the name of the image's folder in the cache. It depends on the layers, because
+    /// services that are built from one Dockerfile have different ids and the same layers.
     pub fn cache_key(&self) -> String {
         crate::short_hash(&self.root_fs.layers.join(" "))
     }

@@ -1,4 +1,5 @@
-//! The process of a node: it starts the node's container, and ends as that one does.
+//! The launcher, which is the process of a node: it starts the node's container, and exits as the
+//! container does.
 //!
 //! ```text
 //!   harness ── launcher ── the container's first process, which the runtime has left to it
@@ -7,7 +8,7 @@
 //!                 └─ runs probes and commands in it, so that they are part of the node too
 //! ```
 //!
-//! All its mounts are its own, so they end with it, however it ends.
+//! The launcher has its own mount namespace, so its mounts end with it, however it ends.
 //!
 //! | module | holds |
 //! |---|---|
@@ -17,7 +18,10 @@
 //! | `resolver` | the name server |
 //! | `requests`, [`client`], `execution`, `readiness` | probes and commands |
 //!
-//! To the rest of the harness, a container is therefore a service like any other, with this command.
+//! To the rest of the harness, a container is therefore a service like any other, with this
+//! command.
+//!
+//! A *job* is a container that does its work and exits, unlike a server.
 
 mod bundle;
 mod cgroup_files;
@@ -51,18 +55,21 @@ pub const LAUNCH_FILE: &str = "launch.json";
 /// The pause before a job runs again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Docker, too, takes a container that has run for this long for one that has started well.
+/// The longest time that a repeating job may run. Docker, too, counts a container that has run this
+/// long as started successfully.
 const JOB_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Is the node in the working folder. Returns the exit code of its container.
+/// Runs as the node in the working folder. Returns the exit code of its container.
 pub fn run() -> Result<u8, String> {
     let launch = Arc::new(read_launch()?);
     signals::block();
+    // A job that has finished before does not run again.
     if Note::Finished.exists(&launch.node.data) {
         return stay_as_finished(&RequestServer::start(&launch)?);
     }
 
-    // A process with threads cannot get its own mounts.
+    // This comes before any thread starts, because a process with threads cannot get its own mount
+    // namespace.
     let bundle = Arc::new(Bundle::create(&launch)?);
     resolver::start(&launch)?;
     let server = RequestServer::start(&launch)?;
@@ -83,7 +90,8 @@ fn read_launch() -> Result<Launch, String> {
     serde_json::from_slice(&text).map_err(|error| format!("{}: {error}", file.display()))
 }
 
-/// The harness restarts only lasting nodes, so a job with `restart` is repeated here.
+/// Runs the container until it ends for good. The harness restarts only long-running nodes, so a
+/// job with `restart` is repeated here.
 fn run_container(
     launch: &Arc<Launch>,
     bundle: &Arc<Bundle>,
@@ -105,14 +113,16 @@ fn run_container(
     }
 }
 
-/// Many files have a container that fills a database or creates a bucket, and nothing waits for it.
-/// Only its exit shows that it is no server.
+/// Returns whether the container was an undeclared job. Many files have a container that fills a
+/// database or creates a bucket, and nothing waits for it. Only its exit shows that it is not a
+/// server.
 fn is_finished_job(launch: &Launch, end: ContainerEnd) -> bool {
     let may_be_job = !launch.node.is_once && launch.service.restart != Restart::Always;
     may_be_job && end.is_success() && !end.was_asked && !Note::Listened.exists(&launch.node.data)
 }
 
-/// A job often gets `restart: always` from an anchor. Its node would never stay up, so its launcher does.
+/// Returns whether the container is a job with `restart: always`, which it often gets from a YAML
+/// anchor. Its node would never stay up, so the launcher stays up and repeats it.
 fn is_repeating_job(container: &Container, end: ContainerEnd) -> bool {
     let launch = &*container.launch;
     let is_endless = !launch.node.is_once && launch.service.restart == Restart::Always;
@@ -120,6 +130,7 @@ fn is_repeating_job(container: &Container, end: ContainerEnd) -> bool {
     is_endless && is_brief && end.is_success() && !end.was_asked && !readiness::has_served(launch)
 }
 
+/// Keeps the launcher alive until it is stopped, so that the node does not look crashed.
 fn stay_as_finished(server: &RequestServer) -> Result<u8, String> {
     server.note_finished();
     signals::await_stop();

@@ -1,4 +1,4 @@
-//! The containers of one run: their disks, their names and their ports.
+//! The layout of one run's containers: their disks, their names and their ports.
 //!
 //! ```text
 //!   nodes/db/data/overlay-layers/root/   what the container has changed in its image
@@ -32,60 +32,61 @@ use crate::stack::{ContainerService, ContainerStack};
 /// The folder of a node that has the files of its launcher.
 pub(crate) const SCRATCH: &str = "container";
 
-/// A node of a run, which may be no container.
+/// A node of a run, which need not be a container.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunNode {
-    /// Its name, such as `app-2`.
+    /// The name of the node, such as `app-2`.
     pub name: String,
     /// The name of its service.
     pub service: String,
-    /// Its number within its service, from 1.
+    /// The node's number within its service, counted from 1.
     pub position: u8,
-    /// Its address on the switch.
+    /// The node's address on the virtual network.
     pub address: Ipv4Addr,
-    /// The address at which it reaches the tests, and the published ports.
+    /// The address at which the node reaches the tests, and the published ports.
     pub gateway: Ipv4Addr,
-    /// Its data folder, which is in its working folder.
+    /// The node's data folder, which is in its working folder.
     pub data: PathBuf,
-    /// Whether it runs to its end during the start.
+    /// True if the node is a job that runs to completion during the start.
     pub is_once: bool,
 }
 
-/// All that the launcher of a node must know.
+/// Everything that the launcher of a node needs to start its container.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Launch {
-    /// The node.
+    /// The node that the container belongs to.
     pub node: RunNode,
-    /// Its service.
+    /// The node's service.
     pub service: ContainerService,
     /// The OCI runtime.
     pub runtime: PathBuf,
     /// The folder of the run.
     pub run: PathBuf,
-    /// The names that it can resolve.
+    /// The names that the container can resolve.
     pub names: NameTable,
-    /// Its root folder first, and each mount after the one that it is in.
+    /// The container's mounts: its root folder first, and each mount after the one that contains
+    /// it.
     pub mounts: Vec<NodeMount>,
 }
 
 /// The containers of a run. Nodes are given by their positions in the list of all nodes.
 #[derive(Clone, Debug, Default)]
 pub struct RunLayout {
-    /// The containers.
+    /// The launch description of each container.
     pub launches: Vec<Launch>,
-    /// What several of them mount, or one of them and the tests.
+    /// The storage that several containers mount, or one container and the tests.
     pub shared: Vec<Storage>,
-    /// The volumes among these to which a lasting node can write.
+    /// The names of the shared volumes to which a long-running node can write.
     pub written_shared_volumes: Vec<String>,
     /// The pairs of nodes that share no network.
     pub separated: Vec<(usize, usize)>,
     /// The addresses that the Compose file gives to nodes.
     pub fixed_addresses: Vec<(usize, Ipv4Addr)>,
-    /// The ports at `localhost`, and where each leads.
+    /// The ports published at `localhost`, each with the address that it leads to.
     pub published: BTreeMap<u16, SocketAddrV4>,
-    /// The names of each node for tests, which are in all networks.
+    /// The names by which tests reach each node. Tests are in all networks.
     pub host_names: Vec<Vec<String>>,
-    /// The bind mounts as tests on the host see them, if they do.
+    /// The bind mounts as tests on the host see them, if that view was requested.
     pub host_view: Option<HostView>,
 }
 
@@ -96,8 +97,8 @@ struct Member<'a> {
     service: Option<&'a ContainerService>,
 }
 
-/// The time at which a job that nothing has declared as one has finished, by the data folder of its
-/// node. Only programs for 0.2.0 use it; others ask [`Note::Finished`].
+/// Returns the time at which an undeclared job finished, given its node's data folder. Only
+/// programs written for 0.2.0 use this; others ask [`Note::Finished`].
 pub fn finished_at(data: &Path) -> Option<SystemTime> {
     Note::Finished.written_at(data)
 }
@@ -168,7 +169,8 @@ impl RunLayout {
         Ok(())
     }
 
-    /// Docker refuses more replicas than ports. Here, the later ones only have none.
+    /// Publishes the ports of one replica, which takes the port at its position in each range.
+    /// Docker refuses more replicas than ports; here, the later replicas just get none.
     fn publish(&mut self, node: &RunNode, service: &ContainerService) -> Result<(), String> {
         for port in &service.network.published {
             let Some(outside) = port.outside.clone().nth(usize::from(node.position) - 1) else {
@@ -199,12 +201,12 @@ impl<'a> Member<'a> {
 }
 
 impl RunNode {
-    /// Its working folder.
+    /// Returns the node's working folder.
     pub fn folder(&self) -> &Path {
         self.data.parent().unwrap_or(&self.data)
     }
 
-    /// The folder that has the files of its launcher.
+    /// Returns the folder that holds the files of the node's launcher.
     pub fn scratch(&self) -> PathBuf {
         self.folder().join(SCRATCH)
     }

@@ -1,5 +1,6 @@
-//! Runs the services of a Compose file as nodes. Docker only supplies images; an OCI runtime starts
-//! each container as a child of its node. So it is on the node's network and under its filter.
+//! Runs the services of a Compose file as nodes. Docker only supplies the images. An OCI runtime
+//! starts each container as a child of its node's process, so the container is on the node's
+//! network and under its filter.
 //!
 //! ```text
 //!   compose.yaml ── Compose ──> project ─┬─> ContainerStack ──> RunLayout ──> launcher ── runc
@@ -95,10 +96,10 @@ pub const HELPER_COMMAND: &str = tribunal_adapter::manifest_schema::CONTAINER_CO
 /// The exit code of a node whose container could not be started, as in `docker run`.
 pub const START_FAILURE: u8 = 125;
 
-/// Shows the user a line about work that takes time.
+/// A callback that shows the user a line about work that takes time.
 pub type Progress<'a> = &'a dyn Fn(&str);
 
-/// A name for a text that no other text gets by chance.
+/// Returns a short hash of a text, as a name that no other text gets by chance.
 fn short_hash(text: &str) -> String {
     let digest = <sha2::Sha256 as sha2::Digest>::digest(text);
     digest[..12]

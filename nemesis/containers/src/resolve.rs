@@ -1,4 +1,5 @@
-//! Makes a stack of a project of Compose and its images.
+//! Resolves a Compose project and its images into a `ContainerStack`: the services, with everything
+//! needed to start them.
 //!
 //! | module | holds |
 //! |---|---|
@@ -28,10 +29,11 @@ use crate::images::cache::ImageCache;
 use crate::stack::{ContainerStack, StackRequest};
 use crate::{Progress, session, tools};
 
-/// Reads the Compose files, and gets their images. The error is for the user, and names no file.
+/// Reads the Compose files, and gets their images. The error is meant for the user, and names no
+/// file.
 ///
-/// A process does that once for each request, and the one that it starts in its namespaces not at
-/// all: from there, Docker may be out of reach.
+/// A process does this once for each request. The child process that it starts in its namespaces
+/// reuses the result, because Docker may be out of reach from there.
 pub fn resolve(
     request: &StackRequest,
     progress: Progress<'_>,
@@ -55,7 +57,7 @@ fn resolve_anew(request: &StackRequest, progress: Progress<'_>) -> Result<Contai
     }
     warn_of_missing_sources(&project, progress);
 
-    // What is missing shows before a long build.
+    // Report missing tools before a long build.
     let runtime = tools::find_runtime()?;
     if let Some(why) = session::lacking_ids() {
         return Err(why);
@@ -90,7 +92,7 @@ fn resolve_anew(request: &StackRequest, progress: Progress<'_>) -> Result<Contai
     })
 }
 
-/// Removes these services, and those without replicas. Nothing waits for them any more.
+/// Removes the services in `without` and those with no replicas, and the dependencies on them.
 fn leave_out(project: &mut Project, without: &[String]) -> Result<(), String> {
     let known: Vec<&str> = project.services.keys().map(String::as_str).collect();
     if let Some(name) = without.iter().find(|it| !known.contains(&it.as_str())) {
@@ -120,6 +122,7 @@ fn leave_out(project: &mut Project, without: &[String]) -> Result<(), String> {
     Ok(())
 }
 
+/// Fails if any service cannot run here, and suggests a `--without` that leaves those out.
 fn refuse_obstacles(project: &Project, without: &[String]) -> Result<(), String> {
     let mut reasons = Vec::new();
     let mut names = without.to_vec();
@@ -144,7 +147,8 @@ fn refuse_obstacles(project: &Project, without: &[String]) -> Result<(), String>
     Err(format!("{}\n{remedy}", reasons.join("\n")))
 }
 
-/// Docker makes an empty folder for such a source too, but it may be a typo.
+/// Warns of bind mounts whose source is missing. Docker creates an empty folder for such a source
+/// too, but it may be a typo.
 fn warn_of_missing_sources(project: &Project, progress: Progress<'_>) {
     let volumes = project.services.values().flat_map(|it| &it.volumes);
     let binds = volumes.filter(|it| it.kind == "bind");
@@ -157,7 +161,8 @@ fn warn_of_missing_sources(project: &Project, progress: Progress<'_>) {
     }
 }
 
-/// Returns the image of every service by its name, after Compose has built or pulled what it must.
+/// Returns the image of every service by its name, after Compose has built or pulled those that
+/// need it.
 fn obtain_images(
     compose: &Compose<'_>,
     project: &Project,
@@ -166,6 +171,7 @@ fn obtain_images(
     let names = BTreeSet::from_iter(project.services.keys().map(|it| project.image_of(it)));
     let names = Vec::from_iter(names);
     let mut images = DockerImage::find_all(&names);
+    // No image at all may mean that Docker itself is not working.
     if images.is_empty() {
         tools::check_docker()?;
     }
@@ -237,7 +243,8 @@ fn find_outdated_builds<'a>(
     Ok(outdated)
 }
 
-/// The services whose images must be pulled. A service may use the image that another one builds.
+/// Returns the services whose images must be pulled. A service may use the image that another
+/// service builds.
 fn find_missing_images<'a>(
     project: &'a Project,
     images: &BTreeMap<String, DockerImage>,
@@ -260,7 +267,8 @@ fn find_missing_images<'a>(
     missing
 }
 
-/// Docker would copy all earlier runs for each build, and `COPY . .` would put them into the image.
+/// Warns if a build context contains the runs. Docker would copy all earlier runs for each build,
+/// and `COPY . .` would put them into the image.
 fn warn_of_runs_in_contexts(project: &Project, services: &[&str], progress: Progress<'_>) {
     let tables = services
         .iter()
@@ -268,7 +276,7 @@ fn warn_of_runs_in_contexts(project: &Project, services: &[&str], progress: Prog
     for context in BTreeSet::from_iter(tables.filter_map(builds::context_of)) {
         let file = context.join(".dockerignore");
         let patterns = std::fs::read_to_string(&file).unwrap_or_default();
-        // After a line `*`, the file lists what the build does get.
+        // A line `*` ignores everything, and the file then lists what the build does get.
         let is_ignored = patterns.contains(builds::RUNS)
             || patterns
                 .lines()

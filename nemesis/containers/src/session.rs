@@ -1,4 +1,5 @@
-//! The time of one command that runs containers.
+//! The session of one command that runs containers: its processes, and the state that they share. A
+//! *stack* is a resolved Compose project.
 //!
 //! ```text
 //!   this process ── resolves the stack, then gets the ids of the images' users
@@ -29,7 +30,8 @@ pub use self::ids::{become_root, lacking_ids, outside_user};
 use crate::helper;
 use crate::stack::{ContainerStack, StackRequest};
 
-/// Has the numbers of the two descriptors that the inner process inherits.
+/// The environment variable with the numbers of the two descriptors that the inner process
+/// inherits.
 const VARIABLE: &str = "TRIBUNAL_CONTAINERS";
 
 type KnownStacks = Vec<(StackRequest, Arc<ContainerStack>)>;
@@ -40,7 +42,7 @@ static STATE: LazyLock<Mutex<SessionState>> =
 #[derive(Default)]
 struct SessionState {
     stacks: KnownStacks,
-    /// Takes the folders of runs, each with a zero at its end.
+    /// The pipe to the janitor, which takes the folders of runs, each ended by a zero byte.
     janitor: Option<File>,
 }
 
@@ -66,9 +68,10 @@ impl Session {
             .stdin(input)
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        // In a group of its own, it survives the signal that ends this process.
+        // In its own process group, the janitor survives the signal that ends this process.
         let janitor = command.process_group(0).spawn()?;
 
+        // Pass the resolved stacks and the janitor's pipe to the inner process.
         let mut stacks = create_memory_file()?;
         stacks.write_all(&serde_json::to_vec(&STATE.lock().stacks)?)?;
         stacks.rewind()?;
@@ -91,7 +94,7 @@ impl Session {
     }
 }
 
-/// Takes what the outer process has left, if this is the inner one.
+/// Takes over the stacks and the janitor's pipe from the outer process, if this is the inner one.
 fn inherit() -> Option<SessionState> {
     let numbers = env::var(VARIABLE).ok().filter(|_| is_inside())?;
     let take = |number: &str| {
@@ -138,10 +141,10 @@ pub fn remember_stack(request: &StackRequest, stack: &Arc<ContainerStack>) {
         .push((request.clone(), Arc::clone(stack)));
 }
 
-/// Lets the janitor clean up the folder of a run, however this process ends.
+/// Asks the janitor to clean up the folder of a run, however this process ends.
 pub fn entrust(run: &Path) {
     if let Some(janitor) = &mut STATE.lock().janitor {
-        // A run that ends in order cleans up by itself.
+        // A failed write is tolerable: a run that ends normally cleans up by itself.
         let _ = janitor.write_all(&[run.as_os_str().as_bytes(), &[0]].concat());
     }
 }

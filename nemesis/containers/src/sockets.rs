@@ -6,12 +6,12 @@ use std::fs;
 const ESTABLISHED: &str = "01";
 const LISTENING: &str = "0A";
 
-/// The ports that other nodes can connect to, in the network of this process.
+/// Returns the ports that other nodes can connect to, in the network namespace of `process`.
 pub fn listening_ports(process: u32) -> Vec<u16> {
     ports_in_state(&read_tables(process), LISTENING).collect()
 }
 
-/// Whether the network of this process has an open connection to another node.
+/// Returns whether the network namespace of `process` has an open connection to another node.
 pub fn is_connected(process: u32) -> bool {
     ports_in_state(&read_tables(process), ESTABLISHED)
         .next()
@@ -24,7 +24,8 @@ fn read_tables(process: u32) -> String {
     tables.into_iter().flatten().collect()
 }
 
-/// Leaves out the loopback, on which databases run their first scripts.
+/// Returns the local ports of the sockets in `state`. Leaves out the loopback, on which databases
+/// run their first scripts.
 fn ports_in_state(table: &str, state: &str) -> impl Iterator<Item = u16> {
     table.lines().filter_map(move |line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
@@ -34,7 +35,8 @@ fn ports_in_state(table: &str, state: &str) -> impl Iterator<Item = u16> {
     })
 }
 
-/// The kernel prints an address in words of four bytes, each in the order of the processor.
+/// Returns whether a hexadecimal address is a loopback address, by its last four bytes. The kernel
+/// prints an address in words of four bytes, each in the processor's byte order.
 fn is_loopback(address: &str) -> bool {
     let last = u32::from_str_radix(&address[address.len().saturating_sub(8)..], 16);
     matches!(last.map(u32::to_ne_bytes), Ok([127, ..] | [0, 0, 0, 1]))

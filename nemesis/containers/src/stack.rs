@@ -1,4 +1,5 @@
-//! The services of a Compose file, with all that their images add. Nothing here depends on a run.
+//! A *stack*: the services of a Compose file, with everything that their images add. Nothing here
+//! depends on a run.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -9,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tribunal_nemesis::container_paths::{below, resolve_within};
 
-/// The names under which Compose looks for its file, in its order.
+/// The names under which Compose looks for its file, in order of preference.
 pub const FILE_NAMES: [&str; 4] = [
     "compose.yaml",
     "compose.yml",
@@ -20,25 +21,25 @@ pub const FILE_NAMES: [&str; 4] = [
 /// The folder of an image that has the test templates for Antithesis.
 pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
 
-/// All that a stack depends on, apart from the state of Docker.
+/// The inputs from which a stack is resolved, apart from the state of Docker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StackRequest {
     /// The Compose files. Later ones override earlier ones.
     pub files: Vec<PathBuf>,
     /// The variables for Compose.
     pub variables: BTreeMap<String, String>,
-    /// Those of them that only the command line has named, so that they may be misspelt.
+    /// The variables that only the command line names, and that may therefore be misspelt.
     pub undeclared: Vec<String>,
     /// The services that are left out.
     pub without: Vec<String>,
 }
 
-/// A project of Compose that is ready to run.
+/// A Compose project that is ready to run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ContainerStack {
     /// The name of the project.
     pub project: String,
-    /// Its services, by their names.
+    /// The services, in the order of their names.
     pub services: Vec<ContainerService>,
     /// The OCI runtime.
     pub runtime: PathBuf,
@@ -47,109 +48,111 @@ pub struct ContainerStack {
 /// A service of a Compose file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ContainerService {
-    /// Its name in reports and flags. Few differ from that in the file.
+    /// The service's name in reports and flags. It rarely differs from the name in the file.
     pub name: String,
-    /// Its name in the file.
+    /// The service's name in the Compose file.
     pub compose_name: String,
-    /// Its image.
+    /// The image that the service runs.
     pub image: Image,
-    /// Its number of containers.
+    /// The number of containers.
     pub replicas: u8,
-    /// Its first process.
+    /// The first process of each container.
     pub process: ContainerProcess,
-    /// The signal that shuts it down.
+    /// The signal that shuts a container down.
     pub stop_signal: i32,
-    /// When it is started again after it has ended by itself.
+    /// The policy for restarting a container that has ended by itself.
     pub restart: Restart,
-    /// The sign that it serves.
+    /// The sign that a container is ready.
     pub readiness: Readiness,
-    /// The TCP ports that its file or its image names; those of the file first.
+    /// The TCP ports that the file or the image names, those of the file first.
     pub ports: Vec<u16>,
-    /// The services that start before it, by their names.
+    /// The services that start before this one, by name, each with the state to wait for.
     pub depends_on: BTreeMap<String, Condition>,
-    /// Its place in the networks.
+    /// The service's names, networks and published ports.
     pub network: ServiceNetwork,
-    /// Its volumes, bind mounts, secrets and so on.
+    /// The service's volumes, bind mounts, secrets and so on.
     pub mounts: Vec<Mount>,
 }
 
 /// An image, and its files in the cache.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Image {
-    /// Its name for Docker.
+    /// The image's name in Docker.
     pub name: String,
-    /// Its id, such as `sha256:…`.
+    /// The image's id, such as `sha256:…`.
     pub id: String,
-    /// The folder with its files.
+    /// The folder with the image's files.
     pub root: PathBuf,
-    /// The minor version of its GNU C library, if it has one.
+    /// The minor version of the image's glibc, if it has one.
     pub glibc: Option<u32>,
 }
 
-/// The first process of a container. Commands that run in it later get the same.
+/// The first process of a container. Commands that run in the container later get the same
+/// settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ContainerProcess {
     /// The entry point, and then the command.
     pub arguments: Vec<String>,
-    /// The files of the programs that both name, as far as the image has them.
+    /// The files of the programs that the entry point and the command name, if the image has them.
     pub programs: Vec<PathBuf>,
-    /// Its variables.
+    /// The environment variables.
     pub environment: BTreeMap<String, String>,
-    /// A name or a number, perhaps with a colon and a group. Empty for root.
+    /// The user: a name or a number, optionally with a colon and a group. Empty for root.
     pub user: String,
-    /// Its further groups.
+    /// The supplementary groups.
     pub groups: Vec<String>,
-    /// Its working folder.
+    /// The working folder.
     pub folder: String,
-    /// The program that starts it and reaps orphans, if it asks for one.
+    /// The program that starts the process and reaps orphans, with `init: true`.
     pub init: Option<PathBuf>,
-    /// Its capabilities, such as `CAP_CHOWN`.
+    /// The capabilities, such as `CAP_CHOWN`.
     pub capabilities: Vec<String>,
-    /// Its soft and hard limits by their names, such as `nofile`.
+    /// The soft and hard resource limits by their names, such as `nofile`.
     pub limits: BTreeMap<String, (u64, u64)>,
-    /// Its settings of the kernel.
+    /// The kernel settings, by name.
     pub sysctls: BTreeMap<String, String>,
-    /// Whether its input stays open.
+    /// True if standard input stays open.
     pub has_input: bool,
-    /// Whether it cannot change the files of its image.
+    /// True if the process cannot change the files of its image.
     pub is_read_only: bool,
-    /// The size of `/dev/shm`.
+    /// The size of `/dev/shm` in bytes.
     pub shared_memory: u64,
-    /// The limit on its memory in bytes. It is shown, and not enforced.
+    /// The memory limit in bytes. The container sees it, but it is not enforced.
     pub memory_limit: Option<u64>,
 }
 
-/// When a container is started again after it has ended by itself.
+/// The policy for restarting a container that has ended by itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restart {
     /// Never.
     #[default]
     Never,
-    /// After every end but an exit with 0.
+    /// After every exit except one with code 0.
     OnFailure,
-    /// After every end.
+    /// After every exit.
     Always,
 }
 
-/// The sign that a container serves.
+/// The sign that a container is ready.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub enum Readiness {
-    /// Its health check passes.
+    /// The container's health check passes.
     Health {
-        /// The check.
+        /// The command of the health check.
         command: Vec<String>,
-        /// Its times under Docker.
+        /// The times at which Docker would run the check.
         times: HealthTimes,
-        /// Its time limit.
+        /// The time limit of one check.
         timeout: Duration,
         /// The time after which Docker would call a new container unhealthy.
         patience: Duration,
     },
-    /// It listens on one of its ports.
+    /// The container listens on one of its ports.
     Listens,
-    /// The same, or it stays up for this time. Only its image names the ports, and it may be a worker.
+    /// The container listens on one of its ports, or stays up for this time. Only its image names
+    /// the ports, so it may be a worker that opens none.
     MayListen(Duration),
-    /// Its process stays up.
+    /// The container's process stays up.
     #[default]
     StaysUp,
 }
@@ -159,14 +162,15 @@ pub enum Readiness {
 pub struct HealthTimes {
     /// The pause before each check, also before the first one.
     pub interval: Duration,
-    /// The time in which `start_interval` replaces it.
+    /// The time after the start in which `start_interval` replaces `interval`.
     pub start_period: Duration,
-    /// The pause before each check in that time.
+    /// The pause before each check during `start_period`.
     pub start_interval: Duration,
 }
 
 impl HealthTimes {
-    /// The pause before the next check of a container of this age (`monitor` in Moby's `health.go`).
+    /// Returns the pause before the next check of a container of this age (`monitor` in Moby's
+    /// `health.go`).
     pub fn pause_at(self, age: Duration) -> Duration {
         if age >= self.start_period {
             return self.interval;
@@ -175,16 +179,16 @@ impl HealthTimes {
     }
 }
 
-/// The state for which a service waits.
+/// The state of a dependency for which a service waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// The other one runs.
+    /// The dependency is running.
     #[serde(rename = "service_started")]
     Started,
-    /// The other one serves.
+    /// The dependency is ready.
     #[serde(rename = "service_healthy")]
     Healthy,
-    /// The other one has exited with 0.
+    /// The dependency has exited with 0.
     #[serde(rename = "service_completed_successfully")]
     Completed,
 }
@@ -198,24 +202,25 @@ pub struct ServiceNetwork {
     pub domain: Option<String>,
     /// `container_name` in the file.
     pub container_name: Option<String>,
-    /// Its networks, by the names that Docker would give them.
+    /// The service's networks, by the names that Docker would give them.
     pub attachments: BTreeMap<String, Attachment>,
-    /// The names that only it has for other services, each with the name of one in the file.
+    /// The aliases that only this service has for other services, each with that service's name in
+    /// the file.
     pub links: BTreeMap<String, String>,
-    /// The lines that it adds to `/etc/hosts`.
+    /// The lines that the service adds to `/etc/hosts`.
     pub extra_hosts: Vec<(IpAddr, String)>,
-    /// The names there for `host-gateway`.
+    /// The names in `/etc/hosts` for `host-gateway`.
     pub gateway_names: Vec<String>,
-    /// The TCP ports that it has at `localhost` too.
+    /// The TCP ports that are also reachable at `localhost`.
     pub published: Vec<PublishedPort>,
 }
 
-/// A service in one network.
+/// The attachment of a service to one network.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Attachment {
-    /// Its other names there.
+    /// The service's further names in the network.
     pub aliases: Vec<String>,
-    /// The address that the file gives it there.
+    /// The fixed address that the file gives the service in the network.
     pub address: Option<Ipv4Addr>,
 }
 
@@ -228,14 +233,14 @@ pub struct PublishedPort {
     pub inside: u16,
 }
 
-/// Something that a container sees at a path.
+/// A volume, file or folder that a container sees at a path.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Mount {
-    /// That path, without the symbolic links of the image.
+    /// The path in the container, with the image's symbolic links resolved.
     pub target: PathBuf,
-    /// What it sees there.
+    /// The source of the files.
     pub source: MountSource,
-    /// Whether it cannot change that.
+    /// True if the container cannot change the files.
     pub is_read_only: bool,
 }
 
@@ -244,11 +249,11 @@ pub struct Mount {
 pub enum MountSource {
     /// A volume.
     Volume {
-        /// Its name. Without one, each container has its own.
+        /// The name of the volume. Without a name, each container has its own volume.
         name: Option<String>,
-        /// The folder within it that is mounted.
+        /// The folder within the volume that is mounted.
         part: PathBuf,
-        /// The folder of the image with which it begins, if there is one.
+        /// The folder of the image that supplies the volume's initial files, if any.
         seed: Option<PathBuf>,
     },
     /// A file or folder of the user's.
@@ -264,11 +269,11 @@ pub enum MountSource {
 /// A small file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TextFile {
-    /// Its content.
+    /// The content of the file.
     pub text: String,
-    /// Its permissions.
+    /// The permission bits.
     pub mode: u32,
-    /// Its user and group.
+    /// The ids of the owning user and group.
     pub owner: (u32, u32),
 }
 
@@ -277,58 +282,59 @@ pub struct TextFile {
 pub struct CacheListing {
     /// The folder of the cache.
     pub folder: PathBuf,
-    /// Its limit.
+    /// The size limit of the cache.
     pub limit_bytes: u64,
-    /// The images, beginning with the one that was used last.
+    /// The images, most recently used first.
     pub images: Vec<CachedImage>,
 }
 
 /// An image in the cache.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CachedImage {
-    /// The name under which it was unpacked.
+    /// The name under which the image was unpacked.
     pub name: String,
-    /// Its id at that time.
+    /// The image's id at that time.
     pub id: String,
-    /// The size of its files.
+    /// The total size of the image's files.
     pub bytes: u64,
-    /// The minor version of its GNU C library, if it has one.
+    /// The minor version of the image's glibc, if it has one.
     pub glibc: Option<u32>,
 }
 
-/// Whether the name of a service says that it works off a queue. Only programs for 0.3.0 use it.
+/// Returns whether the name of a service suggests that it consumes a queue. Only programs written
+/// for 0.3.0 use this.
 pub fn is_named_as_worker(name: &str) -> bool {
     ["worker", "consumer", "sidekiq"]
         .iter()
         .any(|word| name.contains(word))
 }
 
-/// Whether a path has the ending of a Compose file.
+/// Returns whether a path has the extension of a Compose file.
 pub fn is_compose_file(path: &Path) -> bool {
     path.extension()
         .is_some_and(|it| it == "yaml" || it == "yml")
 }
 
-/// The Compose file of a folder, if it has one.
+/// Returns the Compose file in a folder, if there is one.
 pub fn compose_file_in(folder: &Path) -> Option<PathBuf> {
     let paths = FILE_NAMES.map(|name| folder.join(name));
     paths.into_iter().find(|path| path.is_file())
 }
 
 impl ContainerStack {
-    /// The service with this name in reports.
+    /// Returns the service that has this name in reports.
     pub fn service(&self, name: &str) -> Option<&ContainerService> {
         self.services.iter().find(|it| it.name == name)
     }
 
-    /// Whether another service waits until this one has exited.
+    /// Returns whether another service waits until the service `name` has exited.
     pub fn is_awaited_job(&self, name: &str) -> bool {
         let waits =
             |other: &ContainerService| other.depends_on.get(name) == Some(&Condition::Completed);
         self.services.iter().any(waits)
     }
 
-    /// Whether an image has test templates for Antithesis.
+    /// Returns whether any image has test templates for Antithesis.
     pub fn has_templates(&self) -> bool {
         self.services
             .iter()
@@ -337,19 +343,20 @@ impl ContainerStack {
 }
 
 impl Image {
-    /// The folder of its test templates, if it has any.
+    /// Returns the folder of the image's test templates, if it has any.
     pub fn templates(&self) -> Option<PathBuf> {
         let folder = self.file(Path::new(TEMPLATES));
         let mut entries = folder.read_dir().ok()?;
         entries.next().map(|_| folder)
     }
 
-    /// The place in the cache of what a container has at this path.
+    /// Returns the path in the cache of the file that a container sees at `inside`.
     pub fn file(&self, inside: &Path) -> PathBuf {
         below(&self.root, &resolve_within(&self.root, inside))
     }
 
-    /// Why its programs cannot load a library of the harness, if they cannot.
+    /// Returns the reason why the image's programs cannot load a library of the harness, if they
+    /// cannot.
     pub fn why_no_preload(&self, library: &[u8]) -> Option<String> {
         let needed = newest_glibc(library).unwrap_or(0);
         match self.glibc {
@@ -363,7 +370,7 @@ impl Image {
     }
 }
 
-/// The highest minor version among the symbol versions of a library, such as `GLIBC_2.34`.
+/// Returns the highest minor version among the symbol versions of a library, such as `GLIBC_2.34`.
 pub(crate) fn newest_glibc(library: &[u8]) -> Option<u32> {
     const PREFIX: &[u8] = b"GLIBC_2.";
     let minor_at = |place: usize| {

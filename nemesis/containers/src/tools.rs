@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 const COMPOSE_REMEDY: &str = "install Docker's package docker-compose-plugin, or conda-forge's \
     docker-compose (micromamba install -c conda-forge docker-compose)";
 
-/// The folders in which packages of Docker keep programs that are not on the `PATH` of every user.
+/// The folders in which Docker's packages keep programs that are not on every user's `PATH`.
 const OTHER_FOLDERS: [&str; 4] = [
     "/usr/sbin",
     "/usr/local/sbin",
@@ -15,12 +15,12 @@ const OTHER_FOLDERS: [&str; 4] = [
     "/usr/libexec/podman",
 ];
 
-/// The words that start Compose.
+/// The program and the arguments that start Compose.
 #[derive(Clone, Debug)]
 pub struct ComposeProgram(Vec<PathBuf>);
 
 impl ComposeProgram {
-    /// Finds `docker compose`, or else a `docker-compose` after version 1.
+    /// Finds `docker compose`, or else a `docker-compose` newer than version 1.
     pub fn find() -> Result<ComposeProgram, String> {
         let plugin = ComposeProgram(vec!["docker".into(), "compose".into()]);
         let programs = find_all("docker-compose").map(|path| ComposeProgram(vec![path]));
@@ -45,7 +45,7 @@ impl ComposeProgram {
         })
     }
 
-    /// A command without its arguments.
+    /// Returns the command that starts Compose, without further arguments.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.0[0]);
         command.args(&self.0[1..]);
@@ -78,7 +78,8 @@ pub fn find_runtime() -> Result<PathBuf, String> {
     })
 }
 
-/// Finds the program that Docker starts for `init: true`, or another static one with its job.
+/// Finds the program that Docker starts for `init: true`, or another static program that does the
+/// same job.
 pub fn find_init() -> Result<PathBuf, String> {
     let mut found = ["docker-init", "tini-static", "catatonit"]
         .into_iter()
@@ -88,7 +89,7 @@ pub fn find_init() -> Result<PathBuf, String> {
     })
 }
 
-/// All programs with a name, in the order of `PATH`.
+/// Returns all programs with this name, in the order of `PATH` and then of `OTHER_FOLDERS`.
 pub(crate) fn find_all(name: &str) -> impl Iterator<Item = PathBuf> {
     let mut folders = Vec::from_iter(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
     folders.extend(OTHER_FOLDERS.map(PathBuf::from));
@@ -97,13 +98,13 @@ pub(crate) fn find_all(name: &str) -> impl Iterator<Item = PathBuf> {
     paths.filter(|path| path.is_absolute() && path.is_file())
 }
 
-/// Runs a command to its end. Returns what it has printed, or its complaint.
+/// Runs a command to completion. Returns its standard output, or its error message if it fails.
 pub(crate) fn output_of(command: &mut Command) -> Result<String, String> {
     let output = run_to_success(command)?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Like [`output_of`], with both outputs.
+/// Like [`output_of`], but returns both standard output and standard error.
 pub(crate) fn run_to_success(command: &mut Command) -> Result<Output, String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();

@@ -1,4 +1,4 @@
-//! Stands in for everything that needs Linux.
+//! Stubs for everything that needs Linux, so that the crate compiles elsewhere.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -10,23 +10,23 @@ use crate::stack::{CacheListing, ContainerStack, StackRequest};
 
 const REFUSAL: &str = "the containers of a Compose file need Linux";
 
-/// Never exists.
+/// The disks of a run's containers, which cannot be created on this platform.
 #[derive(Debug)]
 pub struct RunDisks;
 
-/// Never exists.
+/// The session of a command with containers, which cannot be entered on this platform.
 #[derive(Debug)]
 pub struct Session;
 
 impl RunDisks {
-    /// Refuses.
+    /// Fails, because containers need Linux.
     pub fn create(_: &RunLayout, _: &Path) -> Result<RunDisks, String> {
         Err(REFUSAL.to_owned())
     }
 }
 
 impl Session {
-    /// Refuses.
+    /// Fails, because containers need Linux.
     pub fn enter() -> Result<Session, String> {
         Err(REFUSAL.to_owned())
     }
@@ -35,17 +35,17 @@ impl Session {
     pub fn end(self) {}
 }
 
-/// Refuses.
+/// Fails, because containers need Linux.
 pub fn resolve(_: &StackRequest, _: Progress<'_>) -> Result<Arc<ContainerStack>, String> {
     Err(REFUSAL.to_owned())
 }
 
-/// Refuses.
+/// Fails, because containers need Linux.
 pub fn list_cache() -> Result<CacheListing, String> {
     Err(REFUSAL.to_owned())
 }
 
-/// Refuses.
+/// Fails, because containers need Linux.
 pub fn clear_cache() -> Result<CacheListing, String> {
     Err(REFUSAL.to_owned())
 }
@@ -55,12 +55,12 @@ pub fn lacking_ids() -> Option<String> {
     Some(REFUSAL.to_owned())
 }
 
-/// There are no user namespaces.
+/// Returns `None`, because this platform has no user namespaces.
 pub fn outside_user() -> Option<u32> {
     None
 }
 
-/// Fails.
+/// Returns the exit code of a failed start, because containers need Linux.
 pub fn run_helper(_: &[OsString]) -> u8 {
     crate::START_FAILURE
 }

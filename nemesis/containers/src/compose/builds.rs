@@ -1,7 +1,8 @@
 //! Decides which images must be built again.
 //!
 //! `docker compose up` builds only a missing image, so a run after an edit would test the old code.
-//! A build that changes nothing still takes seconds. So the cache notes what each build was made of.
+//! But a build that changes nothing still takes seconds. So the cache keeps a fingerprint of each
+//! build's sources.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -14,21 +15,23 @@ use crate::images::cache;
 use crate::short_hash;
 use crate::tools::output_of;
 
-/// Runs write below this folder, or else into folders with this file. Neither is a source.
+/// The default folder of runs. Its files are not sources of a build.
 pub const RUNS: &str = "tribunal-runs";
+/// The file that marks the folder of a run elsewhere, which is no source either.
 const RUN_FILE: &str = "campaign.toml";
 
 /// Folders that change without an edit.
 const DERIVED_FOLDERS: [&str; 4] = [RUNS, ".git", "__pycache__", ".pytest_cache"];
 
-/// The sources of one image as they are now.
+/// The fingerprint of one image's current sources, and the file that notes its last build.
 pub struct BuildState {
     file: PathBuf,
     fingerprint: String,
 }
 
 impl BuildState {
-    /// `build` is the table of that name in a service, and `local` is from [`list_local_images`].
+    /// Computes the fingerprint of an image's sources. `build` is the service's table of that name,
+    /// and `local` is from [`list_local_images`].
     pub fn of(image: &str, build: &Json, local: &str) -> Result<BuildState, String> {
         let sources = sources_of(build);
         let dockerfile = sources.first().and_then(|it| fs::read_to_string(it).ok());
@@ -53,12 +56,12 @@ impl BuildState {
         })
     }
 
-    /// Whether the image with this id was built from the same sources.
+    /// Returns whether the image with this id was built from the current sources.
     pub fn has_given(&self, id: &str) -> bool {
         fs::read_to_string(&self.file).is_ok_and(|noted| noted == self.note_for(id))
     }
 
-    /// Whether Tribunal has built the image with this id, from whichever sources.
+    /// Returns whether Tribunal built the image with this id, from any sources.
     pub fn is_own(&self, id: &str) -> bool {
         fs::read_to_string(&self.file)
             .is_ok_and(|noted| noted.split_whitespace().nth(1) == Some(id))
@@ -74,20 +77,20 @@ impl BuildState {
     }
 }
 
-/// A line for each image that Docker has, which begins with its name and has its id.
+/// Returns a line for each image that Docker has, with its name, its tag and its id.
 pub fn list_local_images() -> String {
     let mut command = Command::new("docker");
     output_of(command.args(["images", "--format", "{{.Repository}} {{.Tag}} {{.ID}}"]))
         .unwrap_or_default()
 }
 
-/// The folder from which a service is built, unless that is an address.
+/// Returns the folder from which a service is built, or `None` if the context is a URL.
 pub fn context_of(build: &Json) -> Option<PathBuf> {
     let context = PathBuf::from(build["context"].as_str()?);
     context.is_absolute().then_some(context)
 }
 
-/// The Dockerfile comes first.
+/// Returns the local paths that a build reads, with the Dockerfile first.
 fn sources_of(build: &Json) -> Vec<PathBuf> {
     let Some(context) = context_of(build) else {
         return Vec::new();
@@ -106,7 +109,7 @@ fn sources_of(build: &Json) -> Vec<PathBuf> {
     sources
 }
 
-/// Adds a line for each file at or below a path.
+/// Adds a line with the size, mode and modification time of each file at or below a path.
 fn list_files(path: &Path, listing: &mut String) {
     let Ok(about) = fs::symlink_metadata(path) else {
         return;

@@ -9,8 +9,8 @@ use serde_json::Value as Json;
 
 use super::schema::{OtherKeys, Project, Service};
 
-/// Docker's default capabilities. `MKNOD` is missing, because no cgroup keeps a container from the
-/// devices that it would make.
+/// Docker's default capabilities, without `MKNOD`: no cgroup would keep a container from using the
+/// devices that it creates.
 pub const USUAL_CAPABILITIES: [&str; 13] = [
     "AUDIT_WRITE",
     "CHOWN",
@@ -38,7 +38,8 @@ pub const FURTHER_CAPABILITIES: [&str; 7] = [
     "SYS_RESOURCE",
 ];
 
-/// The keys by which a container gets a part of this machine, with that part.
+/// The keys that give a container access to this host, each with a description of what it would
+/// get.
 const KEYS_FOR_THE_MACHINE: [(&str, &str); 5] = [
     ("privileged", "all of this host"),
     ("devices", "devices of this host"),
@@ -47,19 +48,20 @@ const KEYS_FOR_THE_MACHINE: [(&str, &str); 5] = [
     ("use_api_socket", "Docker's socket"),
 ];
 
-/// Compose has applied these before it prints the project.
+/// The keys that Compose has already applied when it prints the project.
 const APPLIED_KEYS: [&str; 3] = ["profiles", "env_file", "extends"];
 
-/// The folders that show this machine's kernel, or have the sockets of its daemons.
+/// The folders that expose this host's kernel.
 const KERNEL_FOLDERS: [&str; 3] = ["/dev", "/proc", "/sys"];
+/// The folders that hold the sockets of this host's daemons.
 const SOCKET_FOLDERS: [&str; 3] = ["/", "/run", "/var/run"];
 
-/// The name of a capability without its prefix.
+/// Returns the name of a capability in upper case, without `CAP_`.
 pub fn capability_name(written: &str) -> String {
     written.to_uppercase().trim_start_matches("CAP_").to_owned()
 }
 
-/// Why a service cannot be part of a run, if it cannot.
+/// Returns the reason why a service cannot be part of a run, if it cannot.
 pub fn find_obstacle(service: &Service) -> Option<String> {
     for (key, part) in KEYS_FOR_THE_MACHINE {
         if service.others.get(key).is_some_and(is_set) {
@@ -122,11 +124,12 @@ fn find_mount_obstacle(service: &Service) -> Option<String> {
     None
 }
 
+/// Describes the part of this host that a bind mount of `source` would expose, if any.
 fn describe_machine_part(source: &Path) -> Option<&'static str> {
     if source.ends_with("docker.sock") {
         return Some("Docker's socket");
     }
-    // Files use this one to hide a file of the image.
+    // Compose files mount `/dev/null` to hide a file of the image.
     if source == Path::new("/dev/null") {
         return None;
     }
@@ -144,7 +147,7 @@ fn describe_machine_part(source: &Path) -> Option<&'static str> {
     (kind.is_block_device() || kind.is_char_device()).then_some("a device")
 }
 
-/// Compose prints some keys although they are empty.
+/// Returns whether a key has a real value. Compose prints some keys although they are empty.
 fn is_set(value: &Json) -> bool {
     match value {
         Json::Null | Json::Bool(false) => false,
@@ -154,6 +157,7 @@ fn is_set(value: &Json) -> bool {
     }
 }
 
+/// Returns the keys that have a value, except extensions (`x-`) and those that Compose has applied.
 fn set_keys<'a>(prefix: &'a str, keys: &'a OtherKeys) -> impl Iterator<Item = String> + 'a {
     let is_meant = |name: &str| !name.starts_with("x-") && !APPLIED_KEYS.contains(&name);
     let set = keys
@@ -162,7 +166,7 @@ fn set_keys<'a>(prefix: &'a str, keys: &'a OtherKeys) -> impl Iterator<Item = St
     set.map(move |(name, _)| format!("{prefix}{name}"))
 }
 
-/// Names each key without effect once, with the places that have it.
+/// Lists each key that has no effect in a run, with the services, networks or volumes that use it.
 pub fn describe_idle_keys(project: &Project) -> Option<String> {
     let mut places: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for (name, service) in &project.services {
@@ -198,6 +202,7 @@ pub fn describe_idle_keys(project: &Project) -> Option<String> {
 fn idle_keys_of(service: &Service) -> Vec<String> {
     let mut keys: Vec<String> = set_keys("", &service.others).collect();
     let mut deploy = service.deploy.others.clone();
+    // The memory limit does have an effect: the container sees it.
     if let Some(shown) = deploy
         .get_mut("resources")
         .and_then(|it| it.pointer_mut("/limits/memory"))

@@ -1,7 +1,7 @@
 //! The JSON of `docker compose config`, in which every key has its long form.
 //!
 //! Source: the Compose Specification, github.com/compose-spec/compose-spec. A key that has no field
-//! here lands in `others`, and the user learns that it has no effect.
+//! here ends up in `others`, and the user is told that it has no effect.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -106,7 +106,7 @@ pub enum Word {
 #[serde(untagged)]
 pub enum Ulimit {
     Both(i64),
-    /// Compose leaves out a zero.
+    /// Separate soft and hard limits. Compose leaves out a zero.
     Each {
         #[serde(default)]
         soft: i64,
@@ -167,9 +167,9 @@ pub struct ServiceNetwork {
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 pub enum ExtraHosts {
-    /// `name=address`, or with a colon.
+    /// Lines of `name=address` or `name:address`.
     List(Vec<String>),
-    /// Early versions print this.
+    /// A map from names to addresses, as early versions of Compose print it.
     Table(BTreeMap<String, String>),
 }
 
@@ -223,7 +223,7 @@ impl Default for ExtraHosts {
 }
 
 impl ExtraHosts {
-    /// Each name with its address, as it is written.
+    /// Returns each name with its address, as written.
     pub fn pairs(&self) -> Vec<(&str, &str)> {
         match self {
             ExtraHosts::List(lines) => lines
@@ -248,7 +248,8 @@ impl Service {
 }
 
 impl Project {
-    /// The name of a service's image. Compose names the one that it builds, unless the file does.
+    /// Returns the name of a service's image. Unless the file names it, Compose calls it
+    /// `PROJECT-SERVICE`.
     pub fn image_of(&self, service: &str) -> String {
         let named = self.services[service].image.clone();
         named.unwrap_or_else(|| format!("{}-{service}", self.name))
@@ -263,7 +264,7 @@ impl Word {
         }
     }
 
-    /// Permissions, which are octal in a text.
+    /// Returns the value as file permissions. A text is read as octal.
     pub fn mode(&self) -> Option<u32> {
         match self {
             Word::Number(number) => u32::try_from(*number).ok(),

@@ -7,9 +7,10 @@ use std::path::Path;
 
 use nix::mount::MsFlags;
 
-/// `userxattr` lets it work without root, since Linux 5.11. `volatile` leaves out the sync of the
-/// whole file system at the end of each container; only the harness takes unsynced data away.
-/// Without an index, a new overlay can use the layers of one that a test still has.
+/// The mount options. `userxattr` lets an overlay work without root, since Linux 5.11. `volatile`
+/// skips the sync of the whole file system at the end of each container; only the harness discards
+/// unsynced data. With `index=off`, a new overlay can use the layers of one that a test still has
+/// mounted.
 const OPTIONS: &str = "userxattr,volatile,index=off";
 
 /// Shows `lower` at `target`, with all changes in `upper`. `work` is on the same file system, and is
@@ -33,14 +34,14 @@ pub fn mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> Result<(
 }
 
 fn try_mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> io::Result<()> {
-    // The kernel refuses the folder of an earlier volatile mount.
+    // The kernel refuses the work folder of an earlier volatile mount.
     if work.exists() {
         fs::remove_dir_all(work)?;
     }
     fs::create_dir_all(work)?;
     fs::create_dir_all(target)?;
 
-    // The options cannot have the commas and colons of a path.
+    // Pass the folders by descriptor, because the options cannot hold a path with commas or colons.
     let folders = [File::open(lower)?, File::open(upper)?, File::open(work)?];
     let [lower, upper, work] = folders
         .each_ref()

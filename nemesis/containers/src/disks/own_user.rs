@@ -1,7 +1,8 @@
 //! Lets a container with the user's own id write to the user's files, without root.
 //!
-//! These files belong to root in the user namespace, and only a copy can have another owner. So folders
-//! get the id in the upper layer, and the container may override the permissions of the files in them.
+//! The user's files belong to root in the user namespace, and only a copy can have another owner.
+//! So folders are copied into the overlay's upper layer with the user's id, and the container may
+//! override the permissions of the files in them.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -15,12 +16,13 @@ use crate::layout::{Launch, Storage};
 use crate::session::outside_user;
 use crate::stack::MountSource;
 
-/// Enough for a project itself. Its dependencies lie deeper, and come later.
+/// The maximum number of folders that are copied. It is enough for a project itself; its
+/// dependencies lie deeper, and are visited later.
 const FOLDERS_MAX: usize = 2000;
 
 const CAPABILITIES: [&str; 2] = ["CAP_DAC_OVERRIDE", "CAP_FOWNER"];
 
-/// The capabilities that the first process needs if it runs as this user.
+/// Returns the extra capabilities that the container's first process needs if it runs as `user`.
 pub fn capabilities(launch: &Launch, user: u32) -> &'static [&'static str] {
     if outside_user() == Some(user) && writable_binds(launch).next().is_some() {
         return &CAPABILITIES;
@@ -28,7 +30,8 @@ pub fn capabilities(launch: &Launch, user: u32) -> &'static [&'static str] {
     &[]
 }
 
-/// Gives the bind mounts of a container to the user's id, if its `user` or a variable such as `PUID` has it.
+/// Makes the user's id the owner of a container's writable bind mounts, if its `user` or a variable
+/// such as `PUID` has that id.
 pub fn hand_over(launch: &Launch) -> io::Result<()> {
     let Some(id) = outside_user().filter(|id| uses_id(launch, *id)) else {
         return Ok(());
@@ -54,12 +57,14 @@ fn uses_id(launch: &Launch, id: u32) -> bool {
 }
 
 fn writable_binds(launch: &Launch) -> impl Iterator<Item = &Storage> {
+    // The first mount of a launch is its root folder.
     let mounts = launch.service.mounts.iter().zip(&launch.mounts[1..]);
     let binds = mounts
         .filter(|(mount, _)| matches!(mount.source, MountSource::Bind(_)) && !mount.is_read_only);
     binds.map(|(_, placed)| &placed.storage)
 }
 
+/// Recreates the folders of `lower` in `upper`, breadth first, with `id` as their owner.
 fn copy_folders(lower: &Path, upper: &Path, id: u32) -> io::Result<()> {
     let mut waiting = VecDeque::from([PathBuf::new()]);
     for _ in 0..FOLDERS_MAX {
@@ -71,7 +76,7 @@ fn copy_folders(lower: &Path, upper: &Path, id: u32) -> io::Result<()> {
             fs::create_dir(&copy)?;
             copy_owner_and_mode(&original, &copy)?;
         }
-        // The folder of the runs is hidden by a device.
+        // Skip the folder of the runs, which a device file hides.
         if !copy.is_dir() {
             continue;
         }
@@ -84,6 +89,7 @@ fn copy_folders(lower: &Path, upper: &Path, id: u32) -> io::Result<()> {
     Ok(())
 }
 
+/// Gives a path to `id` if root owns it.
 fn replace_root(path: &Path, id: u32) -> io::Result<()> {
     if path.metadata()?.uid() != 0 {
         return Ok(());

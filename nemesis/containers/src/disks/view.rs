@@ -1,7 +1,7 @@
 //! Runs a test on the host with the containers' version of each bind mount in place of its source.
 //!
-//! The test gets mounts of its own for that. The harness, which may keep its runs in the same project,
-//! still sees the real files.
+//! The test gets its own mount namespace for that. The harness, which may keep its runs in the same
+//! project, still sees the real files.
 
 use std::env;
 use std::fs::{self, File};
@@ -19,7 +19,8 @@ use crate::layout::HostView;
 
 const NONE: Option<&str> = None;
 
-/// Becomes the program. Returns only if that fails, with the reason.
+/// Replaces this process with `program`, inside the view. Returns only if that fails, with the
+/// reason.
 pub fn execute(run: &Path, program: &str, arguments: &[&str]) -> String {
     if let Err(error) = enter(run) {
         return format!("cannot show the bind mounts to the test: {error}");
@@ -31,13 +32,15 @@ pub fn execute(run: &Path, program: &str, arguments: &[&str]) -> String {
     )
 }
 
+/// Enters a new mount namespace, and mounts the containers' files over their sources.
 fn enter(run: &Path) -> io::Result<()> {
     let view: HostView = serde_json::from_slice(&fs::read(HostView::file(run))?)?;
     let working_folder = env::current_dir()?;
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
 
-    // The first mount may cover the run, and so the places of all others. A power loss may have taken one.
+    // Open all places first, because the first mount may cover the run's folder, which holds them.
+    // A power loss may have removed one.
     let mut places = Vec::new();
     for (source, place) in &view.sources {
         places.extend(File::open(place).map(|place| (source.as_path(), place)));
@@ -46,7 +49,8 @@ fn enter(run: &Path) -> io::Result<()> {
 
     let mut covered: Vec<&Path> = Vec::new();
     for (target, place) in &places {
-        // Only a folder of the run may get a new entry.
+        // Create a missing target only below an earlier mount, so that the user's own folders stay
+        // unchanged.
         if !target.exists()
             && place.metadata()?.is_dir()
             && covered.iter().any(|it| target.starts_with(it))
@@ -68,6 +72,7 @@ fn enter(run: &Path) -> io::Result<()> {
             NONE,
         )?;
     }
+    // Enter the working folder again, since a mount may now cover it.
     env::set_current_dir(working_folder)
 }
 

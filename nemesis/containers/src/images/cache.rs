@@ -1,4 +1,4 @@
-//! The unpacked files of images.
+//! The cache of unpacked images.
 //!
 //! ```text
 //!   ~/.cache/tribunal/
@@ -8,7 +8,8 @@
 //!     builds/                 what each image was built from
 //! ```
 //!
-//! The files belong to the users of the image. So only a helper with their ids can add or remove them.
+//! The files belong to the image's user ids, so only a helper process with those ids can add or
+//! remove them.
 
 use std::cmp::Reverse;
 use std::env;
@@ -29,13 +30,13 @@ pub const FACTS: &str = "image.json";
 
 const LIMIT_VARIABLE: &str = "TRIBUNAL_IMAGE_CACHE_GIB";
 
-/// Room for the images of several large stacks, which have about 1 GiB each.
+/// The default size limit: room for the images of several large stacks, at about 1 GiB each.
 const USUAL_LIMIT_GIB: f64 = 20.0;
 
-/// Keeps the images that this process uses from being removed.
+/// The locked files that keep the images of this process from being removed.
 static IN_USE: Mutex<Vec<File>> = Mutex::new(Vec::new());
 
-/// The cache, for as long as no other process can change it.
+/// The cache, locked so that no other process can change it.
 pub struct ImageCache {
     folder: PathBuf,
     limit_bytes: u64,
@@ -44,7 +45,7 @@ pub struct ImageCache {
 
 struct CacheEntry {
     folder: PathBuf,
-    /// `None` if its unpacking was cut short.
+    /// The facts about the image, or `None` if its unpacking was cut short.
     image: Option<CachedImage>,
     used: Option<SystemTime>,
 }
@@ -68,7 +69,7 @@ impl ImageCache {
         })
     }
 
-    /// Returns an image with its files, which stay until this process ends.
+    /// Returns an image, and unpacks it if necessary. Its files stay until this process ends.
     pub fn get(
         &self,
         name: &str,
@@ -99,12 +100,13 @@ impl ImageCache {
         })
     }
 
-    /// Removes the images that have not been used for the longest time, until the rest fits.
+    /// Removes the least recently used images until the rest fit the limit.
     pub fn shrink_to_limit(&self) -> Result<(), String> {
         self.shrink_to(self.limit_bytes).map(drop)
     }
 
-    /// Returns the images that were removed. Those that a run uses stay.
+    /// Removes images until the rest fit `limit`, and returns the removed ones. Images that a run
+    /// uses are kept.
     fn shrink_to(&self, limit: u64) -> Result<Vec<CachedImage>, String> {
         let entries = self.entries();
         let mut total: u64 = entries
@@ -115,6 +117,7 @@ impl ImageCache {
 
         let mut removed = Vec::new();
         for entry in entries.into_iter().rev() {
+            // A half-unpacked image is always removed, and a limit of 0 removes all.
             let fits = entry.image.is_some() && total <= limit && limit > 0;
             if fits || is_in_use(&entry.folder) {
                 continue;
@@ -128,7 +131,7 @@ impl ImageCache {
         Ok(removed)
     }
 
-    /// The one that was used last comes first.
+    /// Returns the entries, most recently used first.
     fn entries(&self) -> Vec<CacheEntry> {
         let paths = fs::read_dir(&self.folder).into_iter().flatten().flatten();
         let folders = paths.map(|entry| entry.path()).filter(|path| path.is_dir());
@@ -166,7 +169,7 @@ pub fn clear_cache() -> Result<CacheListing, String> {
     let cache = ImageCache::open(&|_| {})?;
     let removed = cache.shrink_to(0)?;
 
-    // Without these notes, images are only built again.
+    // A failure is harmless: these notes only decide whether images are built again.
     let _ = fs::remove_dir_all(builds_folder()?);
     Ok(cache.listing(removed))
 }
@@ -175,7 +178,8 @@ pub fn builds_folder() -> Result<PathBuf, String> {
     create_folder("builds")
 }
 
-/// The folder is private, because images have programs with the set-user-ID bit.
+/// Creates a folder of the cache. It is private, because images have programs with the set-user-ID
+/// bit.
 fn create_folder(name: &str) -> Result<PathBuf, String> {
     let absolute = |variable| {
         env::var_os(variable)
@@ -216,6 +220,7 @@ fn read_facts(folder: &Path) -> Option<CachedImage> {
     serde_json::from_slice(&fs::read(folder.join(FACTS)).ok()?).ok()
 }
 
+/// Locks an image against removal, and records this use as the file's modification time.
 fn hold(facts: &Path) -> std::io::Result<File> {
     let file = File::open(facts)?;
     file.lock_shared()?;

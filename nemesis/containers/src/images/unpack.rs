@@ -16,7 +16,7 @@ use crate::short_hash;
 use crate::stack::{CachedImage, Image, newest_glibc};
 use crate::tools::output_of;
 
-/// The places of the GNU C library in Debian and Red Hat, whatever the processor.
+/// The folders that hold glibc in Debian and Red Hat, for any processor.
 const GLIBC_FOLDERS: [&str; 4] = [
     "/lib/x86_64-linux-gnu",
     "/lib/aarch64-linux-gnu",
@@ -24,12 +24,13 @@ const GLIBC_FOLDERS: [&str; 4] = [
     "/usr/lib",
 ];
 
-/// Alpine's loader. Its images can have glibc too, for single programs.
+/// The paths of Alpine's loader. An Alpine image can have glibc too, for single programs.
 const MUSL_LOADERS: [&str; 2] = ["/lib/ld-musl-x86_64.so.1", "/lib/ld-musl-aarch64.so.1"];
 
 /// Fills the folder of an image in the cache.
 pub fn unpack(folder: &Path, name: &str, id: &str) -> Result<(), String> {
-    // The container must be removed even if the user's command is killed.
+    // Leave the caller's session, so that the container is removed even if the user's command is
+    // killed.
     let _ = setsid();
     let container = format!("tribunal-unpack-{}-{}", short_hash(id), getpid());
     remove(folder)?;
@@ -64,7 +65,7 @@ pub fn unpack(folder: &Path, name: &str, id: &str) -> Result<(), String> {
 
 /// Removes the folder of an image, if there is one.
 pub fn remove(folder: &Path) -> Result<(), String> {
-    // Without this file, nobody uses the rest.
+    // Remove the facts first: without them, nobody uses the remaining files.
     let _ = fs::remove_file(folder.join(FACTS));
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.to_string()),
@@ -72,7 +73,7 @@ pub fn remove(folder: &Path) -> Result<(), String> {
     }
 }
 
-/// Returns the size of the files.
+/// Extracts a container's files into `root`, and returns their size.
 fn export(container: &str, root: &Path) -> Result<u64, String> {
     let mut command = Command::new("docker");
     command.args(["export", container]).stdin(Stdio::null());
@@ -127,17 +128,20 @@ fn extract(input: impl Read, root: &Path) -> io::Result<u64> {
         }
     }
 
-    // Each new file has changed the time of its folder, for which a tool like cargo would build again.
+    // Restore the folders' times, which each new file has changed. Otherwise a tool like cargo
+    // would build again.
     for (folder, seconds) in folder_times {
         let time = UNIX_EPOCH + Duration::from_secs(seconds);
         fs::File::open(folder)?.set_modified(time)?;
     }
 
+    // Read the rest, so that Docker can finish writing.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
     Ok(bytes)
 }
 
-/// The library hides the kernel's error behind its own.
+/// Describes an error with all its causes, because the tar library hides the kernel's error behind
+/// its own.
 fn describe(error: &io::Error) -> String {
     let mut causes = vec![error.to_string()];
     let mut next = std::error::Error::source(error);
@@ -155,6 +159,7 @@ fn describe(error: &io::Error) -> String {
     text
 }
 
+/// Returns the image's glibc version, or `None` if it uses musl or has no glibc.
 fn find_glibc(root: &Path) -> Option<u32> {
     let image = Image {
         root: root.to_owned(),
@@ -171,8 +176,8 @@ fn find_glibc(root: &Path) -> Option<u32> {
     newest_glibc(&GLIBC_FOLDERS.iter().find_map(read)?)
 }
 
-/// The files reach the disk first. Otherwise the first syncs of a node would wait for them, and a
-/// power failure could leave half an image for good.
+/// Marks an image as complete, after syncing its files. Without the sync, a node's first syncs
+/// would wait for them, and a power failure could leave half an image permanently.
 fn write_facts(folder: &Path, facts: &CachedImage) -> io::Result<()> {
     syncfs(fs::File::open(folder)?)?;
     fs::write(folder.join(FACTS), serde_json::to_vec(facts)?)

@@ -1,5 +1,5 @@
-//! The folder that the runtime gets: the container's root folder and its `config.json`. It is in
-//! memory, and only the launcher sees it.
+//! The OCI bundle, which is the folder that the runtime gets: the container's root folder and its
+//! `config.json`. It is in memory, and only the launcher sees it.
 
 use std::fs;
 use std::io;
@@ -30,7 +30,7 @@ const USUAL_SYSCTLS: [(&str, &str); 2] = [
 
 pub struct Bundle {
     pub folder: PathBuf,
-    /// The `process` of its configuration.
+    /// The `process` object of the bundle's `config.json`.
     pub process: Json,
 }
 
@@ -44,7 +44,7 @@ impl Bundle {
             )
         };
 
-        // A change of members empties the disk.
+        // A membership change empties the disk.
         let is_emptied = !launch.node.data.join(LAYERS).exists();
         disks::create_missing_storage(launch).map_err(failed)?;
         if is_emptied || Note::DiskChanged.exists(&launch.node.data) {
@@ -84,6 +84,7 @@ impl Bundle {
     }
 }
 
+/// Enters a new mount namespace, and mounts a tmpfs at `folder`.
 fn enter_own_mounts(folder: &Path) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
@@ -100,7 +101,8 @@ fn enter_own_mounts(folder: &Path) -> io::Result<()> {
     )?)
 }
 
-/// runc creates cgroups wherever it can, and does without them where it cannot.
+/// Makes the cgroup mounts read-only. runc creates cgroups wherever it can, and does without them
+/// where it cannot.
 fn protect_cgroups() {
     let table = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let is_cgroup =
@@ -115,13 +117,14 @@ fn protect_cgroups() {
     }
 }
 
-/// The runtime refuses them, because the network is the node's and not its own.
+/// Sets the network sysctls directly. The runtime refuses them, because the network namespace is
+/// the node's and not its own.
 fn set_network_sysctls(launch: &Launch) {
     let set = |name: &str, value: &str| {
         fs::write(Path::new("/proc/sys").join(name.replace('.', "/")), value)
     };
     for (name, value) in USUAL_SYSCTLS {
-        // Few programs need them.
+        // A failure is ignored, because few programs need these.
         let _ = set(name, value);
     }
 
@@ -133,7 +136,8 @@ fn set_network_sysctls(launch: &Launch) {
     }
 }
 
-/// The container inherits it. The runtime could set it only as the machine's own root.
+/// Sets the domain name, which the container inherits. The runtime could set it only as the host's
+/// real root.
 fn set_domain(domain: &str) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWUTS)?;
     // SAFETY: the length is that of the name.
@@ -183,6 +187,7 @@ fn write_own_files(launch: &Launch, bundle: &Path) -> io::Result<Vec<Json>> {
     Ok(mounts)
 }
 
+/// Maps each mount of the container to its place on the node's disk, if it has one.
 fn disk_mounts(launch: &Launch) -> Vec<ContainerMount> {
     let on_disk = |mount: &NodeMount| {
         let place = mount

@@ -1,7 +1,8 @@
-//! Shows a container its memory limit, by which JVMs and entry points size their heaps.
+//! Shows a container its memory limit, from which JVMs and entry points size their heaps.
 //!
-//! A real cgroup needs root, and would stay after a SIGKILL. So plain files cover the host's cgroups.
-//! Those are mounted below them, because a JVM looks for its files in the table of mounts.
+//! A real cgroup needs root, and would remain after a SIGKILL. So plain files cover the host's
+//! cgroups. The host's cgroups are still mounted underneath, because a JVM finds its files through
+//! the mount table.
 
 use std::fs;
 use std::io;
@@ -14,7 +15,7 @@ use super::specification::bind;
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 
-/// The number that version 1 shows without a limit, with pages of 4 KiB.
+/// The value that cgroup v1 shows without a limit, with pages of 4 KiB.
 const UNLIMITED: u64 = 0x7fff_ffff_ffff_f000;
 
 /// Writes the files into `folder`, and returns their mounts.
@@ -25,6 +26,7 @@ pub fn write(limit: Option<u64>, folder: &Path) -> io::Result<Vec<Json>> {
     }
 
     let memberships = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    // A separate hierarchy for memory means cgroup v1.
     let (root, own, files) = match find_cgroup(&memberships, "memory") {
         Some(own) => (folder.join("memory"), own, version_1_files(limit)),
         None => (
@@ -50,7 +52,8 @@ pub fn write(limit: Option<u64>, folder: &Path) -> io::Result<Vec<Json>> {
     Ok(mounts)
 }
 
-/// The path of a process in the hierarchy with this controller, which is empty for version 2.
+/// Returns the process's cgroup in the hierarchy of `controller`. For cgroup v2, `controller` is
+/// empty.
 fn find_cgroup<'a>(memberships: &'a str, controller: &str) -> Option<&'a str> {
     let mut rows = memberships
         .lines()

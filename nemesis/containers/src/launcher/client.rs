@@ -1,4 +1,5 @@
-//! The short-lived process that stands for a probe or a command in a container.
+//! The short-lived process that represents a probe or a command in a container. It sends a request
+//! to the node's launcher, and relays the output and the exit code.
 
 use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
@@ -13,7 +14,8 @@ use crate::layout::SCRATCH;
 
 const NOT_RUNNING: &str = "its container does not run";
 
-/// Returns 0 if the container of the node in this folder serves. Otherwise prints the reason.
+/// Returns 0 if the container of the node in this folder is ready. Otherwise prints the reason and
+/// returns 1.
 pub fn ask_ready(folder: &Path) -> u8 {
     ask(folder, &Request::Ready).unwrap_or_else(|_| {
         println!("{NOT_RUNNING}");
@@ -21,9 +23,9 @@ pub fn ask_ready(folder: &Path) -> u8 {
     })
 }
 
-/// Returns the exit code of a command in that container. If the container is down or goes down, this
-/// process is killed, as the command would be. The folder may also be named after a service with
-/// several nodes, and then stands for the first one.
+/// Runs a command in the container of the node in `folder`, and returns its exit code. If the
+/// container is down or goes down, this process is killed, as the command would be. The folder may
+/// also be named after a service with several nodes, which means its first node.
 pub fn execute(folder: &Path, command: &[&str]) -> Result<u8, String> {
     let first_node = folder.with_file_name(format!(
         "{}-1",
@@ -45,9 +47,9 @@ pub fn execute(folder: &Path, command: &[&str]) -> Result<u8, String> {
     }))
 }
 
-/// Prints the output, and returns the exit code.
+/// Sends a request to the launcher, prints the output, and returns the exit code.
 fn ask(folder: &Path, request: &Request) -> io::Result<u8> {
-    // The whole path may be too long for a socket.
+    // Connect by a relative path, because the whole path may be too long for a socket.
     std::env::set_current_dir(folder.join(SCRATCH))?;
     let mut launcher = UnixStream::connect(SOCKET)?;
     launcher.write_all((serde_json::to_string(request)? + "\n").as_bytes())?;

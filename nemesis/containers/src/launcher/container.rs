@@ -1,4 +1,5 @@
-//! A running container.
+//! A running container, as its launcher sees it: starts it through the OCI runtime, stops it, and
+//! reaps its processes.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -20,7 +21,8 @@ use super::bundle::Bundle;
 use super::signals;
 use crate::layout::Launch;
 
-/// As many as the most clients of a run, which can each have a command.
+/// The number of exit statuses that are kept: the maximum number of clients in a run, each of which
+/// can have a command.
 const ENDS_KEPT: usize = 1024;
 
 pub struct Container {
@@ -28,29 +30,31 @@ pub struct Container {
     pub bundle: Arc<Bundle>,
     pub began: Instant,
     id: String,
+    /// The container's first process.
     first: Pid,
     is_ending: AtomicBool,
-    /// The other processes that were left to the launcher and have ended, with the time of each end.
+    /// The other processes that the launcher adopted and that have ended, newest first, with the
+    /// time of each end.
     ended: Mutex<VecDeque<(Instant, WaitStatus)>>,
-    /// Keeps its input open.
+    /// Keeps the container's standard input open.
     _input: Option<PipeWriter>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct ContainerEnd {
     status: WaitStatus,
-    /// Whether the harness has asked for a shutdown.
+    /// True if the harness asked for a shutdown.
     pub was_asked: bool,
 }
 
-/// A number for each container and each command of this launcher.
+/// Returns a unique number for a container or a command of this launcher.
 pub fn next_number() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
 impl Container {
-    /// Also returns the thread that copies its output.
+    /// Starts the container. Also returns the thread that copies its output.
     pub fn start(
         launch: &Arc<Launch>,
         bundle: &Arc<Bundle>,
@@ -59,7 +63,8 @@ impl Container {
         let id = format!("{}-{}", launch.node.name, next_number());
         let pid_file = bundle.folder.join(&id);
 
-        // Programs open /dev/stdout again, which would truncate a file.
+        // Use a pipe and not the log file: programs open `/dev/stdout` again, which would truncate
+        // a file.
         let (output, output_end) = io::pipe().map_err(failed)?;
         let (input_end, input) = io::pipe().map_err(failed)?;
         let has_input = launch.service.process.has_input;
@@ -80,6 +85,7 @@ impl Container {
 
         let copying = thread::spawn(|| copy_output(output));
         let status = command.status().map_err(failed)?;
+        // Close this process's write ends of the pipe, so that the copying can end.
         drop(command);
 
         let pid = fs::read_to_string(&pid_file)
@@ -106,7 +112,7 @@ impl Container {
         Ok((Arc::new(container), copying))
     }
 
-    /// Waits for its end.
+    /// Waits until the container ends, and stops it if the harness asks.
     pub fn wait(&self) -> ContainerEnd {
         let mut was_asked = false;
         loop {
@@ -122,8 +128,9 @@ impl Container {
         }
     }
 
-    /// Returns the status of the first process, if it has ended. This thread adopts that one when the
-    /// runtime's helpers are gone, and also each command in the container.
+    /// Reaps ended children, and returns the status of the first process if it has ended. This
+    /// thread adopts that process when the runtime's helpers are gone, and also each command in the
+    /// container.
     fn reap(&self) -> Option<WaitStatus> {
         // The other threads wait for their own children.
         let flags = WaitPidFlag::WNOHANG | WaitPidFlag::__WNOTHREAD;
@@ -139,7 +146,8 @@ impl Container {
         }
     }
 
-    /// The status of a command that began at this time, if it has ended. Earlier ones may have had its id.
+    /// Returns the status of a command that started at `began`, if it has ended. Earlier statuses
+    /// are ignored, because the process id may have been reused.
     pub fn status_of(&self, command: Pid, began: Instant) -> Option<WaitStatus> {
         let ended = self.ended.lock();
         let mut statuses = ended
@@ -164,14 +172,16 @@ impl Container {
         }
     }
 
-    /// Whether it shuts down or has ended, so that the end of a command in it says nothing.
+    /// Returns whether the container is shutting down or has ended, so that the exit of a command
+    /// in it means nothing.
     pub fn is_ending(&self) -> bool {
         // A process that exits has no command line any more.
         let words = fs::read(format!("/proc/{}/cmdline", self.first));
         self.is_ending.load(Ordering::Relaxed) || words.is_ok_and(|words| words.is_empty())
     }
 
-    /// The runtime, about to run a process in it. It writes the id of that one to `pid_file`.
+    /// Returns the runtime's command that runs a process in the container, and writes the process's
+    /// id to `pid_file`.
     pub fn exec_command(&self, process_file: &Path, pid_file: &Path) -> Command {
         let mut command = runtime_command(&self.launch, &self.bundle);
         command
@@ -182,7 +192,8 @@ impl Container {
     }
 }
 
-/// The runtime gets no cgroup, which would stay after a SIGKILL. Signals do all that faults need.
+/// Returns the runtime's command, without a cgroup, which would remain after a SIGKILL. Signals do
+/// all that faults need.
 fn runtime_command(launch: &Launch, bundle: &Bundle) -> Command {
     let mut command = Command::new(&launch.runtime);
     command.arg("--root").arg(bundle.folder.join("state"));
@@ -192,13 +203,15 @@ fn runtime_command(launch: &Launch, bundle: &Bundle) -> Command {
         command.args(["--rootless", "true"]);
     }
 
-    // The libraries of the harness are for the container, and so is a socket of systemd.
+    // The harness's preloaded libraries are meant for the container and not for the runtime, and so
+    // is a systemd socket.
     command.env_remove("LD_PRELOAD").env_remove("NOTIFY_SOCKET");
     signals::detach(&mut command);
     command
 }
 
-/// Goes on reading after an error of the log, or the container would stand still.
+/// Copies the container's output to the log. Keeps reading after a write error, or the container
+/// would block.
 fn copy_output(mut output: PipeReader) {
     let mut buffer = vec![0; 1 << 16];
     loop {
@@ -216,7 +229,7 @@ impl ContainerEnd {
         matches!(self.status, WaitStatus::Exited(_, 0))
     }
 
-    /// Dies of the same signal, or returns the same exit code.
+    /// Ends as the container did: dies of the same signal, or returns the same exit code.
     pub fn imitate(self) -> u8 {
         match self.status {
             WaitStatus::Exited(_, code) => code as u8,
@@ -226,7 +239,8 @@ impl ContainerEnd {
     }
 }
 
-/// Returns the exit code that a shell would report, if the signal is blocked.
+/// Kills this process with a signal, without a core dump. If the signal is blocked, returns the
+/// exit code that a shell would report.
 pub fn die_of(cause: Signal) -> u8 {
     let _ = setrlimit(Resource::RLIMIT_CORE, 0, 0);
     // SAFETY: this installs no handler function.

@@ -1,7 +1,7 @@
 //! Runs a command in a container, with the user and the variables of its first process.
 //!
-//! The runtime leaves the command to the launcher. So the launcher has its true wait status, and does
-//! not wait for a daemon that the command has left with its output.
+//! The runtime detaches the command, and the launcher adopts it. So the launcher gets its true wait
+//! status, and does not wait for a daemon that the command started and that still holds its output.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +21,7 @@ use serde_json::json;
 use super::container::{Container, next_number};
 use super::{harness_files, specification};
 
-/// The longest wait for output before the next look at the command, in milliseconds.
+/// The longest wait for output before the command's status is checked again, in milliseconds.
 const POLL_INTERVAL_MS: u8 = 5;
 
 /// The size of a pipe, so one read takes all that a command has left in it (`man 7 pipe`).
@@ -30,17 +30,17 @@ const PIPE_BYTES: usize = 1 << 16;
 /// The exit code for a command that cannot be started, as in a shell.
 const NOT_STARTED: u8 = 127;
 
-/// A command, and those who wait for it.
+/// One command to run in a container, with the client that waits for it.
 pub struct Execution<'a> {
     pub container: &'a Container,
-    /// If it goes away, the command is killed.
+    /// The client's connection. If it closes, the command is killed.
     pub client: &'a UnixStream,
     pub on_output: &'a mut dyn FnMut(&[u8]),
 }
 
 impl Execution<'_> {
-    /// Returns the exit code, unless the command was killed or the container is ending. `variables`
-    /// are those that the client has for Antithesis's SDKs.
+    /// Runs the command. Returns its exit code, or `None` if it was killed, or failed while the
+    /// container was ending. `variables` are the client's variables for Antithesis's SDKs.
     pub fn run(
         &mut self,
         command: &[String],
@@ -56,12 +56,13 @@ impl Execution<'_> {
         };
         self.pass_output(&mut output, 0);
 
-        // A daemon that the command has started must not get SIGPIPE.
+        // Keep draining the pipe, so that a daemon that the command started does not get SIGPIPE.
         thread::spawn(move || io::copy(&mut output, &mut io::sink()));
         Ok(code.filter(|code| *code == 0 || !self.container.is_ending()))
     }
 
-    /// `None` if the runtime has refused. Its reason is in the output then.
+    /// Starts the command, and returns its process id. Returns `None` if the runtime refused; the
+    /// reason is then in the output.
     fn start(&self, process: &str, output: PipeWriter) -> io::Result<Option<Pid>> {
         let process_file = self
             .container
@@ -95,7 +96,8 @@ impl Execution<'_> {
                 return status;
             }
 
-            // A client sends nothing after its request. The command has a group of its own.
+            // A client sends nothing after its request, so a readable socket means that it is gone.
+            // The command has its own process group.
             if is_readable(self.client.as_fd(), 0) {
                 let _ = killpg(pid, Signal::SIGKILL);
                 return WaitStatus::Signaled(pid, Signal::SIGKILL, false);
@@ -112,13 +114,15 @@ impl Execution<'_> {
         let mut buffer = vec![0; PIPE_BYTES];
         match output.read(&mut buffer) {
             Ok(size @ 1..) => (self.on_output)(&buffer[..size]),
-            // The pipe is closed, and would never wait again.
+            // The pipe is closed, so polling it would return at once. Wait on the client instead,
+            // to avoid spinning.
             _ => drop(is_readable(self.client.as_fd(), milliseconds.min(1))),
         }
     }
 }
 
-/// Whether a read would not block, which includes the end of the input.
+/// Waits up to `milliseconds`, and returns whether a read would not block, as is also the case at
+/// the end of the input.
 fn is_readable(file: BorrowedFd<'_>, milliseconds: u8) -> bool {
     poll(&mut [PollFd::new(file, PollFlags::POLLIN)], milliseconds) == Ok(1)
 }
@@ -131,6 +135,8 @@ fn exit_code(status: WaitStatus) -> Option<u8> {
     }
 }
 
+/// Returns the runtime's JSON description of the command: that of the first process, with other
+/// arguments.
 fn describe_process(
     container: &Container,
     command: &[String],
@@ -139,7 +145,7 @@ fn describe_process(
     let mut process = container.bundle.process.clone();
     process["args"] = json!(command);
 
-    // Otherwise its assertions count for the node.
+    // Give a test its own SDK variables. Otherwise its assertions would count for the node.
     if harness_files::can_take(&container.launch, &variables)
         && let Some(list) = process["env"].as_array_mut()
     {

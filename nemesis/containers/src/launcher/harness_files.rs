@@ -1,4 +1,4 @@
-//! The files and variables of the harness in a container: its libraries for clocks and disks, and
+//! The harness's files and variables in a container: its libraries for clock and disk faults, and
 //! the folders for Antithesis's SDKs. `RUN/x` is `/.tribunal/run/x` there.
 
 use std::collections::BTreeMap;
@@ -25,7 +25,8 @@ const TESTS: &str = "tests";
 const PRELOAD: &str = "LD_PRELOAD";
 const CLOCK: &str = "TRIBUNAL_CLOCK";
 
-/// Every user of a container can write there, and none can remove the files of another.
+/// The mode of a folder in which every user of a container can write, and none can remove another's
+/// files.
 const OPEN_FOLDER: u32 = 0o1777;
 
 #[derive(Default)]
@@ -35,7 +36,8 @@ pub struct HarnessFiles {
 }
 
 impl HarnessFiles {
-    /// Passes on what the harness has given to the launcher.
+    /// Returns the mounts and variables that pass on to the container what the harness gave to the
+    /// launcher.
     pub fn share(launch: &Launch, bundle: &Path) -> io::Result<HarnessFiles> {
         let own = below(bundle, Path::new(FOLDER));
         fs::create_dir_all(&own)?;
@@ -65,7 +67,8 @@ impl HarnessFiles {
         Ok(files)
     }
 
-    /// A library that the image cannot load would keep every program in it from starting.
+    /// Preloads the harness's libraries, if the image can load them. Any other library would keep
+    /// every program in the image from starting.
     fn add_libraries(&mut self, launch: &Launch) -> io::Result<()> {
         let given = env::var(PRELOAD).unwrap_or_default();
         let mut libraries = Vec::new();
@@ -110,7 +113,8 @@ impl HarnessFiles {
         Ok(())
     }
 
-    /// The library in an image would swallow all assertions, and the run would look valid.
+    /// Mounts our `libvoidstar.so` over the image's, which would swallow all assertions and make
+    /// the run look valid.
     fn replace_voidstar(&mut self, launch: &Launch, bundle: &Path) -> io::Result<()> {
         let target = Path::new(voidstar::PATH);
         if !launch.service.image.file(target).is_file() {
@@ -129,7 +133,7 @@ impl HarnessFiles {
         Ok(())
     }
 
-    /// Returns its path in the container.
+    /// Mounts a path of the run into the container, and returns its path there.
     fn add_mount(&mut self, launch: &Launch, path: &Path, is_read_only: bool) -> String {
         let inside = inside_path(launch, path).unwrap_or_default();
         self.mounts
@@ -138,7 +142,7 @@ impl HarnessFiles {
     }
 }
 
-/// The variables that this process has for the SDKs.
+/// Returns this process's variables for Antithesis's SDKs.
 pub fn sdk_variables() -> BTreeMap<String, String> {
     let value_of = |name: &str| Some((name.to_owned(), env::var(name).ok()?));
     antithesis::VARIABLES
@@ -147,7 +151,8 @@ pub fn sdk_variables() -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Gives such variables the paths of the container, and lets all its users write the output.
+/// Rewrites the paths in SDK variables to those in the container, and lets all its users write the
+/// output.
 pub fn translate(
     launch: &Launch,
     variables: BTreeMap<String, String>,
@@ -165,7 +170,7 @@ pub fn translate(
     Ok(translated)
 }
 
-/// Whether the container has the folder that these variables name.
+/// Returns whether the container has the folder that these variables name, which is that of a test.
 pub fn can_take(launch: &Launch, variables: &BTreeMap<String, String>) -> bool {
     let is_of_test = variables
         .values()

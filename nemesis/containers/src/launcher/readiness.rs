@@ -1,4 +1,5 @@
-//! Decides whether a container serves: by its health check, or else by its ports.
+//! Decides whether a container is ready: by its health check, or else by its ports. Each `Note` is
+//! a file that keeps what earlier starts have shown.
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
@@ -13,27 +14,28 @@ use crate::notes::Note;
 use crate::sockets::listening_ports;
 use crate::stack::{HealthTimes, Readiness};
 
-/// A program that cannot load or cannot connect ends within this time.
+/// The time for which a container without a port must stay up. A program that cannot load or cannot
+/// connect ends sooner.
 const STAY_UP: Duration = Duration::from_secs(1);
 
-/// A port that neither the file nor the image names counts after this time, at the first start. A
-/// server may open one for its metrics before its own.
+/// The time after which, at the first start, a port counts that neither the file nor the image
+/// names. A server may open a port for its metrics before its main one.
 const OTHER_PORT_WAIT: Duration = Duration::from_secs(8);
 
-/// The least pause after a health check that has failed. The harness asks far more often, and a check
+/// The minimum pause after a failed health check. The harness asks far more often, and a check
 /// takes processor time from the server that it waits for.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub struct ReadinessCheck {
-    /// The time of the next health check after one that has failed, and the reason.
+    /// After a failed health check, the time when the next is due, and the reason for the failure.
     last_failure: Mutex<Option<(Instant, String)>>,
     /// The time since which every health check has passed.
     healthy_since: Mutex<Option<Instant>>,
 }
 
 impl ReadinessCheck {
-    /// Returns why the container does not serve.
+    /// Checks whether the container is ready. The error says why it is not.
     pub fn run(&self, container: &Container, client: &UnixStream) -> Result<(), String> {
         let launch = &*container.launch;
         let data = &launch.node.data;
@@ -42,7 +44,8 @@ impl ReadinessCheck {
             Note::Listened.write(data, "");
         }
 
-        // A server, too, may exit with 0 once, after it has created its files.
+        // A repeating job counts as ready only if no port or health check is expected of it. A
+        // server, too, may exit with 0 once, after it has created its files.
         let needs_no_sign = matches!(launch.service.readiness, Readiness::MayListen(_))
             || Note::NeverReady.exists(data);
         if has_served(launch) {
@@ -67,13 +70,15 @@ impl ReadinessCheck {
                 }
                 Ok(())
             }
+            // The run has given up on this health check, so fall back on the ports.
             Err(_) if Note::NeverReady.exists(data) => check_ports(container, &open),
             Err(why) => Err(why),
         }
     }
 
-    /// Until a check has passed, none comes earlier than Docker's. One that runs before the entry point
-    /// is done may create files as root, such as RabbitMQ's cookie.
+    /// Runs the health check if it is due. Until a check has passed, none runs earlier than
+    /// Docker's would. A check that runs before the entry point is done may create files as root,
+    /// such as RabbitMQ's cookie.
     fn check_health(
         &self,
         container: &Container,
@@ -110,8 +115,9 @@ impl ReadinessCheck {
         })
     }
 
-    /// The images of databases run their first scripts on a temporary server without a port, on which
-    /// the usual checks pass. Under Docker, such a stack starts only most of the time.
+    /// Fails for up to `interval` while a healthy container has no open port. Database images run
+    /// their first scripts on a temporary server without a port, on which the usual checks pass.
+    /// Under Docker, such a stack sometimes fails to start.
     fn await_first_port(&self, launch: &Launch, interval: Duration) -> Result<(), String> {
         let since = *self.healthy_since.lock().get_or_insert_with(Instant::now);
         let needs_port = !launch.service.ports.is_empty() && !has_served(launch);
@@ -125,7 +131,7 @@ impl ReadinessCheck {
     }
 }
 
-/// Whether the container was ever healthy, or has listened on one of its ports.
+/// Returns whether the container was ever healthy, or has listened on one of its ports.
 pub fn has_served(launch: &Launch) -> bool {
     Note::Healthy.exists(&launch.node.data) || Note::Listened.exists(&launch.node.data)
 }
@@ -157,14 +163,16 @@ fn run_health_check(
     }
 }
 
-/// The server is not asked, because it would log a silent client.
+/// Decides readiness from the `open` ports. It does not connect, because the server would log a
+/// silent client.
 fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
     let Launch { service, node, .. } = &*container.launch;
     if has_own_port(&container.launch, open) {
         return Ok(());
     }
 
-    // A configuration can move a server to another port, and a worker has none.
+    // Without an expected port, count as ready after a wait: a configuration can move a server to
+    // another port, and a worker has none.
     let is_known = Note::WithoutPort.exists(&node.data);
     let wait = match service.readiness {
         _ if Note::NeverReady.exists(&node.data) => STAY_UP,

@@ -1,7 +1,8 @@
-//! Runs probes and commands in the container, for the processes of [`client`](super::client).
+//! The launcher's server, which runs probes and commands in the container for the processes of
+//! [`client`](super::client).
 //!
-//! A client sends one line of JSON, and gets a [`Reply`] for each piece of output and one for the exit
-//! code. If the container ends first, that last one is missing.
+//! A client sends one line of JSON, and gets a [`Reply`] for each piece of output and one for the
+//! exit code. If the container ends first, the exit code is missing.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -36,8 +37,8 @@ pub enum Request {
     },
 }
 
-/// It is sent as a number of four bytes: an exit code, or the length of the output that follows with
-/// its sign reversed.
+/// A reply to a client. It is sent as a four-byte number: an exit code, or the negated length of
+/// the output that follows.
 pub enum Reply {
     Output(Vec<u8>),
     Exit(u8),
@@ -46,6 +47,7 @@ pub enum Reply {
 impl Reply {
     fn send(&self, mut client: &UnixStream) -> io::Result<()> {
         let (number, bytes) = match self {
+            // A length of 0 would be read as exit code 0.
             Reply::Output(bytes) if bytes.is_empty() => return Ok(()),
             Reply::Output(bytes) => (-(bytes.len() as i32), &bytes[..]),
             Reply::Exit(code) => (i32::from(*code), &[][..]),
@@ -72,7 +74,7 @@ enum NodeState {
     #[default]
     Starting,
     Running(Arc<Container>),
-    /// It was a job, and has done its work.
+    /// The container was a job, and has done its work.
     Finished,
 }
 
@@ -84,7 +86,7 @@ pub struct RequestServer {
 
 impl RequestServer {
     pub fn start(launch: &Launch) -> Result<RequestServer, String> {
-        // The whole path may be too long for a socket.
+        // Use a relative path, because the whole path may be too long for a socket.
         let path = Path::new(SCRATCH).join(SOCKET);
         let _ = fs::remove_file(&path);
         let listener = UnixListener::bind(&path);

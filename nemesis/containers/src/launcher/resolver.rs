@@ -1,5 +1,5 @@
-//! Answers the container's questions about names, at the address of Docker's own name server. Some
-//! programs, such as nginx, are configured with that address, and read no `/etc/hosts`.
+//! Answers the container's DNS queries, at the address of Docker's own name server. Some programs,
+//! such as nginx, are configured with that address, and do not read `/etc/hosts`.
 
 use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::Arc;
@@ -16,7 +16,8 @@ const ADDRESS: (Ipv4Addr, u16) = (Ipv4Addr::new(127, 0, 0, 11), 53);
 /// Docker's time to live, in seconds.
 const TTL: u32 = 600;
 
-/// So many addresses fit into 512 bytes, after which a client would ask again over TCP.
+/// The number of addresses that fit into 512 bytes. For a longer reply, a client would ask again
+/// over TCP.
 const ADDRESSES_MAX: usize = 25;
 
 pub fn start(launch: &Arc<Launch>) -> Result<(), String> {
@@ -29,7 +30,7 @@ pub fn start(launch: &Arc<Launch>) -> Result<(), String> {
             if let Ok((size, client)) = socket.recv_from(&mut buffer)
                 && let Some(reply) = reply_to(&buffer[..size], &launch.names)
             {
-                // The client asks again.
+                // If the reply is lost, the client asks again.
                 let _ = socket.send_to(&reply, client);
             }
         }
@@ -37,7 +38,8 @@ pub fn start(launch: &Arc<Launch>) -> Result<(), String> {
     Ok(())
 }
 
-/// The container may be a name server itself, on all its addresses.
+/// Binds the socket with `SO_REUSEADDR`, because the container may itself be a name server on all
+/// its addresses.
 fn bind() -> std::io::Result<UdpSocket> {
     let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::DGRAM, None)?;
     socket.set_reuse_address(true)?;
@@ -45,7 +47,8 @@ fn bind() -> std::io::Result<UdpSocket> {
     Ok(socket.into())
 }
 
-/// The random id of a query rotates the addresses of replicas, so that clients spread over them.
+/// Builds the reply to a query. The query's random id rotates the addresses of replicas, so that
+/// clients spread over them.
 fn reply_to(query: &[u8], names: &NameTable) -> Option<Vec<u8>> {
     let query = Packet::parse(query).ok()?;
     let question = query.questions.first()?.clone();
@@ -79,7 +82,7 @@ fn reply_to(query: &[u8], names: &NameTable) -> Option<Vec<u8>> {
     reply.build_bytes_vec_compressed().ok()
 }
 
-/// The address in the name of a reverse question (RFC 1035, section 3.5).
+/// Returns the address in the name of a reverse query (RFC 1035, section 3.5).
 fn address_in(name: &str) -> Option<Ipv4Addr> {
     let reversed: Ipv4Addr = name.strip_suffix(".in-addr.arpa")?.parse().ok()?;
     Some(Ipv4Addr::from_bits(reversed.to_bits().swap_bytes()))

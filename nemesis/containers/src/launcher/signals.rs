@@ -9,23 +9,25 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::Pid;
 
-/// A process is looked at this many times, with these pauses. An entry point may be about to start a
-/// server that handles the signal.
+/// The number of times that a process is inspected for a signal handler. An entry point may be
+/// about to start a server that handles the signal.
 const SAMPLES: u32 = 10;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A child has ended, or the harness asks for a shutdown.
+/// Returns the signals that the launcher waits for: SIGCHLD when a child ends, and SIGTERM when the
+/// harness asks for a shutdown.
 fn awaited() -> SigSet {
     [Signal::SIGCHLD, Signal::SIGTERM].into_iter().collect()
 }
 
-/// Must come before the first thread, which would otherwise get them.
+/// Blocks the awaited signals. Call this before starting any thread, which would otherwise receive
+/// them.
 pub fn block() {
     // This fails only for a wrong argument.
     let _ = awaited().thread_block();
 }
 
-/// Waits for the next one, and returns whether it asks for a shutdown.
+/// Waits for the next signal, and returns whether it asks for a shutdown.
 pub fn next_is_stop() -> bool {
     awaited().wait() == Ok(Signal::SIGTERM)
 }
@@ -34,15 +36,16 @@ pub fn await_stop() {
     while !next_is_stop() {}
 }
 
-/// Lets a command get its signals, and none of those for the group of the launcher.
+/// Gives a command its own process group and unblocks its signals, so that it gets none meant for
+/// the launcher's group.
 pub fn detach(command: &mut Command) {
     command.process_group(0);
     // SAFETY: one system call, without allocation.
     unsafe { command.pre_exec(|| Ok(awaited().thread_unblock()?)) };
 }
 
-/// Whether the first process of a container would not notice a signal. The kernel drops what it
-/// neither handles nor waits for (`man 7 pid_namespaces`).
+/// Returns whether the first process of a container would not notice a signal. The kernel drops a
+/// signal that this process neither handles nor waits for (`man 7 pid_namespaces`).
 pub fn is_deaf(process: Pid, signal: i32) -> bool {
     let mut was_seen_deaf = false;
     for _ in 0..SAMPLES {
@@ -56,8 +59,9 @@ pub fn is_deaf(process: Pid, signal: i32) -> bool {
     was_seen_deaf
 }
 
-/// `None` while the process is in no system call. One that waits for signals shows none as blocked,
-/// so only its call tells.
+/// Returns whether the process handles, blocks or waits for the signal, or `None` while it is in no
+/// system call. A process that waits for signals shows none as blocked, so only its current call
+/// reveals that.
 fn would_notice(process: Pid, signal: i32) -> Option<bool> {
     let read = |name: &str| fs::read_to_string(format!("/proc/{process}/{name}")).ok();
     let status = read("status")?;

@@ -13,11 +13,10 @@ use super::user::ContainerUser;
 use crate::disks::own_user;
 use crate::layout::Launch;
 
-/// The place of the program for `init: true`.
+/// The path in the container of the program for `init: true`.
 const INIT: &str = "/sbin/docker-init";
 
-/// The parts of `/proc` and `/sys` that Docker hides, and those that it protects. They belong to the
-/// whole machine.
+/// The parts of `/proc` and `/sys` that Docker hides, because they belong to the whole host.
 const MASKED_PATHS: [&str; 9] = [
     "/proc/acpi",
     "/proc/asound",
@@ -29,6 +28,7 @@ const MASKED_PATHS: [&str; 9] = [
     "/proc/timer_list",
     "/sys/firmware",
 ];
+/// The parts of `/proc` that Docker makes read-only.
 const READ_ONLY_PATHS: [&str; 5] = [
     "/proc/bus",
     "/proc/fs",
@@ -63,7 +63,7 @@ pub fn bind(source: &Path, target: &Path, is_read_only: bool) -> Json {
     json!({"destination": target, "type": "bind", "source": source, "options": ["bind", access]})
 }
 
-/// A tmpfs. Later options override Docker's defaults.
+/// Returns the mount of a tmpfs. `options` come after Docker's defaults, and override them.
 pub fn memory(target: &Path, options: &[String]) -> Json {
     let all = ["noexec", "nosuid", "nodev"]
         .into_iter()
@@ -71,7 +71,7 @@ pub fn memory(target: &Path, options: &[String]) -> Json {
     json!({"destination": target, "type": "tmpfs", "source": "tmpfs", "options": Vec::from_iter(all)})
 }
 
-/// The first process. `further` are the variables of the harness.
+/// Returns the description of the container's first process. `further` are the harness's variables.
 pub fn process(
     launch: &Launch,
     root: &Path,
@@ -118,7 +118,7 @@ pub fn variable_list(variables: &BTreeMap<String, String>) -> Vec<String> {
         .collect()
 }
 
-/// Limits above what this user may have become that much.
+/// Returns the resource limits, each capped at what this user may have.
 fn limits(wanted: &BTreeMap<String, (u64, u64)>) -> Vec<Json> {
     let mut wanted = wanted.clone();
     wanted
@@ -132,6 +132,7 @@ fn limits(wanted: &BTreeMap<String, (u64, u64)>) -> Vec<Json> {
         else {
             continue;
         };
+        // Find out whether the hard limit can be raised by trying it on this process.
         if hard > own_hard && setrlimit(resource, own_soft, hard).is_err() {
             hard = own_hard;
         }
@@ -141,7 +142,8 @@ fn limits(wanted: &BTreeMap<String, (u64, u64)>) -> Vec<Json> {
     limits
 }
 
-/// The whole file. The container has no network namespace of its own: it stays in that of its node.
+/// Returns the whole `config.json`. The container has no network namespace of its own: it stays in
+/// its node's.
 pub fn container(launch: &Launch, root: &Path, process: &Json, own_mounts: Vec<Json>) -> Json {
     let own = &launch.service.process;
     let mut mounts = kernel_mounts(own.shared_memory);
@@ -152,6 +154,7 @@ pub fn container(launch: &Launch, root: &Path, process: &Json, own_mounts: Vec<J
     );
     mounts.extend(own_mounts);
 
+    // The launcher sets the network sysctls itself.
     let mut sysctls = own.sysctls.clone();
     sysctls.retain(|name, _| !name.starts_with("net."));
 

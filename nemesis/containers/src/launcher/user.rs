@@ -9,12 +9,13 @@ use tribunal_nemesis::container_paths::{below, resolve_within};
 pub struct ContainerUser {
     pub id: u32,
     pub group: u32,
-    /// All its groups.
+    /// All groups of the user, including `group`.
     pub groups: Vec<u32>,
     pub home: String,
 }
 
-/// The lines of such a file, each in its fields: the name, a password and the id come first.
+/// The lines of `/etc/passwd` or `/etc/group`, split into fields. The name, a password and the id
+/// come first.
 struct AccountFile<'a>(Vec<Vec<&'a str>>);
 
 impl<'a> AccountFile<'a> {
@@ -31,7 +32,7 @@ impl<'a> AccountFile<'a> {
         found.map(Vec::as_slice)
     }
 
-    /// A number needs no line.
+    /// Returns the id for a name. A number is accepted even if the file has no line for it.
     fn id_of(&self, name_or_id: &str, kind: &str) -> Result<u32, String> {
         let id = self.find(name_or_id).map_or(name_or_id, |fields| fields[2]);
         id.parse()
@@ -40,7 +41,7 @@ impl<'a> AccountFile<'a> {
 }
 
 impl ContainerUser {
-    /// `written` is a user, perhaps with a colon and a group.
+    /// Looks up `written`, which is `USER` or `USER:GROUP`, in the container's files below `root`.
     pub fn find(
         root: &Path,
         written: &str,
@@ -74,7 +75,7 @@ impl ContainerUser {
             given => groups.id_of(given, "group")?,
         };
 
-        // A given group replaces those that name the user as a member.
+        // An explicit group replaces the groups that list the user as a member.
         let mut all = vec![group];
         if let Some(name) = line
             .map(|fields| fields[0])

@@ -15,14 +15,15 @@ use crate::stack::MountSource;
 pub struct HostView {
     /// The source of each bind mount, with the place that has the containers' version of it.
     pub sources: BTreeMap<PathBuf, PathBuf>,
-    /// The folders of the run that may have copies of the project, which a test runner would collect.
+    /// The folders of the run that tests must not see. They may hold copies of the project, which a
+    /// test runner would collect.
     pub hidden: BTreeSet<PathBuf>,
     /// The sources that some container can change.
     written: BTreeSet<PathBuf>,
 }
 
 impl HostView {
-    /// The file that has the view, as long as the run lasts.
+    /// Returns the file that holds the view while the run lasts.
     pub fn file(run: &Path) -> PathBuf {
         run.join(SHARED).join(SHARED_MOUNTS).join("view.json")
     }
@@ -45,7 +46,8 @@ impl HostView {
                     }
                     self.sources.insert(source, place.to_owned());
                 }
-                // A volume within a project has its dependencies, as `/app/node_modules` does.
+                // Hide a volume inside a bind-mounted project. It holds the project's dependencies,
+                // as `/app/node_modules` does.
                 MountSource::Volume { .. }
                     if bound.iter().any(|it| mount.target.starts_with(it)) =>
                 {
@@ -56,7 +58,7 @@ impl HostView {
         }
     }
 
-    /// The sources that lie within no other.
+    /// Returns the sources that lie within no other.
     pub fn outermost_sources(&self) -> impl Iterator<Item = &Path> {
         let sources = self.sources.keys().map(PathBuf::as_path);
         sources.filter(|source| {

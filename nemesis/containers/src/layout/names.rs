@@ -21,10 +21,11 @@ pub struct NameTable {
     pub hosts_file: String,
 }
 
-/// The first lines of `/etc/hosts` in every container of Docker's.
+/// The first lines of `/etc/hosts` in every Docker container.
 const LOOPBACK_HOSTS: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n";
 
 impl NameTable {
+    /// Builds the table of the container `own`, from the nodes that it can reach.
     pub(super) fn seen_by(
         stack: &ContainerStack,
         own: Member<'_>,
@@ -92,12 +93,12 @@ impl NameTable {
     }
 }
 
-/// A node that is no container is in all networks.
+/// Returns whether two nodes share a network. A node that is not a container is in all networks.
 pub(super) fn can_connect(one: Member<'_>, other: Member<'_>) -> bool {
     one.service.is_none() || other.service.is_none() || shared_networks(one, other).next().is_some()
 }
 
-/// The names of a node in any of its networks.
+/// Returns all names that a node has in any of its networks.
 pub(super) fn all_names(stack: &ContainerStack, member: Member<'_>) -> Vec<String> {
     let mut names = usual_names(stack, member);
     for (_, attachment) in attachments(member) {
@@ -113,7 +114,7 @@ fn attachments(member: Member<'_>) -> impl Iterator<Item = (&String, &Attachment
         .flat_map(|it| &it.network.attachments)
 }
 
-/// The attachments of `other` to the networks that both are in.
+/// Returns the attachments of `other` to the networks that both nodes are in.
 fn shared_networks<'a>(
     own: Member<'a>,
     other: Member<'a>,
@@ -122,7 +123,7 @@ fn shared_networks<'a>(
         .filter(move |(network, _)| attachments(own).any(|(name, _)| name == *network))
 }
 
-/// The names that a node has in each of its networks.
+/// Returns the names that a node has in every one of its networks.
 fn usual_names(stack: &ContainerStack, member: Member<'_>) -> Vec<String> {
     let mut names = vec![member.node.name.clone(), member.node.service.clone()];
     if let Some(service) = member.service {
@@ -148,11 +149,12 @@ fn container_name(stack: &ContainerStack, member: Member<'_>) -> String {
     service.network.container_name.clone().unwrap_or_else(usual)
 }
 
-/// Docker's default is a random id. The name of the node serves as well, and explains a log.
+/// Returns a container's host name. Docker's default is a random id; the node's name works as well,
+/// and makes logs clearer.
 fn host_name(member: Member<'_>) -> String {
     let given = member.service.and_then(|it| it.network.host_name.clone());
     given.unwrap_or_else(|| {
-        // Java's URIs, for one, refuse an underscore (RFC 1123, §2.1).
+        // Replace underscores, which Java's URIs, for example, refuse (RFC 1123, §2.1).
         let name = member.node.name.to_lowercase().replace('_', "-");
         name.trim_end_matches('-').to_owned()
     })

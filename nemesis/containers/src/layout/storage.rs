@@ -1,7 +1,8 @@
 //! Decides where the volumes and bind mounts of containers keep their files.
 //!
-//! What only one lasting node mounts is part of its disk. What several mount is the disk of none: a
-//! power loss of one would take data from under the others.
+//! Storage that only one *lasting* node mounts is part of that node's disk. A lasting node is one
+//! that keeps running, unlike a job. Storage that several mount belongs to no disk, because a power
+//! loss of one node would take data from the others.
 
 use std::path::{Path, PathBuf};
 
@@ -17,64 +18,67 @@ const ROOT: &str = "root";
 /// The folder of a disk that has its volumes.
 const VOLUMES: &str = "volumes";
 
-/// The one that has the copies of single files. It is removed after the run, because many are secrets.
+/// The folder that holds the copies of single files. It is removed after the run, because many are
+/// secrets.
 pub const FILES: &str = "mounted-files";
 
-/// The folder of a run that has what several nodes mount.
+/// The folder of a run that holds the storage that several nodes mount.
 pub const SHARED: &str = "shared";
 
-/// The folder within that one in which overlays are mounted during the run.
+/// The folder within `SHARED` in which overlays are mounted during the run.
 pub const SHARED_MOUNTS: &str = "mounted";
 
 /// A mount of one container.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeMount {
-    /// Its path in the container.
+    /// The path of the mount in the container.
     pub target: PathBuf,
-    /// Its files.
+    /// The storage of the mount's files.
     pub storage: Storage,
-    /// Whether the container cannot change them.
+    /// True if the container cannot change the files.
     pub is_read_only: bool,
 }
 
-/// The place of some files, and what it begins with.
+/// The location of a mount's files, and their initial content.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Storage {
-    /// A folder.
+    /// A plain folder.
     Folder {
-        /// Its place.
+        /// The path of the folder.
         path: PathBuf,
-        /// It begins as a copy of the first of these that has files.
+        /// The folder begins as a copy of the first of these folders that has files.
         seeds: Vec<PathBuf>,
     },
     /// An overlay over a folder that must not change.
     Overlay {
-        /// That folder.
+        /// The folder that must not change.
         lower: PathBuf,
-        /// The place of the changes.
+        /// The folder that receives the changes.
         upper: PathBuf,
-        /// Where the harness mounts it for several nodes, or for tests. Otherwise the launcher mounts it.
+        /// The path at which the harness mounts the overlay, for several nodes or for tests. If
+        /// `None`, the launcher mounts it.
         mounted_at: Option<PathBuf>,
     },
     /// A copy of a file.
     Copy {
-        /// Its place.
+        /// The path of the copy.
         path: PathBuf,
-        /// The original.
+        /// The path of the original.
         of: PathBuf,
     },
     /// A file with a given content.
     Text {
-        /// Its place.
+        /// The path of the file.
         path: PathBuf,
-        /// Its content.
+        /// The content, owner and permissions of the file.
         file: TextFile,
     },
-    /// The same among the container's own files. It is no mount, so a program can rename another over it.
+    /// A file with a given content, among the container's own files. It is not a mount, so a
+    /// program can rename another file over it.
     InRoot {
-        /// Its place.
+        /// The path of the file.
         path: PathBuf,
-        /// Its content.
+        /// The content, owner and permissions of the file.
         file: TextFile,
     },
     /// A tmpfs with these options.
@@ -85,7 +89,7 @@ pub enum Storage {
 struct Sharers<'a>(Vec<(&'a RunNode, &'a Mount)>);
 
 impl Storage {
-    /// The place at which the harness sees all its files.
+    /// Returns the path at which the harness sees all the files, if there is one.
     pub(super) fn shown_at(&self) -> Option<&Path> {
         match self {
             Storage::Overlay { mounted_at, .. } => mounted_at.as_deref(),
@@ -93,7 +97,7 @@ impl Storage {
         }
     }
 
-    /// The place that takes its changes.
+    /// Returns the path that receives the changes, or `None` for a tmpfs.
     pub fn place(&self) -> Option<&Path> {
         match self {
             Storage::Folder { path, .. }
@@ -107,6 +111,7 @@ impl Storage {
 }
 
 impl RunLayout {
+    /// Chooses the storage for each mount of a container, beginning with its root folder.
     pub(super) fn place_mounts(
         &mut self,
         node: &RunNode,
@@ -164,6 +169,7 @@ impl RunLayout {
 
 impl<'a> Sharers<'a> {
     fn of(node: &'a RunNode, mount: &'a Mount, members: &[Member<'a>]) -> Sharers<'a> {
+        // An anonymous volume is never shared.
         if matches!(mount.source, MountSource::Volume { name: None, .. }) {
             return Sharers(vec![(node, mount)]);
         }
@@ -184,7 +190,7 @@ impl<'a> Sharers<'a> {
             .map(|(node, _)| *node)
     }
 
-    /// The only lasting node among them, if there is one.
+    /// Returns the lasting node among the sharers, if there is exactly one.
     fn only_lasting_node(&self) -> Option<&'a RunNode> {
         let mut lasting = self
             .0
@@ -261,6 +267,7 @@ fn choose_storage(
                 of: source.clone(),
             }
         }
+        // An empty or missing source becomes a plain folder. Any other folder gets an overlay.
         MountSource::Bind(source) if !has_entries(source) => Storage::Folder {
             path: disk.join(VOLUMES).join(shared_name(source)),
             seeds: sharers.seeds(),
@@ -293,6 +300,7 @@ fn shared_mount_point(source: &Path, shared: &Path) -> PathBuf {
     shared.join(SHARED_MOUNTS).join(shared_name(source))
 }
 
+/// Returns whether a mount lies in the root folder, and not within another mount.
 fn is_in_root(mount: &Mount, service: &ContainerService) -> bool {
     let mut others = service
         .mounts
@@ -301,7 +309,7 @@ fn is_in_root(mount: &Mount, service: &ContainerService) -> bool {
     !others.any(|other| mount.target.starts_with(&other.target))
 }
 
-/// A folder that cannot be read may have any.
+/// Returns whether a folder has entries. A folder that cannot be read is assumed to have some.
 pub fn has_entries(folder: &Path) -> bool {
     match folder.read_dir() {
         Ok(mut entries) => entries.next().is_some(),
@@ -309,12 +317,12 @@ pub fn has_entries(folder: &Path) -> bool {
     }
 }
 
-/// A path as one name, which no volume can have: `/var/lib/db` is `@var@lib@db`.
+/// Flattens a path into one name, which no volume can have: `/var/lib/db` is `@var@lib@db`.
 fn flat_name(path: &Path) -> String {
     path.to_string_lossy().replace('/', "@")
 }
 
-/// The same for a path of this machine, which can be too long for that.
+/// Returns a unique name for a path of this host, which can be too long to flatten.
 fn shared_name(source: &Path) -> String {
     let last = source.file_name().unwrap_or_default().to_string_lossy();
     format!(

@@ -9,11 +9,12 @@ use super::service::ServiceSource;
 use crate::compose::schema::{FileSource, FileUse, TmpfsOptions, Volume, VolumeOptions, Word};
 use crate::stack::{Mount, MountSource, TextFile};
 
-/// The permissions of a secret or a config, unless the file has others.
+/// The default permissions of a secret or a config.
 const USUAL_MODE: u32 = 0o444;
 
 impl ServiceSource<'_> {
-    /// In the order of their paths, so that each comes after the one that it is in.
+    /// Returns the service's mounts in the order of their paths, so that each comes after the one
+    /// that contains it.
     pub(super) fn mounts(&self) -> Result<Vec<Mount>, String> {
         let mut mounts = Vec::new();
         for (target, _) in self.config.volumes.iter().flatten() {
@@ -51,7 +52,7 @@ impl ServiceSource<'_> {
             )?);
         }
 
-        // A mount of the file replaces the volume of the image at its path.
+        // A mount in the Compose file replaces the image's volume at the same path.
         let by_target = mounts
             .into_iter()
             .map(|mount| (mount.target.clone(), mount));
@@ -97,12 +98,14 @@ impl ServiceSource<'_> {
             ));
         }
 
-        // Its users may be unable to look into the image, so it need not exist.
+        // The seed need not exist: its users may be unable to look into the image.
         let is_seeded = !options.nocopy && part.as_os_str().is_empty();
         let seed = is_seeded.then(|| self.image.file(target));
         Ok(MountSource::Volume { name, part, seed })
     }
 
+    /// Returns the mount of a secret or a config. `folder` is its default location, and `inline`
+    /// wraps a text that comes from no file.
     fn file_mount(
         &self,
         used: &FileUse,

@@ -64,7 +64,8 @@ impl ServiceSource<'_> {
         pairs.filter_map(read).collect()
     }
 
-    /// Docker gives a port without a number a random one, which no test can know here.
+    /// Returns the published TCP ports. Skips those without a number, which get a random one in
+    /// Docker that no test could know here.
     fn published_ports(&self) -> Result<Vec<PublishedPort>, String> {
         let mut ports = Vec::new();
         for port in self.file.ports.iter().filter(|port| port.is_tcp()) {

@@ -1,4 +1,4 @@
-//! The first process of a container.
+//! Resolves the first process of a container, from the Compose file and else from the image.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -58,7 +58,7 @@ impl ServiceSource<'_> {
             capabilities: self.capabilities(),
             limits: limits.collect(),
             sysctls: sysctls.collect(),
-            // A terminal keeps a shell alive in the same way.
+            // `tty` keeps a shell alive in the same way as an open input.
             has_input: file.stdin_open || file.others.get("tty").is_some_and(|it| *it == true),
             is_read_only: file.read_only,
             shared_memory: shared_memory.unwrap_or(USUAL_SHARED_MEMORY),
@@ -66,7 +66,8 @@ impl ServiceSource<'_> {
         })
     }
 
-    /// The entry point and the command. An entry point in the file drops the command of the image.
+    /// Returns the entry point and the command. An entry point in the file drops the image's
+    /// command.
     fn command_parts(&self) -> (Vec<String>, Vec<String>) {
         let own_entry_point = self.file.entrypoint.clone();
         let has_own_program = own_entry_point.as_ref().is_some_and(|it| !it.is_empty());
@@ -106,6 +107,8 @@ impl ServiceSource<'_> {
         environment
     }
 
+    /// Finds a program's file in the image: on `search_path`, or relative to `folder` if its name
+    /// has a slash.
     fn find_program(&self, name: &str, search_path: &str, folder: &Path) -> Option<PathBuf> {
         let mut folders: Vec<&Path> = search_path.split(':').map(Path::new).collect();
         if name.contains('/') {
@@ -129,6 +132,7 @@ impl ServiceSource<'_> {
         let has = |list: &[String], name: &str| list.iter().any(|it| capability_name(it) == name);
         let (added, dropped) = (&self.file.cap_add, &self.file.cap_drop);
 
+        // A capability that is named outranks `ALL`.
         let is_granted = |name: &&str| {
             let is_usual = USUAL_CAPABILITIES.contains(name) && !has(dropped, "ALL");
             has(added, name) || (is_usual || has(added, "ALL")) && !has(dropped, name)
@@ -140,7 +144,8 @@ impl ServiceSource<'_> {
     }
 }
 
-/// Both are without a limit at -1, which the kernel takes as the highest number.
+/// Returns the soft and the hard limit. The cast turns -1 into the highest number, which the kernel
+/// takes as unlimited.
 fn soft_and_hard(limit: &Ulimit) -> (u64, u64) {
     match *limit {
         Ulimit::Both(value) => (value as u64, value as u64),

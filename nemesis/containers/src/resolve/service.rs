@@ -1,4 +1,4 @@
-//! One service: what its file says, and else what its image says.
+//! Resolves one service: each value comes from the Compose file, or else from the image.
 
 use std::time::Duration;
 
@@ -16,12 +16,14 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
 const HEALTH_START_INTERVAL: Duration = Duration::from_secs(5);
 const HEALTH_RETRIES: u32 = 3;
 
-/// The times for which a container may open a port of its image, at its first start. MySQL needs up to
-/// half a minute for its files. With another program, it is more likely a worker.
+/// The time that a container gets to open a port of its image, at its first start. MySQL needs up
+/// to half a minute to create its files.
 const SERVER_WAIT: Duration = Duration::from_secs(45);
+/// The shorter wait for a container that runs another program than its image's, and so is more
+/// likely a worker.
 const WORKER_WAIT: Duration = Duration::from_secs(8);
 
-/// All that is known about a service.
+/// The sources from which one service is resolved: its entry in the Compose file, and its image.
 pub struct ServiceSource<'a> {
     pub name: &'a str,
     pub file: &'a Service,
@@ -62,7 +64,8 @@ impl ServiceSource<'_> {
         })
     }
 
-    /// The name of a service in reports. Names that had to change get a hash if they would be equal.
+    /// Returns the name of a service in reports. A name that had to change gets a hash if it would
+    /// equal another.
     fn report_name(&self, in_file: &str) -> String {
         let name = service_name_for(in_file);
         let mut others = self
@@ -130,7 +133,8 @@ impl ServiceSource<'_> {
         }
     }
 
-    /// Whether the file starts another program than the image would. A command may have only flags.
+    /// Returns whether the file starts another program than the image would. A command of only
+    /// flags does not.
     fn has_other_program(&self) -> bool {
         let usual = self.config.cmd.iter().flatten().next();
         let own = self.file.command.iter().flatten().next();
@@ -138,7 +142,7 @@ impl ServiceSource<'_> {
             || own.is_some_and(|own| !own.starts_with('-') && Some(own) != usual)
     }
 
-    /// Each value of the file replaces that of the image.
+    /// Returns the health check, if there is one. Each value in the file overrides the image's.
     fn health_check(&self) -> Option<Readiness> {
         let unset = HealthCheck::default();
         let own = self.file.healthcheck.as_ref().unwrap_or(&unset);
@@ -185,7 +189,7 @@ impl ServiceSource<'_> {
     }
 }
 
-/// The ports of `80`, `80/tcp` or `80-82/tcp`; none for another protocol.
+/// Returns the ports of `80`, `80/tcp` or `80-82/tcp`, and none for another protocol.
 fn tcp_ports(text: &str) -> Vec<u16> {
     let ports = parse_port_range(text.trim_end_matches("/tcp"));
     ports.into_iter().flatten().collect()

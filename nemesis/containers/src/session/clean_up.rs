@@ -1,4 +1,4 @@
-//! Leaves only files in the folder of a run that its user can read and delete.
+//! Cleans up the folder of a run, so that it has only files that the user can read and delete.
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
@@ -17,11 +17,12 @@ const SOURCE_ENDINGS: [&str; 10] = [
     "py", "js", "cjs", "mjs", "jsx", "ts", "cts", "mts", "tsx", "go",
 ];
 
-/// After a SIGKILL, containers may write for a moment longer. So the work is repeated until it finds
-/// nothing, at most so many times.
+/// The maximum number of passes that return files to the user. After a SIGKILL, containers may
+/// write for a moment longer, so the pass is repeated until it finds nothing.
 const PASSES_MAX: usize = 10;
 
-/// The janitor: reads the folders of runs until all other processes have ended, and cleans them up.
+/// Runs as the janitor: reads the folders of runs from stdin until all other processes have ended,
+/// and then cleans them up.
 pub fn clean_up_after_end() {
     let _ = setsid();
     let mut paths = Vec::new();
@@ -35,8 +36,8 @@ pub fn clean_up_after_end() {
     }
 }
 
-/// Removes the files of the launchers and the copies of mounted files, and gives all others to the
-/// user. Nobody could act on an error.
+/// Removes the launchers' files and the copies of mounted files, and gives all other files to the
+/// user. Errors are ignored, because nobody could act on them.
 pub fn clean_up(run: &Path) {
     let _ = fs::remove_dir_all(run.join(SHARED).join(SHARED_MOUNTS));
     let _ = fs::remove_dir_all(run.join(SHARED).join(FILES));
@@ -65,7 +66,8 @@ fn clean_up_disk(node: &Path) {
     };
 
     for mount in &launch.mounts {
-        // A config can have passwords. The container may have put a link on the way to it.
+        // Remove configs, which can have passwords. Skip a path in which the container has put a
+        // link.
         if let Storage::InRoot { path, .. } = &mount.storage
             && path.canonicalize().is_ok_and(|real| real == *path)
         {
@@ -75,7 +77,8 @@ fn clean_up_disk(node: &Path) {
     rename_sources(&launch.node.data);
 }
 
-/// A `chown` copies a whole project into the run, where its test runner would find everything twice.
+/// Adds `.copy` to the names of source files. A `chown` in a container copies a whole project into
+/// the run, where the project's test runner would find everything twice.
 fn rename_sources(folder: &Path) {
     let entries = Vec::from_iter(fs::read_dir(folder).into_iter().flatten().flatten());
     for entry in entries {
@@ -95,7 +98,8 @@ fn rename_sources(folder: &Path) {
     }
 }
 
-/// Test runners follow links, and fail at one that leads nowhere. A container's link means nothing here.
+/// Replaces a link with a text file that names its target. Test runners follow links, and fail at a
+/// dangling one. A container's link means nothing on the host.
 fn replace_link(link: &Path) {
     if let Ok(target) = fs::read_link(link)
         && (target.is_absolute() || !link.is_dir())
@@ -106,7 +110,8 @@ fn replace_link(link: &Path) {
     }
 }
 
-/// Root is the user here. Returns whether any file had another owner.
+/// Gives all files of a run to the user, who is root in this namespace. Returns whether any file
+/// had another owner.
 fn hand_back(run: &Path) -> bool {
     let mut has_changed = false;
     let mut left = vec![run.to_owned()];
@@ -119,7 +124,8 @@ fn hand_back(run: &Path) -> bool {
             has_changed |= lchown(&path, Some(0), Some(0)).is_ok();
         }
 
-        // No program of a container keeps the right to become its owner.
+        // Let the user read and write everything, and clear the set-user-ID and set-group-ID bits
+        // of files.
         let mode = about.mode() & 0o7777;
         let wanted = if about.is_dir() {
             mode | 0o700

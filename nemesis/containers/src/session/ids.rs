@@ -10,8 +10,9 @@ use tribunal_nemesis::netns;
 
 use crate::tools::find_all;
 
-/// Maps the ids of a process as soon as it has sent a line. Its arguments: the process, and then the
-/// own id and the first and the number of further ones, for users and for groups.
+/// A shell script that maps the ids of a process as soon as that process sends a line. Its
+/// arguments are the process id, and then for users and for groups: the own id, the first further
+/// id, and the number of further ids.
 const MAPPER: &str =
     r#"read -r _ && newuidmap "$1" 0 "$2" 1 1 "$3" "$4" && newgidmap "$1" 0 "$5" 1 1 "$6" "$7""#;
 
@@ -23,8 +24,8 @@ pub fn lacking_ids() -> Option<String> {
     find_ranges().err()
 }
 
-/// Makes this process root in a user namespace with further ids, unless it is root. Its own files
-/// belong to root there. It must have only one thread.
+/// Makes this process root in a user namespace with further ids, unless it is already root. The
+/// user's files belong to root there. The process must have only one thread.
 pub fn become_root() -> Result<(), String> {
     if geteuid().is_root() {
         return Ok(());
@@ -46,6 +47,7 @@ pub fn become_root() -> Result<(), String> {
     };
     let mut mapper = mapper.map_err(|error| failed(&error))?;
     let entered = unshare(CloneFlags::CLONE_NEWUSER);
+    // The line tells the mapper that the namespace exists.
     if let (Ok(()), Some(input)) = (entered, &mut mapper.stdin) {
         writeln!(input).map_err(|error| failed(&error))?;
     }
@@ -58,7 +60,8 @@ pub fn become_root() -> Result<(), String> {
     Ok(())
 }
 
-/// The id of the ordinary user who is root in this user namespace (`man 7 user_namespaces`).
+/// Returns the id of the ordinary user who is root in this user namespace
+/// (`man 7 user_namespaces`).
 pub fn outside_user() -> Option<u32> {
     let map = fs::read_to_string("/proc/self/uid_map").ok()?;
     match map.lines().next()?.split_whitespace().collect::<Vec<_>>()[..] {
@@ -67,7 +70,7 @@ pub fn outside_user() -> Option<u32> {
     }
 }
 
-/// The first id and the number of ids that this user has, for users and for groups.
+/// Returns this user's ranges of user ids and of group ids, each as its first id and its size.
 fn find_ranges() -> Result<[[String; 2]; 2], String> {
     if ["newuidmap", "newgidmap"]
         .iter()
