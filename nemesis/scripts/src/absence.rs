@@ -1,4 +1,5 @@
-//! The nodes that are cut off. That follows from the links, however a step has named them.
+//! Works out which nodes are *away*: down, or cut off from the main group. This follows from the
+//! links, however a step has named them.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +7,8 @@ use tribunal_adapter::node_names::declared_stack;
 use tribunal_nemesis::schedule::ScheduledFault;
 use tribunal_nemesis::{FaultKind, Node};
 
-/// The weight of a whole service. A node of the largest cluster still has some of it.
+/// The weight of a whole service, which its nodes share. It is large enough that a node of the
+/// largest cluster still gets some.
 const SERVICE_WEIGHT: usize = 1000;
 
 /// The state of the processes and links of a system.
@@ -14,9 +16,10 @@ const SERVICE_WEIGHT: usize = 1000;
 pub(crate) struct Topology {
     /// The nodes that are dead, paused or otherwise out of order.
     pub down: Vec<Node>,
-    /// Two nodes cannot talk if their link is cut in either direction.
+    /// The links that are cut. Two nodes cannot talk if their link is cut in either direction.
     cut: BTreeSet<(Node, Node)>,
-    /// The nodes that faults were aimed at, in their order. Of two equal sides, theirs is cut off.
+    /// The nodes that faults targeted, in the order of the faults. Of two equal sides, the targeted
+    /// one counts as cut off.
     aimed_at: Vec<Node>,
 }
 
@@ -37,9 +40,10 @@ impl Topology {
         self.aimed_at.extend(fault.links.iter().map(|link| link.0));
     }
 
-    /// The nodes that are down or cut off. Those of the latest fault come last.
+    /// Returns the nodes that are down or cut off. The targets of the latest fault come last.
     pub fn away(&self, node_count: Node) -> Vec<Node> {
-        // A minority stays one if the other side dies, and a node that is down connects nobody.
+        // Find the main group twice. First with all nodes, because a minority stays one even if the
+        // other side dies. Then without the nodes that are down, because they connect nobody.
         let mut present = self.main_group((1..=node_count).collect());
         present.retain(|node| !self.down.contains(node));
         let present = self.main_group(present);
@@ -49,7 +53,7 @@ impl Topology {
         away
     }
 
-    /// The largest group of these nodes that reach each other, directly or through others.
+    /// Returns the largest group of these nodes that reach each other, directly or through others.
     fn main_group(&self, mut rest: Vec<Node>) -> Vec<Node> {
         let mut groups = Vec::new();
         while let Some(first) = rest.pop() {
@@ -74,7 +78,8 @@ impl Topology {
     }
 }
 
-/// Each service counts the same, or a large store would never be cut off from a small application.
+/// Returns the size of a group, with each service counting the same. Otherwise a large store would
+/// never be cut off from a small application.
 fn weight_of(group: &[Node]) -> usize {
     let Some(stack) = declared_stack() else {
         return group.len();

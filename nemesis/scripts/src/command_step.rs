@@ -15,12 +15,12 @@ const SHELL_OPERATORS: [&str; 5] = ["|", "||", "&&", "&", "2>&1"];
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommandStep {
-    /// The command runs once for each of these.
+    /// The nodes at which the command runs, once for each.
     pub nodes: String,
     pub program: StepProgram,
-    /// Without one, the command must exit with 0.
+    /// The expected output. Without an expectation, the command must exit with 0.
     pub expectation: Option<Expectation>,
-    /// The time for which it is repeated until it succeeds.
+    /// The time for which the command is retried until it succeeds.
     pub within: Option<Duration>,
     pub is_optional: bool,
     pub is_background: bool,
@@ -58,6 +58,7 @@ struct CommandWords {
 impl CommandStep {
     pub(crate) fn parse(verb: &str, words: &[&str]) -> Result<CommandStep, String> {
         let (words, command) = split_at_dashes(words);
+        // `run` and `expect` need a command after `--`, and `maintenance` takes none.
         if command.is_empty() != (verb == "maintenance") {
             return Err(describe_form(verb));
         }
@@ -104,7 +105,7 @@ impl CommandStep {
         }
     }
 
-    /// Empty for maintenance.
+    /// Returns the program and its arguments. Empty for maintenance.
     pub fn words(&self) -> &[String] {
         match &self.program {
             StepProgram::Words(words) => words,
@@ -113,12 +114,14 @@ impl CommandStep {
     }
 }
 
-/// Refuses what would only reach the program as a further argument.
+/// Refuses shell operators and misplaced flags, which would only reach the program as further
+/// arguments.
 fn check_words(command: &[String]) -> Result<(), String> {
     let mut operator = command
         .iter()
         .find(|it| SHELL_OPERATORS.contains(&it.as_str()));
-    // Redis takes `>` as its last arguments.
+    // Take `>` for a redirection only before a final file name: Redis takes `>` as its last
+    // arguments.
     if let [.., word, file] = command
         && [">", ">>", "<"].contains(&word.as_str())
         && word != file
@@ -175,7 +178,7 @@ impl Expectation {
         lines.iter().position(|line| pattern.is_match(line))
     }
 
-    /// Whether the pattern is in this output. `^` and `$` are the ends of its lines.
+    /// Returns whether the pattern is in this output. `^` and `$` match at the ends of its lines.
     pub fn is_in(&self, output: &str) -> bool {
         let pattern = Pattern::new(&format!("(?mR){}", self.pattern));
         pattern.is_ok_and(|it| it.is_match(output.trim_end_matches(['\r', '\n'])))

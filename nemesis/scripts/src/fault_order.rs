@@ -1,4 +1,5 @@
-//! The words of `tribunal fault`, and the fault that they describe.
+//! The arguments of `tribunal fault`, and their conversion to a `ScheduledFault`. The fault steps
+//! of scripts use the same words.
 
 use std::time::Duration;
 
@@ -87,7 +88,8 @@ impl FaultOrder {
         }
     }
 
-    /// The fault without its times, and not yet checked. If there are `links`, a partition cuts those.
+    /// Returns the fault, without its times and not yet validated. If there are `links`, a
+    /// partition cuts those.
     pub fn to_fault(&self, links: &[NodePair], nodes: Node) -> Result<ScheduledFault, String> {
         let kind = parse_kind(self.kind.as_deref().unwrap_or_default())?;
         let mut fault = ScheduledFault {
@@ -103,7 +105,7 @@ impl FaultOrder {
             file: self.file.clone(),
             damage: self.damage,
             main_process: self.is_main_only,
-            // A replay must not wait for a sync either.
+            // The power fails at once, and a replay must not wait for a sync either.
             sync: (kind == FaultKind::PowerLoss).then_some(0),
             ..ScheduledFault::new(kind, Duration::ZERO, Duration::ZERO, Targets::All)
         };
@@ -113,6 +115,7 @@ impl FaultOrder {
         Ok(fault)
     }
 
+    /// Sets the fault's targets from `target` and `peer`, and gives a partition its shape.
     fn aim(&self, fault: &mut ScheduledFault, nodes: Node) -> Result<(), String> {
         let (kind, target) = (fault.fault, self.target.as_deref().unwrap_or_default());
         match &self.peer {
@@ -153,7 +156,8 @@ impl FaultOrder {
     }
 }
 
-/// The plugin for pytest has other words for some faults.
+/// Parses a kind of fault. For the other words that the pytest plugin uses, the error suggests
+/// ours.
 pub fn parse_kind(word: &str) -> Result<FaultKind, String> {
     word.parse().map_err(|mut error: UnknownWord| {
         error.nearest = match word {
@@ -165,7 +169,7 @@ pub fn parse_kind(word: &str) -> Result<FaultKind, String> {
     })
 }
 
-/// Takes the words of a schedule's `targets`, and commas in place of its list.
+/// Parses targets as in a schedule's `targets`, with commas in place of its list.
 pub(crate) fn parse_targets(word: &str) -> Result<Targets, String> {
     let is_one_word = ["all", "rolling"].contains(&word)
         || word.parse::<Role>().is_ok()
@@ -179,7 +183,7 @@ pub(crate) fn parse_targets(word: &str) -> Result<Targets, String> {
     serde_json::from_value(written).map_err(|error| error.to_string())
 }
 
-/// The nodes that these names stand for.
+/// Returns the nodes that a comma-separated list of nodes and services stands for.
 pub fn parse_nodes(word: &str) -> Result<Vec<Node>, String> {
     match parse_targets(word)? {
         Targets::Nodes(nodes) => Ok(nodes),
@@ -201,6 +205,7 @@ fn links_between(one_end: &str, other_end: &str) -> Result<Vec<NodePair>, String
     Ok(ones.iter().flat_map(pairs_of).collect())
 }
 
+/// Returns the shape of a partition that has `side` on one side.
 fn shape_with_side(side: &Targets, nodes: Node) -> Option<Shape> {
     match side {
         Targets::Role(Role::Leader) | Targets::LeaderOf(_) => Some(Shape::IsolateLeader),

@@ -1,4 +1,8 @@
-//! The step that starts a fault: the words of `tribunal fault`, and those that only a script can have.
+//! The step that starts a fault. It takes the arguments of `tribunal fault`, and some that only a
+//! script can have.
+//!
+//! A *timed* fault starts at its `--at`. A *held* fault has no `--for`, and lasts until a later
+//! step heals it.
 
 use std::fmt;
 use std::time::Duration;
@@ -57,7 +61,7 @@ impl FaultStep {
         Ok(step)
     }
 
-    /// The step for a fault of a schedule, with its time and its length.
+    /// Returns the step for a fault of a schedule, with its time and its length.
     pub fn timed(fault: &ScheduledFault) -> FaultStep {
         let crash = fault.crash.as_ref();
         FaultStep {
@@ -78,7 +82,7 @@ impl FaultStep {
         }
     }
 
-    /// The same for a fault that starts at once, and stays until its heal.
+    /// Returns the step for a fault that starts at once, and stays until it is healed.
     pub fn held(fault: &ScheduledFault) -> FaultStep {
         let mut step = FaultStep::timed(fault);
         step.at = None;
@@ -100,11 +104,13 @@ impl FaultStep {
         self.order.lasts.is_none()
     }
 
+    /// Returns whether the fault is skipped if it cannot begin in the time of `--within`.
     pub fn may_be_skipped(&self) -> bool {
         self.within.is_some() && self.after.is_none()
     }
 
-    /// A target that is no end of a link would never be touched.
+    /// Parses the links, and refuses a target that is no end of any, since the fault would never
+    /// touch it.
     fn checked_links(&self) -> Result<Vec<NodePair>, String> {
         let links: Vec<NodePair> = self
             .links
@@ -125,7 +131,7 @@ impl FaultStep {
         Ok(links)
     }
 
-    /// Its targets must no longer have the names of a round.
+    /// Returns the validated fault. The names of a round must already be replaced by nodes.
     pub(crate) fn to_fault(&self, nodes: Node) -> Result<ScheduledFault, String> {
         let mut fault = self.order.to_fault(&self.checked_links()?, nodes)?;
         fault.at = self.at.unwrap_or_default();
@@ -153,7 +159,7 @@ impl fmt::Display for FaultStep {
         write!(f, "{} {}", self.kind(), self.target())?;
         write_option(f, "", &order.peer)?;
 
-        // Its effect.
+        // The options for the fault's effect.
         write_option(f, "--shape", &order.shape)?;
         for link in &self.links {
             write!(f, " --link {link}")?;
@@ -169,7 +175,7 @@ impl fmt::Display for FaultStep {
         write_option(f, "--crash", &self.crash)?;
         write_option(f, "--lag", &self.lag.map(Seconds))?;
 
-        // Its time.
+        // The options for the fault's timing.
         write_option(f, "--after", &self.after.map(trigger_word))?;
         write_option(f, "--file", &order.file)?;
         write_option(f, "--since", &self.since.as_ref().map(precursor_word))?;
@@ -192,7 +198,7 @@ impl fmt::Display for FaultStep {
     }
 }
 
-/// `write:3` stands for a schedule's `{"write": 3}`.
+/// Parses a trigger point. `write:3` stands for a schedule's `{"write": 3}`.
 fn parse_trigger(word: &str) -> Result<TriggerEvent, String> {
     let event = match word.split_once(':') {
         None => json!({ word: 1 }),

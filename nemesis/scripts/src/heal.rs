@@ -1,4 +1,7 @@
-//! The faults that a `heal` or a `start` ends: those that were started with its words, or else on its nodes.
+//! Finds the faults that a `heal` or a `start` step ends: those that were started with the same
+//! target words, or else those on the same nodes.
+//!
+//! A *held* fault is one that lasts until such a step.
 
 use std::fmt;
 
@@ -12,17 +15,18 @@ use crate::names::{Naming, RoundNames};
 use crate::start_step::{ENDING_KINDS, StartStep};
 use crate::step::write_option;
 
-/// Selects earlier faults by the words with which they were started. Without any, it selects all.
+/// Selects earlier faults by the kind and the targets with which they were started. An empty filter
+/// selects all.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FaultFilter {
     kind: Option<FaultKind>,
     pub(crate) targets: Option<String>,
 }
 
-/// A fault that waits for its heal.
+/// A fault that waits to be healed, or one node's part of it.
 #[derive(Clone)]
 pub(crate) struct HeldPart<'a> {
-    /// Its place among the faults of the round.
+    /// The fault's position among the faults of the round.
     pub index: usize,
     pub step: &'a FaultStep,
     pub nodes: Vec<Node>,
@@ -39,6 +43,7 @@ impl FaultFilter {
         Ok(FaultFilter { kind, targets })
     }
 
+    /// Returns whether the fault has the filter's kind, and only targets that the filter lists.
     pub fn selects(&self, fault: &FaultStep) -> bool {
         let has_targets = self.targets.as_ref().is_none_or(|listed| {
             let mut targets = fault.target().split(',');
@@ -47,12 +52,13 @@ impl FaultFilter {
         has_targets && self.has_kind_of(fault)
     }
 
-    /// Follows its fault, which has got another kind.
+    /// Updates the filter's kind, if it has one, after its fault was changed to `kind`.
     pub(crate) fn replace_kind(&mut self, kind: FaultKind) {
         self.kind = self.kind.and(Some(kind));
     }
 
-    /// The filter with only the targets that these steps hold. `None` if those are all, or none.
+    /// Returns the filter with only the targets that held faults in `steps` have. Returns `None` if
+    /// that leaves all targets, or none.
     pub fn narrowed_to(&self, steps: &[Step]) -> Option<FaultFilter> {
         let faults = steps.iter().filter_map(Step::fault);
         let selected = faults.filter(|it| it.is_held() && self.selects(it));
@@ -66,12 +72,15 @@ impl FaultFilter {
         })
     }
 
-    /// The indices of the faults that it heals. Each of its targets must have one.
+    /// Returns the indices of the faults that the filter heals. Fails unless each of its targets
+    /// has one.
     pub(crate) fn find_healed(
         &self,
         held: &[HeldPart<'_>],
         names: &RoundNames,
     ) -> Result<Vec<usize>, String> {
+        // First match by words. Words that match no fault may still mean its nodes, its kind or
+        // `all`.
         let mut healed = Vec::from_iter(held.iter().filter(|it| self.selects(it.step)));
         let other_words = self.words_beyond(&Vec::from_iter(healed.iter().map(|it| it.step)));
         let nodes = Vec::from_iter(
@@ -105,7 +114,7 @@ impl FaultFilter {
         self.targets.iter().flat_map(|it| it.split(','))
     }
 
-    /// Its targets with which none of these faults was started.
+    /// Returns the filter's targets with which none of these faults was started.
     fn words_beyond(&self, faults: &[&FaultStep]) -> Vec<&str> {
         let known = Vec::from_iter(faults.iter().flat_map(|it| it.target().split(',')));
         self.words().filter(|it| !known.contains(it)).collect()
@@ -149,8 +158,8 @@ impl HeldPart<'_> {
 }
 
 impl StartStep {
-    /// The nodes that it starts, each with the index of the fault that has ended it, unless it is
-    /// `unstarted`. `all` means all that are down.
+    /// Returns the nodes that this step starts, each with the index of the fault that took it down,
+    /// unless it is `unstarted`. `all` means all nodes that are down.
     pub(crate) fn find_nodes(
         &self,
         held: &[HeldPart<'_>],
@@ -162,7 +171,7 @@ impl StartStep {
                 .filter(|it| ENDING_KINDS.contains(&it.step.kind())),
         );
 
-        // After `kill leader`, nobody has that role.
+        // Match by the fault's target word first: after `kill leader`, no node has that role.
         let named = ended
             .iter()
             .filter(|it| self.nodes == "all" || it.step.target() == self.nodes);
@@ -204,7 +213,7 @@ impl StartStep {
     }
 }
 
-/// The nodes of a fault, as far as they are known before it begins.
+/// Returns the nodes of a fault, as far as they are known before it begins.
 pub(crate) fn planned_nodes(fault: &ScheduledFault, node_count: Node) -> Vec<Node> {
     match &fault.targets {
         Targets::Nodes(nodes) => nodes.clone(),
@@ -213,14 +222,15 @@ pub(crate) fn planned_nodes(fault: &ScheduledFault, node_count: Node) -> Vec<Nod
     }
 }
 
-/// The fault of the step at this position: whole, or one for each node if they return one by one.
+/// Returns the fault of the step at `position`: whole, or split into one fault for each node if
+/// later steps heal the nodes separately.
 pub(crate) fn split_for_heals(
     fault: ScheduledFault,
     steps: &[Step],
     position: usize,
     node_count: Node,
 ) -> Vec<ScheduledFault> {
-    // The others have one moment, or one side, for all their nodes.
+    // Other faults share a trigger or a side of a partition, so they cannot be split.
     let is_node_by_node = ENDING_KINDS.contains(&fault.fault) || fault.fault == FaultKind::Pause;
     let can_split = is_node_by_node && fault.after.is_none() && !fault.quiet;
 
@@ -235,7 +245,8 @@ pub(crate) fn split_for_heals(
     parts.collect()
 }
 
-/// Whether a step goes by nodes while the fault at this position is in place.
+/// Returns whether a later `heal` or `start` may end the fault at `position` for only some of its
+/// nodes.
 fn may_end_in_parts(steps: &[Step], position: usize) -> bool {
     let mut held: Vec<(usize, &FaultStep)> = Vec::new();
     for (current, step) in steps.iter().enumerate() {

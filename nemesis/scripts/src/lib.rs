@@ -1,5 +1,5 @@
-//! Scripts say which fault comes when, in roles and conditions. Names and times would not survive
-//! another election.
+//! Scripts say which fault comes when. They use roles and conditions, because node names and fixed
+//! times would not survive another election.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!

@@ -1,4 +1,5 @@
-//! The step that names some nodes.
+//! The step that gives a name to some nodes, such as `old = leader`. Later steps of the round use
+//! the name. A node is *away* if it is down, paused or cut off.
 
 mod round_names;
 
@@ -14,12 +15,12 @@ use crate::step::write_option;
 const EXPECTED: &str = "expected `leader`, `follower`, `leader or any`, `any`, `any 2`, `all` or nodes after `=`, \
                         and then at most `of SERVICE` and `except a,b`";
 
-/// `stale = any 2 of db except old`
+/// A step that names nodes, such as `stale = any 2 of db except old`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Naming {
     pub name: String,
     pub choice: NodeChoice,
-    /// Whether any node will do if none has the role at this moment.
+    /// True if any node will do when none has the role at this moment.
     pub or_any: bool,
     pub among: Option<String>,
     pub except: Option<String>,
@@ -27,15 +28,18 @@ pub struct Naming {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeChoice {
-    /// The leader of the nodes that are not away. One that is cut off may still claim to lead.
+    /// The leader among the nodes that are not away. A node that is cut off may still claim to
+    /// lead.
     Leader,
-    /// So many nodes that are not away, and others in the next round. Those without a name come first.
+    /// This number of nodes that are not away, and different ones in the next round. Nodes without
+    /// a name come first.
     Any(usize),
-    /// One such node that does not lead, and all of them.
+    /// One node that is not away and does not lead.
     Follower,
+    /// All nodes that are not away and do not lead.
     Followers,
     All,
-    /// Exactly the nodes that it is among: `old = n1`.
+    /// Exactly the nodes in `among`, as in `old = n1`.
     Listed,
 }
 
@@ -93,7 +97,7 @@ impl Naming {
         })
     }
 
-    /// The choice for which `await leader` waits.
+    /// Returns the naming of the leader for which `await leader` waits.
     pub(crate) fn leader_among(nodes: Option<&str>) -> Naming {
         Naming {
             name: String::new(),
@@ -104,7 +108,8 @@ impl Naming {
         }
     }
 
-    /// The naming that a word such as `leader` or `db.follower` implies, unless a service has that name.
+    /// Returns the naming that a word such as `leader` or `db.follower` implies, unless a service
+    /// has that name.
     pub(crate) fn of_role(word: &str) -> Option<Naming> {
         if parse_nodes(word).is_ok() {
             return None;
@@ -142,6 +147,7 @@ impl fmt::Display for Naming {
     }
 }
 
+/// Splits a final `keyword value` off the words.
 fn split_clause<'a>(words: &'a [&'a str], keyword: &str) -> (&'a [&'a str], Option<String>) {
     match words {
         [rest @ .., word, value] if *word == keyword => (rest, Some(value.to_string())),
@@ -149,12 +155,12 @@ fn split_clause<'a>(words: &'a [&'a str], keyword: &str) -> (&'a [&'a str], Opti
     }
 }
 
-/// Whether a word is a target without any step that names it.
+/// Returns whether a word is already a target, without any step that names it.
 pub(crate) fn is_taken(word: &str) -> bool {
     parse_targets(word).is_ok()
 }
 
-/// The placeholders of a named node, each with its text.
+/// Returns the placeholders of a named node, each with its full text, such as `{address@old}`.
 pub(crate) fn placeholders_of(name: &str) -> impl Iterator<Item = (&'static str, String)> {
     let all = ["address"].into_iter().chain(NODE_PLACEHOLDERS);
     all.map(move |placeholder| (placeholder, format!("{{{placeholder}@{name}}}")))

@@ -1,4 +1,5 @@
-//! The goals of scenarios, and the events of clients that reach them.
+//! The goals that a script's waits have for clients, and the counts of client operations that show
+//! when one is reached.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,13 +8,14 @@ use tribunal_nemesis::{Node, node_name};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// Nodes that are not away have acknowledged so many writes.
+    /// Nodes that are not away have acknowledged this number of writes.
     Writes(u64),
-    /// This node has received so many requests.
+    /// This node has received this number of requests.
     RequestsAt(Node, u64),
     /// A write is under way: at this node, or at any.
     OpenWrite(Option<Node>),
-    /// Half of the requests that are open now have got their response, or their client has given up.
+    /// Half of the requests that are open now have received their response, or their client has
+    /// given up.
     OpenRequestsEnd,
     AnySuccess,
 }
@@ -38,15 +40,16 @@ impl Goal {
     }
 }
 
-/// The operations that clients have begun since some time of the run, by node.
+/// Counts the operations that clients have begun since some time of the run, by node.
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
     since: Duration,
     by_node: BTreeMap<Node, NodeCounts>,
-    /// The writes without an outcome, whenever they began.
+    /// The number of writes without an outcome at each node, whenever they began.
     open_writes: BTreeMap<Node, u64>,
     open_requests: u64,
-    /// The requests that were open at `since`, and those of them that have ended.
+    /// The number of requests that were open at `since`. `earlier_ends` counts those that have
+    /// ended.
     earlier_requests: u64,
     earlier_ends: u64,
 }
@@ -76,7 +79,8 @@ impl Observations {
         *self.open_writes.entry(node).or_default() += u64::from(is_write);
     }
 
-    /// `acknowledged_by` is set for a success. After a redirect, it is not the node that was `asked`.
+    /// Counts the end of an operation. `acknowledged_by` is set for a success. After a redirect, it
+    /// differs from the node that was `asked`.
     pub fn on_completion(
         &mut self,
         asked: Node,
@@ -98,13 +102,13 @@ impl Observations {
         }
     }
 
-    /// The number of writes that clients have sent to nodes that are not `away`.
+    /// Returns the number of writes that clients have sent to nodes that are not `away`.
     pub fn sent_writes(&self, away: &[Node]) -> u64 {
         let others = self.by_node.iter().filter(|(node, _)| !away.contains(node));
         others.map(|(_, counts)| counts.writes).sum()
     }
 
-    /// `away` are the nodes that are down, paused or cut off.
+    /// Returns whether the goal is reached. `away` are the nodes that are down, paused or cut off.
     pub fn has_reached(&self, goal: Goal, away: &[Node]) -> bool {
         let at = |node: Node| self.by_node.get(&node).copied().unwrap_or_default();
         match goal {
@@ -114,7 +118,8 @@ impl Observations {
             }
             Goal::RequestsAt(node, least) => at(node).requests >= least,
             Goal::OpenWrite(wanted) => self.open_writes.iter().any(|(node, open)| {
-                // A quick one may be over by the time that anybody looks.
+                // Count new writes even if they have ended: a quick write may be over before the
+                // next poll.
                 wanted.is_none_or(|wanted| wanted == *node) && open + at(*node).writes > 0
             }),
             Goal::OpenRequestsEnd => 2 * self.earlier_ends >= self.earlier_requests,

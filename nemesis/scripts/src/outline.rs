@@ -1,7 +1,9 @@
-//! Goes through a script without a cluster, to find its mistakes and all that it needs of a system.
+//! Dry-runs a script without a cluster, to find its mistakes and everything that it needs from a
+//! system.
 //!
-//! Nobody knows yet which nodes the names will get. Here they get different ones where they can, which
-//! is the worst case for a contract.
+//! The nodes that the names will get are not known yet. Here names get different nodes where they
+//! can, which is the worst case for a contract. A node is *away* if it is down, paused or cut off.
+//! A *held* fault lasts until a later step heals it.
 
 use std::time::Duration;
 
@@ -17,16 +19,16 @@ use crate::start_step::StartStep;
 use crate::wait::{Condition, Wait};
 use crate::{Script, Step};
 
-/// The length of every step. Only the order matters.
+/// The duration of every step in the dry run. Only the order matters.
 const STEP_TIME: Duration = Duration::from_millis(1);
 
 const MAY_BE_SKIPPED: &str =
     "this needs a fault that may be skipped; remove the --within of that one";
 
-/// Each entry of a list begins with the position of its step.
+/// The needs of a script. Each entry of a list begins with the position of its step.
 #[derive(Debug, Default)]
 pub struct Outline {
-    /// Faults overlap here if they can overlap in a round.
+    /// The faults, with made-up times. They overlap here if they can overlap in a round.
     pub faults: Vec<(usize, ScheduledFault)>,
     /// A node of each service that must report its leader.
     pub leaders: Vec<(usize, Node)>,
@@ -39,7 +41,7 @@ pub struct Outline {
     pub starts: Vec<(usize, (Node, StartStep))>,
     /// The nodes whose logs must be followed.
     pub logs: Vec<(usize, Node)>,
-    /// The most nodes that are away during a wait that the round needs.
+    /// The largest number of nodes that are away during a wait that is not optional.
     pub most_away_in_a_wait: usize,
 }
 
@@ -49,13 +51,14 @@ pub struct WrongStep {
     pub why: String,
 }
 
+/// The state of a round, as far as it can be known without a cluster.
 struct DryRun<'a> {
     steps: &'a [Step],
     node_count: Node,
     has_only_timed_faults: bool,
     is_load_on: bool,
     names: RoundNames,
-    /// The last node that was taken for a leader, until the next action.
+    /// The last node that was assumed to lead, until the next action.
     leader: Option<Node>,
     held: Vec<HeldPart<'a>>,
     unstarted: Vec<Node>,
@@ -97,6 +100,7 @@ impl Outline {
 }
 
 impl<'a> DryRun<'a> {
+    /// Takes a step, with the roles that it mentions bound only for that step.
     fn take_with_roles(&mut self, position: usize) -> Result<(), String> {
         let roles = self.names.implied_by(&self.steps[position]);
         roles
@@ -202,6 +206,8 @@ impl<'a> DryRun<'a> {
             ));
         }
 
+        // Replace the times by the order of the steps. A held or timed fault lasts until it is
+        // healed, or to the end.
         if !self.has_only_timed_faults {
             fault.at = STEP_TIME * position as u32;
             fault.lasts = STEP_TIME;
@@ -260,7 +266,7 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
-    /// Notes what the nodes after `at` must be able to do.
+    /// Records what the nodes after `at` must provide: logs, a leader's report, or clients.
     fn add_awaited_nodes(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
         let (needs, nodes) = match (wait.condition, wait.at.as_deref()) {
             (Condition::Log(_), at) => (
@@ -274,7 +280,7 @@ impl<'a> DryRun<'a> {
                 (&mut self.outline.leaders, nodes)
             }
             (_, None) => return Ok(()),
-            // These need no clients.
+            // These conditions need no clients at the nodes, so only check the names.
             (Condition::WriteTraffic | Condition::Send | Condition::CatchUp, Some(at)) => {
                 return self.names.nodes(at).map(drop);
             }
@@ -327,6 +333,8 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
+    /// Returns the latest fault before `position` that `filter` selects. It must be certain to have
+    /// begun.
     fn find_latest(&self, position: usize, filter: &FaultFilter) -> Result<&FaultStep, String> {
         let mut earlier = self.steps[..position].iter().filter_map(Step::fault);
         let latest = earlier.rfind(|step| filter.selects(step));
@@ -356,7 +364,8 @@ impl<'a> DryRun<'a> {
     }
 }
 
-/// The links that a partition will cut, except for a bridge or a ring, which cuts no node off.
+/// Returns the links that a partition will cut. A bridge or a ring is left out, because it cuts no
+/// node off.
 pub(crate) fn planned_cuts(fault: &ScheduledFault, node_count: Node) -> Vec<(Node, Node)> {
     let mut cuts = Vec::from_iter(
         fault

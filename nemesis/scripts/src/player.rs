@@ -9,10 +9,11 @@
 //!
 //! Invariants:
 //!
-//! - This player injects all faults of a workload. Scenarios, timed schedules, soaks and users only write
-//!   scripts. The player knows the cluster through the trait `Stage`, so its tests need no processes.
-//! - A step does what it says, or its round does not count. No other node replaces a target, and `absence`
-//!   derives the unreachable nodes from processes and links.
+//! - This player injects all faults of a workload. Scenarios, timed schedules, soaks and users only
+//!   write scripts. The player sees the cluster through the trait `Stage`, so its tests need no
+//!   processes.
+//! - A step does what it says, or it *misses* and its round does not count. No other node replaces
+//!   a target, and `absence` derives the unreachable nodes from processes and links.
 
 mod faults;
 mod operator;
@@ -36,10 +37,11 @@ use crate::{Script, Step};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A probe may start a program for each node.
+/// The pause between two probes for the leader. It is longer, because a probe may start a program
+/// for each node.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The choices of `any`: each turn begins one place later in an order of all nodes.
+/// The order in which `any` chooses nodes. Each turn begins one place later in it.
 pub struct NodeOrder {
     pub nodes: Vec<Node>,
     pub turn: usize,
@@ -51,6 +53,7 @@ pub struct MissedStep {
     pub miss: Miss,
 }
 
+/// The state of one round of a script while it is played.
 struct Round<'a, S: Stage> {
     stage: &'a mut S,
     steps: &'a [Step],
@@ -60,15 +63,18 @@ struct Round<'a, S: Stage> {
     skipped: Vec<HeldPart<'a>>,
     background: Vec<BackgroundCommand>,
     unstarted: Vec<Node>,
-    /// The last leader that a step has found before the latest action, and since.
+    /// The last leader that a step found before the latest action.
     former_leader: Option<Node>,
+    /// The last leader that a step has found so far.
     leader: Option<Node>,
     load_pause: Option<S::LoadPause>,
-    /// It is a violation only if all earlier steps turn out to have done what they say.
+    /// A failed `expect`. It is a violation only if all earlier steps turn out to have done what
+    /// they say.
     unmet: Option<UnmetExpectation>,
 }
 
-/// The round counts if every wait was met, its commands succeeded, and its faults took effect.
+/// Plays one round. The round counts (`Ok`) if every wait was met, its commands succeeded, and its
+/// faults took effect.
 pub async fn play(
     script: &Script,
     order: &NodeOrder,
@@ -90,6 +96,7 @@ pub async fn play(
     };
     let taken = round.take_steps().await;
     let mut background = Ok(());
+    // After a failed `expect`, check the background commands before the heal can affect them.
     if round.unmet.is_some() {
         background = round.end_background().await;
     }
@@ -97,6 +104,7 @@ pub async fn play(
         .stage
         .note_end_of_steps(taken.is_ok() && round.unmet.is_none())
         .await;
+    // However the steps ended, resume the load and heal every fault.
     round.load_pause = None;
 
     let healed = round.heal_all().await;
@@ -109,7 +117,7 @@ pub async fn play(
         return Ok(());
     }
 
-    // A fault without effect explains a later wait in vain.
+    // Prefer to report a fault without effect, which explains why a later wait was not met.
     match result.and(healed) {
         Err(missed) if missed.miss == Miss::NoTime => Err(missed),
         result => round.require_effects().and(result),
@@ -128,7 +136,7 @@ pub async fn await_leader(stage: &impl Stage, among: &[Node], limit: Duration) -
     None
 }
 
-/// Gives a step up when the time of the run is over.
+/// Runs a step, and gives it up when the time of the run is over.
 async fn before<T>(deadline: Option<Instant>, step: impl Future<Output = T>) -> Result<T, Miss> {
     match deadline {
         Some(deadline) => timeout_at(deadline, step).await.or(Err(Miss::NoTime)),
@@ -136,7 +144,8 @@ async fn before<T>(deadline: Option<Instant>, step: impl Future<Output = T>) -> 
     }
 }
 
-/// Whether the miss of a step may be a violation, so that it must have its usual time.
+/// Returns whether a miss of this step may be a violation. Such a step gets its usual time, even
+/// past the run's deadline.
 fn tests_promise(step: &Step) -> bool {
     let Step::Await(wait) = step else {
         return false;
@@ -173,6 +182,8 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(())
     }
 
+    /// Takes a step or a group of timed faults, with the roles that they mention bound only
+    /// meanwhile.
     async fn take_with_roles(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
         if position == 0 || group[0].is_action() {
             self.watch_logs_from(position + group.len() - 1);
@@ -222,11 +233,14 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(())
     }
 
+    /// Chooses nodes for a naming and binds them. Waits for candidates for up to the recovery
+    /// limit.
     async fn name(&mut self, naming: &Naming) -> Result<(), Miss> {
         let limit = self.stage.recovery_limit();
         let deadline = Instant::now() + limit;
 
-        // Nodes come and go while faults run in the background, or after an exit of their own.
+        // Retry, because nodes come and go while faults run in the background, or after they exit
+        // by themselves.
         let (mut nodes, leader) = loop {
             match self.find_candidates(naming).await {
                 Ok(found) => break found,
@@ -247,7 +261,7 @@ impl<'a, S: Stage> Round<'a, S> {
         self.names.bind(&naming.name, nodes).map_err(Miss::Goal)
     }
 
-    /// The nodes among which a naming can choose now, and their leader if it needs one.
+    /// Returns the nodes among which a naming can choose now, and their leader if it needs one.
     async fn find_candidates(&self, naming: &Naming) -> Result<(Vec<Node>, Option<Node>), String> {
         let away = self.away();
         let nodes = self.names.candidates(naming, &away)?;
@@ -279,6 +293,7 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(leader)
     }
 
+    /// Returns the nodes of this node's service that are not down, paused or cut off.
     fn present_peers_of(&self, node: Node) -> Vec<Node> {
         let away = self.away();
         let mut peers = self.names.peers_of(node);
@@ -286,6 +301,7 @@ impl<'a, S: Stage> Round<'a, S> {
         peers
     }
 
+    /// Returns whether the round has already found a problem, so that no further step should run.
     fn is_decided(&self) -> bool {
         self.unmet.is_some() || self.stage.is_broken()
     }

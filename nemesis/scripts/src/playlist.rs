@@ -8,24 +8,27 @@ use tribunal_nemesis::{Damage, FaultKind, Node};
 
 use crate::Step;
 
-/// A script is given up after so many rounds that did not count, and two more for each that did. One that
-/// meets its waits in two rounds of three gets there in fewer than one of 100 runs.
+/// A script is given up after this number of rounds that did not count, plus two for each that did.
+/// A script that meets its waits in two rounds of three is given up in fewer than one of 100 runs.
 const MISSES_MAX: u32 = 5;
 
+/// A named list of steps, and the rules for playing it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Script {
-    /// The name of its scenario. It decides nothing.
+    /// The name of the script's scenario. It affects no behaviour.
     pub name: String,
     pub rounds: u32,
-    /// Whether a round that misses a wait is not repeated, and leaves the verdict alone.
+    /// True if a round that misses a wait is not repeated, and does not affect the verdict.
     pub is_optional: bool,
-    /// Whether no request follows a round, because one could wake up a queue that has lost its last jobs.
+    /// True if no request follows a round, because a request could wake up a queue that has lost
+    /// its last jobs.
     pub is_quiet: bool,
-    /// Whether a seed has drawn its nodes, so that a replay may hit those with the same roles instead.
+    /// True if a seed chose the script's nodes, so that a replay may hit the nodes with the same
+    /// roles instead.
     pub has_drawn_nodes: bool,
-    /// Whether each round is a run of its own, on new nodes.
+    /// True if each round is a separate run, on new nodes.
     pub is_fresh: bool,
-    /// The nodes that first run at a `start`. Only new nodes can.
+    /// The nodes that are down until a `start` step. Only new nodes can be.
     pub down: Vec<Node>,
     pub steps: Vec<Step>,
 }
@@ -35,7 +38,7 @@ pub struct Playlist {
     pub scripts: Vec<Script>,
     /// The number of passes through all scripts.
     pub repeat: u32,
-    /// Set if `shrink` has measured it.
+    /// The rate at which rounds fail, if `shrink` has measured it.
     pub failed: Option<RoundRate>,
 }
 
@@ -46,7 +49,7 @@ pub struct RoundRate {
     pub rounds: u32,
 }
 
-/// The rounds of one script in one pass.
+/// Counts the rounds of one script in one pass.
 #[derive(Default)]
 pub struct RoundCount {
     counted: u32,
@@ -54,7 +57,7 @@ pub struct RoundCount {
 }
 
 impl Script {
-    /// One round that a generator has written. It may not fit the system, so it is optional.
+    /// Returns a generated script of one round. It may not fit the system, so it is optional.
     pub fn generated(name: &str, steps: Vec<Step>) -> Script {
         Script {
             name: name.to_owned(),
@@ -68,7 +71,7 @@ impl Script {
         }
     }
 
-    /// The same for faults of a schedule.
+    /// Returns a generated script for faults of a schedule, whose nodes a seed chose.
     pub fn drawn(name: &str, steps: Vec<Step>) -> Script {
         Script {
             has_drawn_nodes: true,
@@ -76,20 +79,22 @@ impl Script {
         }
     }
 
-    /// A command or a start may disturb the system as much as a fault, so it counts as one.
+    /// Returns whether the script disturbs the system. A command or a start may do so as much as a
+    /// fault, so it counts as one.
     pub fn has_faults(&self) -> bool {
         self.steps.iter().any(Step::is_action)
     }
 
-    /// Whether a round may leave changes to the later ones that only its author knows.
+    /// Returns whether a round may leave changes for later rounds that only the script's author
+    /// knows.
     pub fn leaves_changes(&self) -> bool {
         !self.is_fresh && self.steps.iter().any(Step::is_opaque)
     }
 
-    /// Whether a second round could fail an `expect` only because of the commands in the first, which
-    /// has missed this step.
+    /// Returns whether, after a first round that missed this step, a second round could fail an
+    /// `expect` only because of the first round's commands.
     pub fn is_spoilt_by_miss(&self, position: usize) -> bool {
-        // A fault may show that it has had no effect only when all steps were taken.
+        // A fault may turn out to have had no effect only after all steps were taken.
         let taken = match self.steps[position] {
             Step::Fault(_) => &self.steps[..],
             _ => &self.steps[..=position],
@@ -104,14 +109,14 @@ impl Script {
             && self.steps.iter().any(Step::is_expectation)
     }
 
-    /// Whether it does damage that a node may keep without noticing.
+    /// Returns whether the script does damage that a node may keep without noticing.
     pub fn corrupts_files(&self) -> bool {
         let mut faults = self.steps.iter().filter_map(Step::fault);
         faults.any(|it| it.kind() == FaultKind::Damage && it.order.damage != Some(Damage::Wipe))
     }
 
-    /// Whether each round is a new try. An upgrade may have no way back, and the next round would wake up
-    /// a queue that has lost its last jobs.
+    /// Returns whether each round is a new try. It is not if an upgrade may have no way back, or if
+    /// the next round would wake up a queue that has lost its last jobs.
     pub fn can_be_repeated(&self) -> bool {
         let mut faults = self.steps.iter().filter_map(Step::fault);
         let has_upgrade = faults.any(|it| it.kind() == FaultKind::Upgrade);
@@ -184,7 +189,8 @@ impl FromStr for RoundRate {
 mod tests {
     use super::*;
 
-    /// The number of rounds that a script of three gets, if they meet their waits in this pattern.
+    /// Returns the number of rounds that a script of three gets, if they meet their waits in this
+    /// pattern.
     fn count_played(is_optional: bool, pattern: &[bool]) -> usize {
         let script = Script {
             rounds: 3,

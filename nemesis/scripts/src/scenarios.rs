@@ -1,7 +1,8 @@
 //! The scenarios of a run: faults with a goal that the harness observes, as in etcd's robustness tests.
 //!
-//! A scenario turns the [`Layout`] of a system into [`Attempt`]s. When its turn comes, an attempt writes
-//! the steps of a script with a [`ScriptWriter`]. Nothing here does I/O.
+//! A scenario turns the [`Layout`] of a system into [`Attempt`]s, each of which tries it at one
+//! place. In each of its turns, an attempt writes the steps of a script with a [`ScriptWriter`].
+//! Nothing here does I/O.
 //!
 //! | module | holds |
 //! |---|---|
@@ -42,7 +43,7 @@ pub use self::layout::{EdgeLayout, Layout, Obstacle, ServiceLayout};
 pub use self::pass::{PlannedAttempt, plan_pass};
 pub use self::writer::{FileCall, ScriptWriter, generated_step};
 
-/// The kinds of fault that a scenario can need. All others depend on the random faults for their turn.
+/// The kinds of fault that a scenario can need. All other kinds occur only among the random faults.
 pub const SCRIPTED_KINDS: [FaultKind; 8] = [
     FaultKind::Kill,
     FaultKind::Pause,
@@ -54,17 +55,18 @@ pub const SCRIPTED_KINDS: [FaultKind; 8] = [
     FaultKind::ClientCut,
 ];
 
-/// The two scenarios that a schedule describes, in `faults` and in `last`.
+/// The name of the scenario for a schedule's `faults`.
 pub const RANDOM: &str = "random";
+/// The name of the scenario for a schedule's `last`.
 pub const MINORITY_DOWN: &str = "minority-down";
 
-/// The scenario to which a soak gives runs of its own.
+/// The scenario to which a soak gives separate runs.
 pub const WALK: &str = walk::SCENARIO.name;
 
 /// The scenario that only the workload `jobs` has.
 pub const LAST_JOBS: &str = last_jobs::SCENARIO.name;
 
-/// Returns at least one attempt, or the reason why there is none.
+/// A function that returns at least one attempt, or the reason why there is none.
 type PlanAttempts = fn(&Layout) -> Result<Vec<Attempt>, Obstacle>;
 
 #[derive(Clone, Copy, Debug)]
@@ -72,9 +74,10 @@ pub struct Scenario {
     pub name: &'static str,
     pub attempts: PlanAttempts,
     pub essential: Option<Essential>,
-    /// Whether a turn hits all services at once, so that they share one tally.
+    /// True if a turn hits all services at once, so that they share one tally.
     pub is_of_all_services: bool,
-    /// Whether a report mentions it. Some exist only for one workload, or for built-in systems.
+    /// Returns whether a report mentions the scenario. Some exist only for one workload, or for
+    /// built-in systems.
     pub is_listed: fn(&Layout) -> bool,
 }
 
@@ -85,7 +88,7 @@ pub enum Essential {
     Failover,
 }
 
-/// In the order of the report.
+/// All scripted scenarios, in the order of the report.
 pub const SCRIPTED: [Scenario; 11] = [
     crash::SCENARIO,
     crash_at_call::SCENARIO,
@@ -101,7 +104,7 @@ pub const SCRIPTED: [Scenario; 11] = [
 ];
 
 impl Scenario {
-    /// A scenario that counts its turns at each service, and that every report mentions.
+    /// Returns a scenario that counts its turns at each service, and that every report mentions.
     const fn new(name: &'static str, attempts: PlanAttempts) -> Scenario {
         Scenario {
             name,

@@ -7,7 +7,7 @@ use tribunal_nemesis::FaultKind;
 
 use crate::step::{parse_flags, split_at_dashes, write_after_dashes, write_option};
 
-/// These faults leave their nodes dead, and their heal only restarts them.
+/// The faults that leave their nodes dead, and whose heal only restarts them.
 pub(crate) const ENDING_KINDS: [FaultKind; 3] =
     [FaultKind::Kill, FaultKind::Terminate, FaultKind::PowerLoss];
 

@@ -44,12 +44,13 @@ pub enum Step {
     Sleep(Duration),
     /// Sleeps for this percentage of the age of a fault, so that the time fits any system.
     SleepShare(u8, FaultFilter),
-    /// Sleeps until the latest fault is so old.
+    /// Sleeps until the latest fault has this age.
     Hold(Duration),
     /// Holds the clients back until [`Step::LoadOn`], or the end of the round.
     LoadOff,
     LoadOn,
-    /// For the rest of the steps, more clients change new keys through every node, about so far apart.
+    /// For the rest of the steps, more clients change new keys through every node, about this far
+    /// apart.
     Contention(Duration),
 }
 
@@ -76,7 +77,7 @@ impl Step {
         matches!(self, Step::Command(command) if command.expectation.is_some())
     }
 
-    /// Whether it does something to the nodes.
+    /// Returns whether the step does something to the nodes.
     pub fn is_action(&self) -> bool {
         matches!(
             self,
@@ -84,7 +85,8 @@ impl Step {
         )
     }
 
-    /// Whether only its author knows what it changes, so that no heal can undo it.
+    /// Returns whether only the script's author knows what the step changes, so that no heal can
+    /// undo it.
     pub fn is_opaque(&self) -> bool {
         match self {
             Step::Command(command) => !command.words().is_empty(),
@@ -93,7 +95,7 @@ impl Step {
         }
     }
 
-    /// The names, nodes, services and roles that it lists.
+    /// Returns the names, nodes, services and roles that the step lists.
     pub(crate) fn node_words(&self) -> impl Iterator<Item = &str> {
         let lists: Vec<&String> = match self {
             Step::Name(naming) => naming.among.iter().chain(&naming.except).collect(),
@@ -113,7 +115,7 @@ impl Step {
         lists.into_iter().flat_map(|it| it.split(','))
     }
 
-    /// Its texts that may have placeholders.
+    /// Returns the step's texts that may have placeholders.
     pub fn templates(&self) -> Vec<&String> {
         match self {
             Step::Command(command) => command.words().iter().collect(),
@@ -127,7 +129,7 @@ impl Step {
         }
     }
 
-    /// Whether it refers to the nodes with this name.
+    /// Returns whether the step refers to the nodes with this name.
     pub fn mentions(&self, name: &str) -> bool {
         let templates = self.templates();
         let has_placeholder =
@@ -142,6 +144,7 @@ impl FromStr for Step {
     fn from_str(text: &str) -> Result<Step, String> {
         let words = shlex::split(text).ok_or("a quote is not closed")?;
         let words = Vec::from_iter(words.iter().map(String::as_str));
+        // The `parse_kind` guards let a system's own fault keep a name such as `load` or `start`.
         match &words[..] {
             [] => Err("expected a step, such as `kill leader`".to_owned()),
             [name, "=", choice @ ..] => Naming::parse(name, choice).map(Step::Name),
@@ -234,7 +237,7 @@ pub(crate) fn parse_flags<T: Parser>(words: &[&str]) -> Result<T, String> {
     })
 }
 
-/// The words before `--`, and those after it.
+/// Returns the words before `--`, and those after it.
 pub(crate) fn split_at_dashes<'a>(words: &'a [&'a str]) -> (&'a [&'a str], Vec<String>) {
     let dashes = words.iter().position(|it| *it == "--");
     let (own, rest) = words.split_at(dashes.unwrap_or(words.len()));
@@ -250,7 +253,7 @@ pub(crate) fn write_after_dashes(f: &mut fmt::Formatter<'_>, words: &[String]) -
         .try_for_each(|word| write!(f, " {}", quote(word)))
 }
 
-/// Writes a space, the word that introduces a value if it has one, and the value.
+/// Writes a space, `word` if it is not empty, and the value. Writes nothing without a value.
 pub(crate) fn write_option(
     f: &mut fmt::Formatter<'_>,
     word: &str,
@@ -267,7 +270,7 @@ pub(crate) fn write_option(
     write!(f, " {word}{separator}{}", quote(&value))
 }
 
-/// No shell sees a step, so `*` and `>` need no quotes.
+/// Quotes a word of a step if necessary. No shell sees a step, so `*` and `>` need no quotes.
 pub fn quote(word: &str) -> String {
     let is_special = |letter: char| letter.is_whitespace() || "'\"\\".contains(letter);
     if word.is_empty() || word.starts_with('#') || word.contains(is_special) {

@@ -1,4 +1,4 @@
-//! A timed schedule as scripts.
+//! Turns a timed schedule of faults into scripts, and divides it into parts that become rounds.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,13 +11,15 @@ use crate::names::is_taken;
 use crate::scenarios::{MINORITY_DOWN, RANDOM, SCRIPTED_KINDS, generated_step};
 use crate::{Script, Step};
 
-/// The faults of different services overlap. After this time, a part ends even if they still do.
+/// The time after which a part ends even if its faults still overlap, as those of different
+/// services do.
 const PART_TIME: Duration = Duration::from_secs(4);
 
-/// In a recorded schedule, the steps of a script follow each other sooner than this, and scripts later.
+/// The gap that separates two scripts in a recorded schedule. The steps of one script follow each
+/// other sooner.
 const STEP_GAP_MAX: Duration = Duration::from_millis(50);
 
-/// These faults, in a round that begins at `from` in their schedule.
+/// Returns a script with these faults, for a round that begins at `from` in their schedule.
 pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
     let mut steps = Vec::new();
     for fault in faults {
@@ -28,7 +30,7 @@ pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
     Script::drawn(RANDOM, steps)
 }
 
-/// The `last` of a schedule.
+/// Returns the script for the `last` fault of a schedule.
 pub fn minority_down(last: &LastFault) -> Script {
     let mut fault = format!("{} {}", last.fault, last.targets);
     if last.fault.has_option(FaultOption::Quiet) {
@@ -43,8 +45,8 @@ pub fn split_at_heals(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
     split(faults, |fault, part| part.end + STEP_GAP_MAX <= fault.at)
 }
 
-/// Divides a schedule where no fault is in place for this time. It stays whole if a fault may have to wait
-/// for its moment or its role.
+/// Divides a schedule wherever no fault is in place for `gap`. It stays whole if a fault may have
+/// to wait for its trigger point or its role.
 pub fn split_at_gaps(faults: &[ScheduledFault], gap: Duration) -> Vec<Range<usize>> {
     let is_punctual = faults
         .iter()
@@ -59,15 +61,16 @@ pub fn split_at_gaps(faults: &[ScheduledFault], gap: Duration) -> Vec<Range<usiz
 pub fn split_evenly(faults: &[ScheduledFault], suite_time: Duration) -> Vec<Range<usize>> {
     split(faults, |fault, part| {
         let span = fault.at - part.start;
-        // A power loss can be meant to meet an error of the disk.
+        // Do not cut before a disk fault: a power loss can be meant to meet a disk error.
         let is_long = span >= PART_TIME && !fault.fault.is_on_disks();
-        // The fault before it leads to its moment.
+        // Nor before a fault whose trigger point the previous fault brings about.
         let is_aimed = fault.after.is_some_and(TriggerEvent::is_moment);
         !is_aimed && span >= suite_time && (part.end <= fault.at || is_long)
     })
 }
 
-/// `begins_part` gets a fault, and the time of the part before it.
+/// Divides faults into ranges of indices. `begins_part` decides for each fault, given the time span
+/// of the current part.
 fn split(
     faults: &[ScheduledFault],
     begins_part: impl Fn(&ScheduledFault, Range<Duration>) -> bool,
@@ -89,8 +92,8 @@ fn split(
     parts
 }
 
-/// Replaces the nodes of a cluster by the roles that they had while `leader` led. `None` if the script
-/// has roles already, or depends on its nodes, as damage and upgrades do.
+/// Replaces the nodes of a cluster by the roles that they had while `leader` led. Returns `None` if
+/// the script has roles already, or depends on its nodes, as damage and upgrades do.
 pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Script> {
     let can_move = |step: &Step| match step {
         Step::Fault(fault) => SCRIPTED_KINDS.contains(&fault.kind()) && fault.links.is_empty(),

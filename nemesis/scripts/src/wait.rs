@@ -21,15 +21,16 @@ pub struct Wait {
     pub condition: Condition,
     /// The nodes whose operations, roles or logs count.
     pub at: Option<String>,
-    /// Without a limit, the stage knows one that fits its system.
+    /// The time limit. Without one, a default that fits the system applies.
     pub within: Option<Duration>,
-    /// Whether the round goes on, and counts, without the condition.
+    /// True if the round continues, and counts, even if the condition is not met.
     pub is_optional: bool,
     /// The strength with which the latest fault is started again if it has had no effect.
     pub escalate: Option<Strength>,
 }
 
-/// The first five are a [`Goal`](crate::observations::Goal) of the clients.
+/// The condition of an `await` step. The first five are a [`Goal`](crate::observations::Goal) of
+/// the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     Writes(u64),
@@ -37,33 +38,35 @@ pub enum Condition {
     OpenWrite,
     Responses,
     Success,
-    /// Some nodes get a write from a client, or data from any side while a write is under way.
+    /// One of the nodes gets a write from a client, or data from any side while a write is under
+    /// way.
     WriteTraffic,
-    /// One of some nodes has just sent data to another node.
+    /// One of the nodes has just sent data to another node.
     Send,
-    /// The nodes that are left have taken over the keys or the role of those that are away, if these had any.
+    /// The remaining nodes have taken over any keys or role of the nodes that are down, paused or
+    /// cut off.
     Service,
-    /// The same, and the leader must have changed.
+    /// Like `Service`, and the leader must have changed.
     Failover,
-    /// Each node that is left serves, as the contract promises.
+    /// Each remaining node serves, as the contract promises.
     Survivors,
-    /// The system has taken so much data that the workload does not know.
+    /// The system has accepted this amount of extra data, which the workload does not know of.
     Ballast(Ballast),
-    /// Some replicas are close behind the others, while these go on.
+    /// Some replicas are close behind the others, while the others continue.
     CatchUp,
     /// The latest fault has taken effect.
     Effect,
     Leader,
-    /// A node has logged such a line since the latest action of the script began.
+    /// A node has logged a matching line since the latest action of the script began.
     Log(LogPattern),
 }
 
-/// Writes that only make the system's state or its log large. The history does not have them.
+/// Writes that only make the system's state or its log large. The history does not record them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ballast {
-    /// A small value under each of so many new keys.
+    /// A small value under each of this number of new keys.
     Keys(u64),
-    /// Large values.
+    /// This number of megabytes, in large values.
     Megabytes(u64),
 }
 

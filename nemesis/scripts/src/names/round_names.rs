@@ -1,4 +1,5 @@
-//! The nodes for which the words of a step stand in one round.
+//! Resolves the names in a script's steps, such as `old` after `old = leader`, to nodes. Names are
+//! bound again in each round.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,8 @@ impl RoundNames {
         }
     }
 
-    /// Takes the first of these nodes. Two names get the same one only if no other is left.
+    /// Picks `count` of these nodes, starting one place later in each turn. Two names get the same
+    /// node only if no other is left.
     pub fn pick(&mut self, mut nodes: Vec<Node>, count: usize, turn: usize) -> Vec<Node> {
         let mut used = Vec::from_iter(nodes.extract_if(.., |node| self.used.contains(node)));
         for group in [&mut nodes, &mut used] {
@@ -56,7 +58,8 @@ impl RoundNames {
         nodes
     }
 
-    /// The nodes of a choice among these, which has found this leader if it needs one.
+    /// Returns the nodes for a choice among `nodes`. `leader` is the leader, if the choice needs
+    /// one.
     pub fn choose(
         &mut self,
         choice: NodeChoice,
@@ -76,9 +79,10 @@ impl RoundNames {
         }
     }
 
-    /// The namings for the roles in a step, as in `kill follower`. They hold for that step alone.
+    /// Returns the namings for the roles in a step, as in `kill follower`. They apply only to that
+    /// step.
     pub fn implied_by(&self, step: &Step) -> Vec<Naming> {
-        // These mean the words of an earlier fault.
+        // In these steps, a role refers to the target of an earlier fault.
         if matches!(step, Step::Heal(_) | Step::Start(_)) {
             return Vec::new();
         }
@@ -100,7 +104,7 @@ impl RoundNames {
             .retain(|name, _| namings.iter().all(|it| it.name != *name));
     }
 
-    /// The nodes from which a step chooses. There are enough of them.
+    /// Returns the nodes from which a naming chooses. Fails if there are too few.
     pub fn candidates(&self, naming: &Naming, away: &[Node]) -> Result<Vec<Node>, String> {
         let is_composed = declared_stack().is_some_and(|it| it.lasting_services().count() > 1);
         let mut nodes = match &naming.among {
@@ -128,7 +132,7 @@ impl RoundNames {
         Ok(nodes)
     }
 
-    /// The nodes of a list of names, nodes and services.
+    /// Returns the nodes for a comma-separated list of names, nodes and services.
     pub fn nodes(&self, list: &str) -> Result<Vec<Node>, String> {
         if list == "all" {
             return Ok((1..=self.node_count).collect());
@@ -147,7 +151,7 @@ impl RoundNames {
         }
     }
 
-    /// The fault of a step on the nodes of this round.
+    /// Returns the fault of a step, with its names replaced by the nodes of this round.
     pub fn fault(&self, step: &FaultStep) -> Result<ScheduledFault, String> {
         let mut step = step.clone();
         let ends = [&mut step.order.target, &mut step.order.peer];
@@ -158,7 +162,7 @@ impl RoundNames {
         step.to_fault(self.node_count)
     }
 
-    /// `kill a,b` must not hit fewer nodes than it says.
+    /// Refuses a list whose names overlap: `kill a,b` must not hit fewer nodes than it says.
     fn require_distinct(&self, list: &str) -> Result<(), String> {
         let mut words_by_node = BTreeMap::new();
         for word in list.split(',') {
@@ -175,7 +179,8 @@ impl RoundNames {
         Ok(())
     }
 
-    /// A command for this node, without any name in its placeholders.
+    /// Returns the command for this node, with the names in its placeholders replaced by node
+    /// numbers.
     pub fn command_at(&self, node: Node, step: &CommandStep) -> Result<CommandStep, String> {
         let mut step = step.clone();
         if let StepProgram::Words(words) = &mut step.program {
@@ -186,7 +191,8 @@ impl RoundNames {
         Ok(step)
     }
 
-    /// The same for its start.
+    /// Returns the start step for this node, with the names in its placeholders replaced by node
+    /// numbers.
     pub fn start_of(&self, node: Node, step: &StartStep) -> Result<StartStep, String> {
         let mut step = step.clone();
         let values = step.settings.iter_mut().map(|(_, value)| value);
@@ -196,8 +202,8 @@ impl RoundNames {
         Ok(step)
     }
 
-    /// Turns `{address@old}` into `{n2}`, and `{host@old}` into `{host@n2}`. These count within the service of
-    /// this node.
+    /// Turns `{address@old}` into `{n2}`, and `{host@old}` into `{host@n2}`. The numbers count
+    /// within the service of `node`.
     fn number_placeholders(&self, node: Node, text: &mut String) -> Result<(), String> {
         for name in self.bound.keys() {
             for (placeholder, named) in placeholders_of(name) {
@@ -213,7 +219,8 @@ impl RoundNames {
             }
         }
 
-        // It would reach the command as text, whose wrong output would look like a violation.
+        // An unknown name would reach the command as text, and the wrong output would look like a
+        // violation.
         match find_unknown_name(text) {
             Some(name) => Err(format!(
                 "no earlier step has named `{name}`; give the node a name first, as in `old = leader`"
@@ -222,6 +229,7 @@ impl RoundNames {
         }
     }
 
+    /// Returns the number, from 1, of the named node within the service of `node`.
     fn number_next_to(&self, node: Node, name: &str) -> Result<usize, String> {
         let named = self.one_node(name)?;
         let index = self.peers_of(node).iter().position(|it| *it == named);
@@ -229,12 +237,13 @@ impl RoundNames {
         index.map(|it| it + 1).ok_or_else(why)
     }
 
-    /// The nodes of the same service, with this one.
+    /// Returns the nodes of the same service as `node`, including itself.
     pub fn peers_of(&self, node: Node) -> Vec<Node> {
         let nodes = declared_stack().and_then(|stack| Some(stack.service_of(node)?.nodes()));
         nodes.unwrap_or(1..=self.node_count).collect()
     }
 
+    /// Replaces each bound name in a comma-separated list with its nodes.
     fn substitute(&self, list: &str) -> Result<String, String> {
         let mut words = Vec::new();
         for word in list.split(',') {
@@ -252,7 +261,7 @@ impl RoundNames {
     }
 }
 
-/// The first word after `{host@` or the like that is not the number of a node.
+/// Returns the first name after `{host@` or the like that is not the number of a node.
 fn find_unknown_name(text: &str) -> Option<&str> {
     let is_numbered = |name: &str| {
         name.strip_prefix('n')
@@ -268,8 +277,8 @@ fn find_unknown_name(text: &str) -> Option<&str> {
     })
 }
 
-/// The nemesis finds the leader of a fault that comes later or that has a shape, and the successor in
-/// `transfer leader`.
+/// Returns whether the nemesis resolves `leader` itself. It does so for a fault that starts later
+/// or has a shape, and it finds the successor in `transfer leader`.
 fn finds_own_leader(fault: &FaultStep) -> bool {
     let is_later = fault.at.is_some() || fault.after.is_some();
     is_later || fault.order.shape.is_some() || fault.kind() == FaultKind::Transfer

@@ -1,4 +1,7 @@
 //! The faults of a round, from their start to their heal.
+//!
+//! A *held* fault lasts until a later step heals it. A *timed* fault starts at its `--at`. A node
+//! is *away* if it is down, paused or cut off.
 
 use std::time::Duration;
 
@@ -13,7 +16,7 @@ use crate::fault_step::FaultStep;
 use crate::heal::{FaultFilter, HeldPart, planned_nodes, split_for_heals};
 use crate::start_step::ENDING_KINDS;
 
-/// The index of a fault that was skipped. A later `heal` still finds it, and does nothing.
+/// The index of a fault that was skipped. A later `heal` still finds the fault, and does nothing.
 const SKIPPED: usize = usize::MAX;
 
 pub(super) struct StartedFault<'a> {
@@ -21,7 +24,7 @@ pub(super) struct StartedFault<'a> {
     pub position: usize,
     pub step: &'a FaultStep,
     pub fault: ScheduledFault,
-    /// Whether it still waits for its heal.
+    /// True if the fault still waits to be healed.
     pub is_held: bool,
     pub began: Instant,
 }
@@ -51,6 +54,8 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(())
     }
 
+    /// Waits until a fault is in place, and until it is over if it has a length. Fails if it spared
+    /// a target.
     async fn await_installation(&mut self, index: usize) -> Result<(), Miss> {
         let StartedFault { id, step, .. } = self.faults[index];
         if !self.stage.await_in_place(id).await {
@@ -81,7 +86,7 @@ impl<'a, S: Stage> Round<'a, S> {
         Err(Miss::Goal("the contract left no room for it".to_owned()))
     }
 
-    /// Returns whether a fault that may be skipped can begin in time.
+    /// Waits up to `limit`, and returns whether a fault that may be skipped can begin.
     async fn await_turn_of(&self, fault: &ScheduledFault, limit: Option<Duration>) -> bool {
         let mut needed = planned_nodes(fault, self.node_count());
         needed.retain(|_| fault.fault.claims_nodes());
@@ -91,7 +96,8 @@ impl<'a, S: Stage> Round<'a, S> {
         await_true(limit.unwrap_or_default(), can_begin).await
     }
 
-    /// A node that is still restarting counts against the contract.
+    /// Returns whether the contract allows this fault in addition to those that have not ended. A
+    /// node that is still restarting counts against the contract.
     fn has_room_for(&self, fault: &ScheduledFault) -> bool {
         let open = self.faults.iter().filter(|it| !self.stage.has_ended(it.id));
         let together = open.map(|it| &it.fault).chain([fault]);
@@ -109,7 +115,8 @@ impl<'a, S: Stage> Round<'a, S> {
         }
     }
 
-    /// Next to a held fault, a heal may not be verified before that one is healed, too.
+    /// Waits for a fault to end. While another fault is held, it waits only up to a limit, because
+    /// the heal may not be verified until that fault is healed too.
     pub(super) async fn await_own_heal(&self, id: u64, step: &FaultStep, mut limit: Duration) {
         if self.held().next().is_none() {
             return self.stage.await_end(id).await;
@@ -117,7 +124,7 @@ impl<'a, S: Stage> Round<'a, S> {
         if step.kind().ends_processes() {
             limit += self.stage.recovery_limit();
         }
-        // The end of the round waits for the rest.
+        // After a timeout, the end of the round waits for the rest.
         let _ = timeout(limit, self.stage.await_end(id)).await;
     }
 
@@ -165,9 +172,11 @@ impl<'a, S: Stage> Round<'a, S> {
         self.stage.release(self.faults[index].id);
     }
 
-    /// Faults with a length get it, unless the time of the run is over.
+    /// Heals all faults, and waits for them to end. A fault with a length lasts that long, unless
+    /// the time of the run is over.
     pub(super) async fn heal_all(&mut self) -> Result<(), MissedStep> {
-        // A node may get ready only when the other faults are healed, too.
+        // Release all held faults before waiting: a node may get ready only when the other faults
+        // are healed too.
         for held in self.held_parts() {
             self.release(held.index);
         }
@@ -187,7 +196,8 @@ impl<'a, S: Stage> Round<'a, S> {
         result
     }
 
-    /// Timed faults may get in each other's way, so one of them is enough.
+    /// Fails if a required fault had no effect. Timed faults may get in each other's way, so one
+    /// effect among them is enough.
     pub(super) fn require_effects(&self) -> Result<(), MissedStep> {
         let mut timed = self.faults.iter().filter(|it| it.step.at.is_some());
         let has_timed_effect = timed.any(|it| self.has_effect(it.id));
@@ -226,8 +236,8 @@ impl<'a, S: Stage> Round<'a, S> {
         parts.collect()
     }
 
-    /// The nodes that are down, paused or cut off now. A heal counts from its step on, so that the next
-    /// step does not race with it.
+    /// Returns the nodes that are down, paused or cut off now. A heal counts from its step on, so
+    /// that the next step does not race with it.
     pub(super) fn away(&self) -> Vec<Node> {
         let mut topology = self.topology_of(
             self.faults
@@ -241,7 +251,7 @@ impl<'a, S: Stage> Round<'a, S> {
         topology.away(self.node_count())
     }
 
-    /// Those that stay away until a later step.
+    /// Returns the nodes that stay away until a later step.
     pub(super) fn held_away(&self) -> Vec<Node> {
         let mut topology = self.topology_of(self.held());
         topology.down.extend(&self.unstarted);
@@ -260,7 +270,7 @@ impl<'a, S: Stage> Round<'a, S> {
         topology
     }
 
-    /// Whether the script has let the process of a node come back, which is not ready yet.
+    /// Returns whether the script has healed a node's fault, but the node is not ready yet.
     pub(super) fn is_returning(&self, node: Node) -> bool {
         let mut healed = self
             .faults
@@ -269,7 +279,8 @@ impl<'a, S: Stage> Round<'a, S> {
         healed.any(|it| it.fault.fault.claims_nodes() && self.nodes_under(it.id).contains(&node))
     }
 
-    /// Only the report knows the node of a role, and that a fault has not begun or was skipped.
+    /// Returns the nodes that a fault affects now. Only its report knows the node of a role, and
+    /// whether the fault has not begun or was skipped.
     fn nodes_under(&self, id: u64) -> Vec<Node> {
         match self.stage.report(id) {
             Some(report) if report.outcome != Outcome::Skipped && !self.stage.has_ended(id) => {
@@ -289,7 +300,7 @@ impl<'a, S: Stage> Round<'a, S> {
     }
 }
 
-/// Returns false if the condition is not met within the limit.
+/// Polls a condition. Returns false if it is not met within the limit.
 async fn await_true(limit: Duration, condition: impl Fn() -> bool) -> bool {
     let deadline = Instant::now() + limit;
     while !condition() {
@@ -301,7 +312,8 @@ async fn await_true(limit: Duration, condition: impl Fn() -> bool) -> bool {
     true
 }
 
-/// The nemesis leaves out the nodes that another fault still has.
+/// Returns whether a fault missed one of its targets. The nemesis leaves out the nodes that another
+/// fault still holds.
 fn has_spared_target(fault: &ScheduledFault, report: &FaultReport) -> bool {
     let hits_each = ENDING_KINDS.contains(&fault.fault) || fault.fault == FaultKind::Pause;
     match &fault.targets {

@@ -11,7 +11,7 @@ use super::{
 use crate::command_step::CommandStep;
 use crate::start_step::StartStep;
 
-/// Each try starts a program.
+/// The pause before a command is retried. Each try starts a program.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct BackgroundCommand {
@@ -52,7 +52,8 @@ impl<S: Stage> Round<'_, S> {
         Ok(())
     }
 
-    /// A command with one try must not race with the start of its node.
+    /// Waits until a node that is starting is ready, so that a command with a single try does not
+    /// race with the start.
     async fn await_return(&mut self, node: Node) {
         let deadline = Instant::now() + self.stage.recovery_limit();
         while Instant::now() < deadline && !self.stage.is_broken() {
@@ -69,7 +70,8 @@ impl<S: Stage> Round<'_, S> {
             return Ok(());
         };
 
-        // A command that fails prints no pattern either, which proves nothing.
+        // Only a wrong output is an unmet expectation. With `--not`, a command that fails prints no
+        // pattern either, which proves nothing.
         if let Some(expected) = step.expectation.clone()
             && expected.is_in(&outcome.output) == expected.is_negated
             && !self.stage.is_broken()
@@ -92,7 +94,8 @@ impl<S: Stage> Round<'_, S> {
         Err(describe_failure(node, &outcome))
     }
 
-    /// The error is the last try, and whether any has failed.
+    /// Retries a command for the time of `--within`. The error has the outcome of the last try, and
+    /// whether any try failed.
     async fn try_until_success(
         &mut self,
         node: Node,
@@ -101,7 +104,7 @@ impl<S: Stage> Round<'_, S> {
         let deadline = Instant::now() + step.within.unwrap_or_default();
         let mut has_failed_try = false;
         loop {
-            // The last try must have time for an answer too.
+            // The last try must have time for a response too.
             let limit = match step.within {
                 Some(_) => self.stage.request_limit().max(deadline - Instant::now()),
                 None => self.stage.recovery_limit(),
@@ -120,7 +123,8 @@ impl<S: Stage> Round<'_, S> {
         }
     }
 
-    /// A command that has failed was not there when the later steps counted on it.
+    /// Stops the background commands. A command that has failed is a miss, because later steps
+    /// relied on it.
     pub(super) async fn end_background(&mut self) -> Result<(), MissedStep> {
         let mut result = Ok(());
         for command in std::mem::take(&mut self.background) {
@@ -139,7 +143,8 @@ impl<S: Stage> Round<'_, S> {
         result
     }
 
-    /// Waits for the processes, but not until they are ready: that may need the next step.
+    /// Starts nodes and waits for their processes, but not until they are ready, which may need the
+    /// next step.
     pub(super) async fn start_nodes(&mut self, step: &StartStep) -> Result<(), Miss> {
         let nodes = step
             .find_nodes(&self.held_parts(), &self.unstarted, &self.names)
@@ -157,6 +162,7 @@ impl<S: Stage> Round<'_, S> {
             self.unstarted.retain(|it| *it != node);
         }
 
+        // Healing the fault that took a node down restarts the node.
         for index in nodes.iter().filter_map(|(_, fault)| *fault) {
             self.release(index);
         }

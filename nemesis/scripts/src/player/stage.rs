@@ -1,4 +1,5 @@
-//! The cluster, its nemesis and its clients, as the player sees them.
+//! The interface through which the player of a script controls a cluster, its nemesis and its
+//! clients.
 
 use std::fmt;
 use std::ops::Range;
@@ -17,9 +18,12 @@ use crate::wait::{Ballast, Wait};
 /// The reason why a round does not count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Miss {
+    /// A step did not achieve what it says, for this reason.
     Goal(String),
-    /// Without a probe, the one node that nobody replaces is the leader. Rounds at others prove nothing.
+    /// The round hit the leader. Without a probe, the leader is the one node that no other
+    /// replaces, and rounds at other nodes prove nothing.
     AtLeader(String),
+    /// The time of the run is over.
     NoTime,
     /// The run has shown that the system has nothing for this fault to hit.
     NotApplicable(&'static str),
@@ -35,69 +39,74 @@ impl Miss {
     }
 }
 
-/// A fault is known by its id. `away` are the nodes that are down, paused or cut off.
+/// The cluster that a script is played on. A fault is identified by its id. `away` are the nodes
+/// that are down, paused or cut off.
 #[allow(async_fn_in_trait, reason = "a round stays in the task of its caller")]
 pub trait Stage {
-    /// The load is off until this is dropped.
+    /// A guard that keeps the load off until it is dropped.
     type LoadPause;
 
     /// Holds the clients back, and waits for their open requests.
     async fn pause_load(&mut self) -> Result<Self::LoadPause, Miss>;
 
-    /// Lets more clients change new keys through every node, about `gap` apart, until no step follows.
+    /// Lets more clients change new keys through every node, about `gap` apart, until the steps
+    /// end.
     fn begin_contention(&mut self, gap: Duration);
 
-    /// Learns that the step at this position begins.
+    /// Records that the step at this position begins.
     fn note_step(&mut self, position: usize);
 
-    /// Learns that the fault of the step at this position is left out.
+    /// Records that the fault of the step at this position is skipped.
     fn note_skip(&mut self, position: usize);
 
-    /// Learns that no step follows, and whether none has missed. The heal comes next.
+    /// Records that the steps have ended. `are_met` is true if none missed. The heal comes next.
     async fn note_end_of_steps(&mut self, are_met: bool);
 
-    /// The time at which the run gives its round up.
+    /// Returns the time at which the run gives up the round.
     fn deadline(&self) -> Option<Instant>;
 
     fn operator(&mut self) -> &mut dyn Operator;
 
-    /// Whether the process of a node lives, and is not paused.
+    /// Returns whether the process of a node is alive and not paused.
     fn is_running(&self, node: Node) -> bool;
 
-    /// The links that a fault cuts now, each from one node to another.
+    /// Returns the links that a fault cuts now, each from one node to another.
     fn links_cut_by(&self, id: u64) -> Vec<(Node, Node)>;
 
-    /// The time at which a node last sent data to another one, over a link that was not cut.
+    /// Returns the time at which a node last sent data to another node, over a link that was not
+    /// cut.
     fn last_sent(&self, node: Node) -> Option<Instant>;
 
-    /// Whether more faults could only hide what has happened.
+    /// Returns whether something has already gone wrong that more faults could only hide.
     fn is_broken(&self) -> bool;
 
-    /// The time in which the system must work again after a fault.
+    /// Returns the time in which the system must work again after a fault.
     fn recovery_limit(&self) -> Duration;
 
-    /// The time after which every client has sent another request.
+    /// Returns the time after which every client has sent another request.
     fn request_limit(&self) -> Duration;
 
-    /// Asks these nodes once.
+    /// Asks these nodes once, and returns the one that leads.
     async fn leader_among(&self, nodes: &[Node]) -> Option<Node>;
 
-    /// The same with the leader of each shard. Empty while two nodes claim one role in one epoch.
+    /// Asks these nodes once, and returns the leader of each shard. Empty while two nodes claim one
+    /// role in one epoch.
     async fn current_leaders(&self, nodes: &[Node]) -> Vec<Node>;
 
-    /// Whether the contract allows these faults at the same time.
+    /// Returns whether the contract allows these faults at the same time.
     fn allows(&self, faults: Vec<ScheduledFault>) -> bool;
 
-    /// Starts the fault of a step now.
+    /// Starts the fault of a step now, and returns its id.
     fn start(&mut self, fault: ScheduledFault, step: &FaultStep) -> u64;
 
-    /// Starts each fault at its time of the round. Trigger points get `within` after the last one.
+    /// Starts each fault at its time in the round, and returns their ids. Faults that wait for a
+    /// trigger point get `within` after the last one.
     fn start_timed(&mut self, faults: Vec<ScheduledFault>, within: Option<Duration>) -> Range<u64>;
 
-    /// Lets the heal begin.
+    /// Lets the heal of a fault begin.
     fn release(&mut self, id: u64);
 
-    /// Returns false if that takes too long.
+    /// Waits until a fault is in place. Returns false if that takes too long.
     async fn await_in_place(&self, id: u64) -> bool;
 
     async fn await_end(&self, id: u64);
@@ -108,13 +117,13 @@ pub trait Stage {
 
     fn explain_no_effect(&self, report: &FaultReport) -> Miss;
 
-    /// Returns whether the operations from now on have reached a goal in time.
+    /// Waits for the operations from now on to reach a goal, and returns whether they did in time.
     async fn await_goal(&self, goal: Goal, away: &[Node], limit: Duration) -> bool;
 
-    /// Waits until one of these nodes has a part in a write.
+    /// Waits until one of these nodes takes part in a write.
     async fn await_write_traffic(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
 
-    /// Writes that much through the nodes that are not away.
+    /// Writes the amount of data that `ballast` asks for, through the nodes that are not away.
     async fn add_ballast(
         &mut self,
         ballast: Ballast,
@@ -122,11 +131,12 @@ pub trait Stage {
         limit: Duration,
     ) -> Result<(), Miss>;
 
-    /// Waits until these replicas are close behind the others. One that does not gain on them breaks
-    /// the stage.
+    /// Waits until these replicas are close behind the others. If a replica does not gain on them,
+    /// the stage becomes broken.
     async fn await_catch_up(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
 
-    /// `only_fault` is set if all faults that wait for their heal have the same nodes.
+    /// Waits until the remaining nodes have taken over. `only_fault` is set if all faults that wait
+    /// for their heal have the same nodes.
     async fn await_failover(
         &mut self,
         wait: &Wait,
@@ -134,74 +144,78 @@ pub trait Stage {
         only_fault: Option<&ScheduledFault>,
     ) -> Result<(), Miss>;
 
-    /// Waits until all nodes serve that this fault has spared.
+    /// Waits until all nodes that this fault has spared serve requests.
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss>;
 }
 
-/// The means of a person at the terminal. A command is known by its id.
+/// The actions of a person at the terminal: running commands, starting nodes and reading logs. A
+/// command is identified by its id.
 pub trait Operator {
-    /// Returns when its process runs.
+    /// Starts a command, and returns its id once its process runs.
     fn begin_command<'a>(&'a mut self, node: Node, step: &'a CommandStep) -> BoxFuture<'a, usize>;
 
-    /// Stops it, unless it ends within the limit.
+    /// Waits up to `limit` for a command to end, and otherwise stops it.
     fn end_command(&mut self, id: usize, limit: Duration) -> BoxFuture<'_, CommandOutcome>;
 
-    /// Learns of a violation, after which the stage is broken.
+    /// Records a failed `expect` as a violation, after which the stage is broken.
     fn note_unmet(&mut self, unmet: UnmetExpectation);
 
-    /// Changes a node that is down for its next start. One that has never run also starts.
+    /// Configures the next start of a node that is down. A node that has never run is also started.
     fn prepare_start<'a>(
         &'a mut self,
         node: Node,
         step: &'a StartStep,
     ) -> BoxFuture<'a, Result<(), String>>;
 
-    /// Learns that this start has happened.
+    /// Records that the prepared start has happened.
     fn note_started(&mut self, node: Node) -> Result<(), String>;
 
-    /// Whether a node has had its first start in this round, and has not been ready since.
+    /// Returns whether a node had its first start in this round, and has not been ready since.
     fn is_starting(&mut self, node: Node) -> BoxFuture<'_, bool>;
 
-    /// Forgets all lines so far, and looks for these from now on.
+    /// Forgets all log lines so far, and looks for these patterns from now on.
     fn watch_logs(&mut self, patterns: &[LogPattern]);
 
-    /// Whether one of these nodes has logged a match that no earlier call has taken.
+    /// Returns whether one of these nodes has logged a match that no earlier call has taken.
     fn take_log_line(&mut self, pattern: LogPattern, nodes: &[Node]) -> bool;
 }
 
 #[derive(Clone, Debug)]
 pub struct CommandOutcome {
     pub end: CommandEnd,
-    /// Its standard output and standard error.
+    /// The command's standard output and standard error.
     pub output: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandEnd {
     Succeeded,
-    /// In words, such as `exited with code 1`.
+    /// The command failed, as described by words such as `exited with code 1`.
     Failed(String),
     Stopped,
 }
 
+/// An `expect` step whose output was not as expected.
 #[derive(Clone, Debug)]
 pub struct UnmetExpectation {
     pub node: Node,
     pub is_node_running: bool,
     pub expected: Expectation,
     pub within: Option<Duration>,
-    /// The time of all tries, and the last of them.
+    /// The time span of all tries. `outcome` is that of the last try.
     pub time: Range<Instant>,
     pub outcome: CommandOutcome,
-    /// Whether any try has failed or was stopped. It may have given up only because the host was slow.
+    /// True if any try failed or was stopped. The command may have given up only because the host
+    /// was slow.
     pub has_failed_try: bool,
 }
 
 impl CommandOutcome {
-    /// A message shows so much of a line. JSON often comes as a single one.
+    /// The number of characters of a line that a message shows. JSON often comes as a single line.
     pub const LINE_LENGTH_MAX: usize = 300;
 
-    /// A pattern may be that of an error, so only its absence needs exit code 0.
+    /// Returns whether the outcome meets the step's expectation. A pattern may be that of an error,
+    /// so only its absence needs exit code 0.
     pub fn satisfies(&self, step: &CommandStep) -> bool {
         let has_succeeded = self.end == CommandEnd::Succeeded;
         match &step.expectation {

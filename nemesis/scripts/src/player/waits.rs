@@ -1,4 +1,5 @@
-//! The waits of a round. Each has a limit.
+//! The `await` steps of a round. Each has a time limit. A node is *away* if it is down, paused or
+//! cut off.
 
 use std::time::Duration;
 
@@ -12,13 +13,15 @@ use crate::heal::FaultFilter;
 use crate::observations::Goal;
 use crate::wait::{Condition, Wait};
 
-/// The shortest sleep of tokio. The next step should come before the response does.
+/// The pause between polls for a sent message: tokio's shortest sleep. The next step should come
+/// before the response does.
 const SEND_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 impl<S: Stage> Round<'_, S> {
     pub(super) async fn wait(&mut self, wait: &Wait) -> Result<(), Miss> {
         let mut away = self.held_away();
         let mut at = Vec::from_iter(1..=self.node_count());
+        // With `at`, only those nodes count, so treat all others as away.
         if let Some(list) = &wait.at {
             at = self.names.nodes(list).map_err(Miss::Goal)?;
             away = self.order.nodes.clone();
@@ -26,6 +29,7 @@ impl<S: Stage> Round<'_, S> {
         }
 
         let (recovery, request) = (self.stage.recovery_limit(), self.stage.request_limit());
+        // The first five conditions are goals of the clients. The others have their own waits.
         let (goal, usual_limit) = match wait.condition {
             Condition::Writes(count) => (Goal::Writes(count), recovery),
             Condition::Success => (Goal::AnySuccess, recovery),
@@ -65,7 +69,7 @@ impl<S: Stage> Round<'_, S> {
             return Ok(());
         }
         Err(Miss::Goal(match (goal, &wait.at) {
-            // The other nodes are not away. Their writes only do not count.
+            // The other nodes are not really away; their writes just do not count.
             (Goal::Writes(_), Some(_)) => {
                 format!("{} at {}", goal.describe_miss(&[]), Targets::Nodes(at))
             }
@@ -94,7 +98,7 @@ impl<S: Stage> Round<'_, S> {
                 self.await_other_leader(wait, &away).await?;
             }
 
-            // One change of the leader meets one wait.
+            // Forget a leader that is away, so that one change of leader satisfies only one wait.
             self.leader.take_if(|leader| away.contains(leader));
             self.former_leader = self.leader;
         }
@@ -109,7 +113,8 @@ impl<S: Stage> Round<'_, S> {
         self.stage.await_failover(wait, &away, only_fault).await
     }
 
-    /// Learns who leads before an action. A script need not have named that node.
+    /// Records the leader before an action, if a later step awaits a failover. The script need not
+    /// have named that node.
     pub(super) async fn note_former_leader(&mut self, position: usize) {
         let mut later = self.steps[position..].iter();
         let is_needed = later
@@ -122,7 +127,7 @@ impl<S: Stage> Round<'_, S> {
         self.former_leader = self.leader;
     }
 
-    /// Whether only followers are away.
+    /// Returns whether only followers of the former leader are away.
     fn has_spared_leader(&self, away: &[Node]) -> bool {
         let Some(leader) = self.former_leader else {
             return false;
@@ -131,13 +136,14 @@ impl<S: Stage> Round<'_, S> {
         away.iter().all(|it| *it != leader && peers.contains(it))
     }
 
-    /// If the leader is not away, only another leader shows a failover.
+    /// Waits for another node to lead. If the leader is not away, only that shows a failover.
     async fn await_other_leader(&mut self, wait: &Wait, away: &[Node]) -> Result<(), Miss> {
         let why =
             "no node is down, paused or cut off, and no leader is known from before the fault";
         let former = self.former_leader.ok_or(Miss::Goal(why.to_owned()))?;
 
-        // A slow or restarted leader may take long to lose its role. One that has lost a follower keeps it.
+        // A slow or restarted leader may take long to lose its role. A leader that has only lost a
+        // follower keeps it.
         let usual_limit = if away.is_empty() {
             self.stage.recovery_limit()
         } else {
@@ -158,7 +164,8 @@ impl<S: Stage> Round<'_, S> {
         Ok(())
     }
 
-    /// The others are asked too, because a leader that has just returned may not know its successor yet.
+    /// Waits until one of these nodes leads. Their peers are asked too, because a leader that has
+    /// just returned may not know its successor yet.
     async fn await_leader_at(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss> {
         let deadline = Instant::now() + limit;
         loop {
@@ -181,7 +188,8 @@ impl<S: Stage> Round<'_, S> {
         }
     }
 
-    /// An action may cause its line before it is over, so the waits that follow it begin to look now.
+    /// Starts watching the logs for the waits that follow `position`, up to the next action. An
+    /// action may cause its line before it is over.
     pub(super) fn watch_logs_from(&mut self, position: usize) {
         let following = self.steps[position + 1..]
             .iter()
@@ -225,9 +233,12 @@ impl<S: Stage> Round<'_, S> {
         self.stage.await_survivors(&fault).await
     }
 
+    /// Waits for the latest fault to take effect. With `--escalate`, retries once with a stronger
+    /// fault.
     async fn await_effect(&mut self, wait: &Wait) -> Result<(), Miss> {
         let limit = wait.within.unwrap_or(self.stage.request_limit());
         let id = self.latest(&FaultFilter::default()).id;
+        // If several faults are held and all are optional, the effect of any is enough.
         if wait.escalate.is_none()
             && self.held().count() > 1
             && self.held().all(|it| it.step.order.is_optional)

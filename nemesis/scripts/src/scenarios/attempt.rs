@@ -1,4 +1,5 @@
-//! An attempt at a scenario: its place, its rank and its number of turns.
+//! An attempt at a scenario: its place, its rank and its number of turns. In each turn, the attempt
+//! writes one script.
 
 use std::time::Duration;
 
@@ -10,27 +11,28 @@ use super::{ScriptWriter, ServiceLayout};
 /// The default size of a third-party cluster.
 pub(super) const SMALL_CLUSTER: usize = 3;
 
-/// The order of attempts. If time runs out, the last ones are left out.
+/// The priority of an attempt, highest first. If time runs out, the last attempts are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// The first turn of `crash` or `failover` at a service.
     Essential,
     /// The first turn of any other scenario.
     First,
-    /// Its rounds take turns with those of all other attempts.
+    /// The walk, whose rounds alternate with those of all other attempts.
     Walk,
     /// The plainest form of a scenario.
     Basic,
+    /// A variant of a scenario.
     Further,
-    /// Only if the load has time left.
+    /// An attempt that runs only if the load has time left.
     Spare,
-    /// At the end of the load, so that the final reads follow it.
+    /// An attempt at the end of the load, so that the final reads follow it.
     Closing,
-    /// After that, and without any more requests.
+    /// An attempt after all others, which no more requests follow.
     Last,
 }
 
-/// Something that a turn is meant to bring about, and cannot force.
+/// An event that a turn is meant to bring about, but cannot force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
     /// An `await write-traffic` was met. A turn does not count without that.
@@ -53,16 +55,16 @@ impl Evidence {
 #[derive(Clone, Debug)]
 pub struct Attempt {
     pub rank: Rank,
-    /// The position of its service in the layout.
+    /// The position of the attempt's service in the layout.
     pub service: usize,
-    /// The connections that it hits, if it hits no nodes.
+    /// The connections that the attempt hits, if it hits no nodes.
     pub edge: Option<Targets>,
     pub kind: FaultKind,
-    /// The script runs at least so often, and then again until so much time has passed.
+    /// The minimum number of turns. The script is then repeated until `repeats_for` has passed.
     pub turns: usize,
     pub repeats_for: Duration,
     pub evidence: Option<Evidence>,
-    /// No steps mean that there is nothing more to try.
+    /// Writes the steps of a turn. No steps mean that there is nothing more to try.
     pub script: fn(&mut ScriptWriter<'_>),
 }
 
@@ -92,7 +94,8 @@ impl Attempt {
         }
     }
 
-    /// Without a probe, any node may be the leader.
+    /// Gives the attempt one turn for each node if no probe finds the leader, since any node may
+    /// then be the leader.
     pub(super) fn for_any_leader(self, service: &ServiceLayout) -> Attempt {
         let turns = match service.leader {
             Some(_) => 1,

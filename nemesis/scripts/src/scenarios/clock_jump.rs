@@ -1,5 +1,6 @@
-//! The clock of a node jumps ahead, which ends leases and lets its timestamps win. Then it jumps back; a
-//! leader is also cut off, and must not trust its lease.
+//! The scenario `clock-jump`. The clock of a node jumps ahead, which ends leases and lets its
+//! timestamps win. In a second attempt it jumps back; a leader is also cut off, and must not trust
+//! its lease.
 
 use std::time::Duration;
 
@@ -11,10 +12,11 @@ use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario::new("clock-jump", attempts);
 
-/// Longer than the usual leases and timeouts.
+/// The size of a jump, which is longer than the usual leases and timeouts.
 const JUMP: Duration = Duration::from_secs(600);
 
-/// A server under load that has not read its clock by then hardly depends on it.
+/// The time in which the server must read its clock. A server under load that has not done so
+/// hardly depends on it.
 const READS_WITHIN: &str = "400ms";
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {

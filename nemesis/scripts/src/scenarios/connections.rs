@@ -1,5 +1,8 @@
-//! Connections break, and responses are lost or late. So requests take effect although their senders
-//! never learn it, which finds unsafe retries and pools that never connect again.
+//! The scenario `connections`: connections break, and responses are lost or late. Requests then
+//! take effect although their senders never learn it, which finds unsafe retries and pools that
+//! never reconnect.
+//!
+//! An *edge* is the set of connections to a service, from another service or from the clients.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -11,19 +14,22 @@ use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario::new("connections", attempts);
 
-/// Few responses matter, such as that to COMMIT, and a program rests after each error. Most must pass, or
-/// no retry would get through.
+/// The time for which responses are lost. Few responses matter, such as that to COMMIT, and a
+/// program rests after each error.
 const LOSS_TIME: &str = "2.5s";
+/// The share of responses that are lost. Most must pass, or no retry would get through.
 const LOSS: &str = "12%";
 
-/// Long enough for other requests to overtake a response, and below the usual timeouts.
+/// The time for which responses are delayed.
 const DELAY_TIME: &str = "1s";
+/// The delay of a response: long enough for other requests to overtake it, and below the usual
+/// timeouts.
 const DELAY_MS: RangeInclusive<u32> = 30..=120;
 
-/// An edge without traffic in this time is not in use.
+/// The time to wait for traffic. An edge without any in this time is not in use.
 pub(super) const TRAFFIC_WITHIN: &str = "3s";
 
-/// A reset is over before anybody holds an election.
+/// The length of a reset, which is over before any node starts an election.
 const RESET_TIME: &str = "20ms";
 const RESETS_FOR: Duration = Duration::from_secs(1);
 
@@ -53,7 +59,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, LostAnswers)
 }
 
-/// An edge with little traffic loses every response, or it might lose none.
+/// Loses a share of the responses. An edge with little traffic might lose none, so it then loses
+/// all.
 fn lose_responses(script: &mut ScriptWriter<'_>) {
     let edge = script.edge();
     steps!(

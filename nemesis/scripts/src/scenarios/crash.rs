@@ -1,4 +1,5 @@
-//! Nodes crash while requests are in flight, many times. Their callers must recover by themselves.
+//! The scenario `crash`: nodes crash many times while requests are in flight. Their callers must
+//! recover by themselves.
 //!
 //! In the variants, the node stays down until its callers' connections are refused, or its callers crash next,
 //! or its whole cluster crashes. A node outside a cluster also crashes after a failed write or sync. That needs
@@ -22,30 +23,33 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("crash", attempts)
 };
 
-/// A small server crashes about five times in this time.
+/// The time for which crashes are repeated. A small server crashes about five times in it.
 const REPEATS_FOR: Duration = Duration::from_millis(1500);
 
-/// Even a worker that polls gets work in this time.
+/// The wait for write traffic at a node. Even a worker that polls gets work in this time.
 const TRAFFIC_WITHIN: &str = "1s";
 
-/// Long enough for a caller to notice that its dependency is gone, and to answer its own clients.
+/// The time for a caller to notice that its dependency is gone, and to respond to its own clients.
 const NOTICE: &str = "60ms";
 
-/// Workers connect again within the first time. A small suite, or its pause, ends within the second.
+/// The time for which a node stays down. Workers try to reconnect within it.
 const DOWN_TIME: &str = "1s";
+/// The wait for a request. A small test suite, or its pause, ends within this time.
 const REQUEST_WITHIN: &str = "3s";
 
-/// The rest of such a suite, and its pause.
+/// The wait for callers to become idle: the rest of a small test suite, and its pause.
 const IDLE_WITHIN: &str = "6s";
 
-/// A store may check most of its writes, and miss only those of large records. A small server gets about
-/// ten errors in this time.
+/// The time for which disk errors are repeated. A store may check most of its writes, and miss only
+/// those of large records. A small server gets about ten errors in this time.
 const ERRORS_REPEAT_FOR: Duration = Duration::from_secs(8);
 
-/// A frequent call comes within this time, and a store that ignores its error acknowledges more writes.
+/// The time from a disk error to the crash. A frequent call comes within it, and a store that
+/// ignores the error acknowledges more writes.
 const ERROR_UNTIL_CRASH: &str = "400ms";
 
-/// The calls that fail take turns in this order. A store has more places that write than places that sync.
+/// The calls that fail, in the order of the turns. A store has more places that write than places
+/// that sync.
 const FAILING_CALLS: [FileAction; 3] = [FileAction::Write, FileAction::Sync, FileAction::Write];
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -64,7 +68,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .filter(|it| service.allows(*it, 1))
         {
             attempts.push(Attempt::new(rank, position, kind, crash).repeated_for(time));
-            // The other nodes of a cluster hide what one has lost, and crashes at calls cut the power, too.
+            // The second kind ranks lower: a cluster's other nodes hide what one has lost, and
+            // `crash-at-call` cuts the power too.
             rank = if service.is_cluster || service.can_aim() && layout.is_composed() {
                 Rank::Spare
             } else {
@@ -75,7 +80,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         if let Some(kind) = service.first_allowed(&[PowerLoss, Kill], service.nodes.len())
             && service.is_cluster
         {
-            // They get less time, because `restart-all` adds two more.
+            // Crashes of all nodes get less time, because `restart-all` adds two more.
             attempts.push(
                 Attempt::new(Rank::Basic, position, kind, crash_together)
                     .repeated_for(time * 2 / 3),
@@ -111,7 +116,8 @@ fn crash(script: &mut ScriptWriter<'_>) {
     script.crash(script.attempt.kind, &victim, sync);
 }
 
-/// Nodes that no write reaches crash all the same, because they must come back.
+/// Waits for a write at these nodes. The wait is optional: nodes that no write reaches crash
+/// anyway, because they must come back too.
 fn await_write_at(script: &mut ScriptWriter<'_>, nodes: &str) {
     steps!(script, "await open-write");
     if script.attempt.evidence.is_some() {
@@ -122,8 +128,8 @@ fn await_write_at(script: &mut ScriptWriter<'_>, nodes: &str) {
     }
 }
 
-/// One write fails, or all syncs do. A store that ignores the error still serves from its memory, so the
-/// power must fail before a checkpoint repairs the files.
+/// Fails one write or all syncs, and then cuts the power. A store that ignores the error still
+/// serves from its memory, so the power must fail before a checkpoint repairs the files.
 fn crash_after_error(script: &mut ScriptWriter<'_>) {
     let mut calls = FAILING_CALLS.to_vec();
     calls.retain(|call| script.can_aim_at(*call));
@@ -148,9 +154,11 @@ fn crash_after_error(script: &mut ScriptWriter<'_>) {
     script.crash(PowerLoss, &victim, 1);
 }
 
-/// A quick restart is over before callers connect again. Some pools never recover from a refusal.
+/// Keeps a node down until its callers have been refused. A quick restart is over before callers
+/// reconnect, and some pools never recover from a refusal.
 fn stay_down(script: &mut ScriptWriter<'_>) {
-    // A caller that is busy may exit and be restarted, which hides what an idle one does.
+    // Wait for idle callers first. A busy caller may exit and be restarted, which hides what an
+    // idle one does.
     let victim = script.name_leader("victim");
     steps!(
         script,
@@ -169,14 +177,16 @@ fn stay_down(script: &mut ScriptWriter<'_>) {
     }
 }
 
-/// No node is left that remembers what the others have acknowledged too early.
+/// Crashes all nodes of a service, so that none is left to remember what the others acknowledged
+/// too early.
 fn crash_together(script: &mut ScriptWriter<'_>) {
     let all = script.all_of(script.service());
     await_write_at(script, all);
     script.crash(script.attempt.kind, all, 1);
 }
 
-/// The callers crash while they owe a message to a dependency that is down. Only their disks remember it.
+/// Crashes a node and then its callers, while they owe it a message. Only their disks remember that
+/// message.
 fn crash_with_callers(script: &mut ScriptWriter<'_>) {
     let victim = script.name_victim();
     let mut callers = Vec::new();
@@ -204,8 +214,8 @@ fn crash_with_callers(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// The services that call this one, if they may all crash. In a cluster without a known
-/// leader, any node may call any other.
+/// Returns the services that call the service at `position`, and whose nodes may all crash. In a
+/// cluster without a known leader, any node may call any other.
 fn callers_of(layout: &Layout, position: usize) -> Vec<&ServiceLayout> {
     let service = &layout.services[position];
     let mut names = service.callers.clone();

@@ -1,5 +1,6 @@
-//! A node crashes at a call on its files: in the middle of a write, around the rare calls of a snapshot
-//! or a compaction, and in its recovery. Such states last microseconds, so a timer never meets them.
+//! The scenario `crash-at-call`: a node crashes at a call on its files. That may be in the middle
+//! of a write, around the rare calls of a snapshot or a compaction, or in its recovery. Such states
+//! last microseconds, so a timer never hits them.
 
 use std::time::Duration;
 
@@ -14,18 +15,23 @@ use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario::new("crash-at-call", attempts);
 
-/// The times for all nodes together. Only some power losses keep a part of their write, and a rare call
-/// comes every second or two under full load.
+/// The time for torn writes, for all nodes together. Only some power losses keep a part of their
+/// write.
 const TEARS_FOR: Duration = Duration::from_millis(1200);
+/// The time for crashes at rare calls, for all nodes together. A rare call comes every second or
+/// two under full load.
 const AIMS_FOR: Duration = Duration::from_secs(10);
 
-/// On a slow host, a lone store still gets the most telling of these crashes.
+/// The minimum number of turns for a single node, so that it gets the most revealing crashes even
+/// on a slow host.
 const LONE_TURNS: usize = 4;
 
-/// So many syncs after a rare call, a snapshot has replaced its log, and no later one has repaired it.
+/// The number of syncs after a rare call by which a snapshot has replaced its log, and no later
+/// snapshot has repaired it.
 const AFTERWARDS: Option<u64> = Some(40);
 
-/// The crashes at a rare call, the most telling first. One with a number comes so many syncs later.
+/// The crashes at a rare call, the most revealing first. With a number, the crash comes that many
+/// syncs after the call.
 const AT_RARE_CALLS: [(FileAction, Option<u64>); 8] = [
     (Write, None),
     (Rename, AFTERWARDS),
@@ -80,7 +86,7 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
         }
     }
 
-    // A lone store has time to wait for its first snapshot.
+    // A single node has time to wait for its first snapshot.
     let is_alone = !script.layout.is_composed() && script.service().nodes.len() == 1;
     if crashes.is_empty() && is_alone && script.turn == 0 && !script.calls.is_empty() {
         crashes.push((Create.to_string(), AFTERWARDS));
@@ -90,7 +96,7 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     }
 
     let victim = script.name("victim", "any", &[]);
-    // That wait must not use up the most telling crash.
+    // The turn that waits for the snapshot must not use up the most revealing crash.
     let turn = script.turn.saturating_sub(usize::from(is_alone));
     let (call, syncs_later) = &crashes[turn % crashes.len()];
     let mut call = call.clone();
@@ -119,8 +125,9 @@ fn find_rare_call(calls: &[FileCall], action: FileAction) -> Option<&FileCall> {
         return seen;
     }
 
-    // A new file gets writes, too. They were not counted if a fault came with its creation. One that
-    // is renamed or deleted has those calls to aim at.
+    // No rare write was seen, so take a newly created file. Its writes were not counted if a fault
+    // came with its creation. Skip a file that is renamed or deleted, since those calls can be
+    // targeted instead.
     let mut created = calls.iter().filter(|it| it.action == Create);
     created.find(|new| {
         calls
@@ -129,7 +136,8 @@ fn find_rare_call(calls: &[FileCall], action: FileAction) -> Option<&FileCall> {
     })
 }
 
-/// A recovery that rewrites its files must survive a crash, too.
+/// Crashes a node again at its first write after a restart. A recovery that rewrites its files must
+/// survive a crash too.
 fn in_recovery(script: &mut ScriptWriter<'_>) {
     if script.calls.iter().all(|call| call.action != Write) {
         return;

@@ -1,5 +1,6 @@
-//! A node crashes at each step of its protocol: after each kind of message, and around the write of each
-//! kind of record. Without a quorum that hides it, each such crash has its own recovery (BHG §7.4).
+//! The scenario `crash-at-output`: a node crashes at each step of its protocol, after each kind of
+//! message and around the write of each kind of record. Without a quorum that hides it, each such
+//! crash has its own recovery (BHG §7.4).
 //!
 //! Replicas crash all together instead, at the first message of an election that overtakes a write.
 
@@ -13,13 +14,15 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("crash-at-output", attempts)
 };
 
-/// The node returns before its peers give up on it, or only after they have.
+/// The downtime after which the node returns before its peers give up on it.
 const SHORT_ABSENCE: &str = "120ms";
+/// The downtime after which the node returns only when its peers have given up.
 const LONG_ABSENCE: &str = "500ms";
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
+        // Each output gets two turns: one with a long absence, and one with a short one.
         let turns = 2 * outputs_of(service).len();
         if service.allows(CrashAt, 1) && service.is_unreplicated {
             attempts.push(Attempt {
@@ -59,7 +62,8 @@ fn crash(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// In a correct protocol, that message is the first proposal of the winner.
+/// Kills the leader, and crashes the others at a message that overtakes a write. In a correct
+/// protocol, that message is the first proposal of the winner.
 fn crash_in_election(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     let rest = script.name("rest", "all", &[&old]);
@@ -70,6 +74,8 @@ fn crash_in_election(script: &mut ScriptWriter<'_>) {
     );
 }
 
+/// Returns the crash points of a service: each message, and each record before and after it is
+/// persisted.
 fn outputs_of(service: &ServiceLayout) -> Vec<String> {
     let kinds = &service.crash_kinds;
     let messages = kinds.messages.iter().map(|it| format!("send:{it}"));

@@ -1,5 +1,6 @@
-//! The leader is cut off or paused until another node has acknowledged writes, while clients still ask
-//! the old one. It must not answer from its own state (Raft paper, §8).
+//! The scenario `failover`: the leader is cut off or paused until another node has acknowledged
+//! writes, while clients still ask the old leader. It must not respond from its own state (Raft
+//! paper, §8).
 //!
 //! If nodes log their terms, an election is also interrupted, so that a second candidate asks for the
 //! votes of the same term. The voters must remember that they have given them (§5.2, and figure 2).
@@ -18,34 +19,42 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("failover", attempts)
 };
 
-/// Not every read is for a key that has changed. Clients that get no response send few requests.
+/// The number of requests to await at the old leader, since not every read is for a key that has
+/// changed.
 const REQUESTS: u64 = 20;
+/// The limit on that wait, since clients that get no response send few requests.
 const REQUESTS_WITHIN: &str = "300ms";
 
-/// A node answers the requests that have piled up within this time.
+/// The time in which a node that wakes up responds to the requests that have piled up.
 const WAKE_UP_TIME: &str = "100ms";
 
-/// The replies to a paused leader arrive within this time. They look fresh when it wakes up.
+/// The time in which the last replies reach a paused leader. They look fresh when it wakes up.
 const LAST_REPLIES_TIME: &str = "50ms";
 
-/// Even after a quick failover, the old leader must get the time to give up on its peers and to go on
-/// alone. The usual timeouts for that are one to three seconds.
+/// The minimum time for which the old leader stays cut off. Even after a quick failover, it must
+/// get the time to give up on its peers and continue alone. The usual timeouts for that are one to
+/// three seconds.
 const ISOLATION: Duration = Duration::from_millis(3500);
 
-/// Long enough to kill the voters before the winner's first entry reaches them, with which they would
-/// refuse the old leader anyway. Short enough to split few votes.
+/// The delay of the voters' packets. It is long enough to kill the voters before the winner's first
+/// entry reaches them, with which they would refuse the old leader anyway. It is short enough to
+/// split few votes.
 const ELECTION_DELAY: &str = "30ms";
 
-/// With this share of an election, a node times out first, but only after the others are back.
+/// The old leader's head start, as a share of an election. It then times out first, but only after
+/// the others are back.
 const HEAD_START: &str = "20%";
 
-/// Only some turns get the old leader into the same term. A small store has six in this time.
+/// The time for which elections are interrupted. Only some turns get the old leader into the same
+/// term, and a small store has six turns in this time.
 const INTERRUPTS_FOR: Duration = Duration::from_secs(10);
 
-/// A slow disk keeps the first entry from the voters in most turns, and needs no delay.
+/// The time for interrupted elections with slow disks, which keep the first entry from the voters
+/// in most turns, and need no delay.
 const INTERRUPTS_WITH_SLOW_DISKS_FOR: Duration = Duration::from_millis(500);
 
-/// Only some turns catch a write whose client still waits when its leader is deposed.
+/// The number of turns of `depose_deaf_leader`. Only some catch a write whose client still waits
+/// when its leader is deposed.
 const DEAF_TURNS: usize = 3;
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -108,7 +117,8 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
     let kind = script.attempt.kind;
     let old = script.name_leader("old");
 
-    // With short timers, a leader gives up before its successor writes, or as soon as it hears of it.
+    // With short timers, a leader gives up before its successor writes, or as soon as it hears of
+    // it. So cut it off too, and let it wake up alone.
     let wakes_alone = kind == Pause
         && script.layout.election_timeout.is_some()
         && script.service().allows(Partition, 1);
@@ -139,8 +149,8 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
     }
 }
 
-/// A leader that has slept through its own timeouts wakes up behind a partition, so nothing tells it of its
-/// successor.
+/// Pauses the leader past its own timeouts, and wakes it up behind a partition, so that nothing
+/// tells it of its successor.
 fn wake_up_alone(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     steps!(
@@ -155,8 +165,8 @@ fn wake_up_alone(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// A leader's last writes reach the others, but their replies are lost. Its successor commits them, so it
-/// must neither report them as failed nor submit them again.
+/// Lets a leader's last writes reach the others, but loses their replies. Its successor commits the
+/// writes, so the old leader must neither report them as failed nor submit them again.
 fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     steps!(
@@ -167,7 +177,8 @@ fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
         "partition {old} --cut reset"
     );
 
-    // The clients of those writes must not time out first, so the successor need not write.
+    // Wait only for a new leader, and not for its writes, so that the clients of the last writes do
+    // not time out first.
     if script.service().leader.is_some() {
         script.name_leader("new");
     } else {
@@ -175,6 +186,8 @@ fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
     }
 }
 
+/// Kills the leader, and then the voters as soon as an election is won. The old leader returns
+/// first, and asks for votes again.
 fn interrupt_election(script: &mut ScriptWriter<'_>) {
     let Some(line) = script.service().election_line else {
         return;

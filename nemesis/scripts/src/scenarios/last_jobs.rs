@@ -1,5 +1,6 @@
-//! A fault hits the workers, and then no more jobs come. Some queues look for abandoned jobs only when
-//! another one arrives or a worker starts, which a steady load and later faults would hide.
+//! The scenario `last-jobs`: a fault hits the workers, and then no more jobs come. Some queues look
+//! for abandoned jobs only when another job arrives or a worker starts, which a steady load and
+//! later faults would hide.
 
 use tribunal_nemesis::FaultKind::{ClientCut, Kill, LostAnswers};
 use tribunal_nemesis::schedule::Targets;
@@ -11,24 +12,29 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("last-jobs", attempts)
 };
 
-/// A new connection takes several responses, and some must get as far as a job.
+/// The share of responses that are lost. A new connection takes several responses, and some
+/// connections must get as far as a job.
 const LOSS: &str = "25%";
 
 const LOSS_TIME: &str = "2s";
 
-/// The jobs that pile up in the last turn must be done before the lost one is due again, or they wake it up.
+/// The time of the loss in the last turn. The jobs that pile up meanwhile must be done before the
+/// lost job is due again, or they wake up the queue.
 const LAST_LOSS_TIME: &str = "200ms";
 
-/// Among several services, a monitor may be the first to lose a response. A worker asks within this time.
+/// The time of the last loss if several services are hit, where a monitor may be the first to lose
+/// a response. A worker asks within this time.
 const LAST_SHARED_LOSS_TIME: &str = "1s";
 
-/// A worker sends nothing while it runs a job, and jobs of a few seconds are common.
+/// The wait for a worker's traffic. A worker sends nothing while it runs a job, and jobs of a few
+/// seconds are common.
 const TRAFFIC_WITHIN: &str = "10s";
 
-/// Clients submit a few jobs in this time, and a worker polls.
+/// The length of a cut. Clients submit a few jobs in this time, and a worker polls.
 const CUT_TIME: &str = "1s";
 
-/// A worker rests after an error, so a turn may lose only one response, and not each has a job.
+/// The number of turns. A worker rests after an error, so a turn may lose only one response, and
+/// not every response has a job.
 const LOSS_TURNS: usize = 5;
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -36,7 +42,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         return Err(Obstacle::Needs("the workload jobs"));
     }
 
-    // A later attempt would wake up the queue, so a single one hits all workers.
+    // A later attempt would wake up the queue, so a single attempt hits all workers.
     let mut callers = workers_that(layout, |it| !edges_of(layout, it).is_empty());
     if let Some((position, _)) = callers.next() {
         return Ok(vec![Attempt {
@@ -50,8 +56,9 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(kills.take(1).collect(), Kill)
 }
 
-/// The services that may run jobs and can be hit, with their positions. Nothing tells a worker from a
-/// scheduler or a monitor. Without any of these, the workers are where the jobs arrive.
+/// Returns the services that may run jobs and can be hit, with their positions. A worker cannot be
+/// distinguished from a scheduler or a monitor. Without any such service, the workers are where the
+/// jobs arrive.
 fn workers_that(
     layout: &Layout,
     can_be_hit: impl Fn(&ServiceLayout) -> bool,
@@ -75,15 +82,16 @@ fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
         .collect()
 }
 
-/// Nothing tells which of its dependencies is the broker.
+/// Loses responses on all the workers' connections, because nothing shows which dependency is the
+/// broker.
 fn lose_responses(script: &mut ScriptWriter<'_>) {
     let layout = script.layout;
     let workers = Vec::from_iter(workers_that(layout, |it| !edges_of(layout, it).is_empty()));
     let edges = Vec::from_iter(workers.iter().flat_map(|(_, it)| edges_of(layout, it)));
-    // A scheduler may be silent for minutes.
+    // With several services, each fault is optional: a scheduler may be silent for minutes.
     let optional = if workers.len() > 1 { " --optional" } else { "" };
 
-    // A worker that polls mostly gets empty responses. After a cut, the next one has jobs.
+    // A worker that polls mostly gets empty responses. After a cut, the next response has jobs.
     let has_cuts = script.turn % 2 == 1 && script.layout.kinds.contains(&ClientCut);
     if has_cuts {
         for edge in &edges {

@@ -1,4 +1,5 @@
-//! The shape and the contract of a system, as far as scenarios depend on them.
+//! The shape and the contract of a system, as far as scenarios depend on them. A node is *away* if
+//! it is down, paused or cut off.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,53 +13,53 @@ use tribunal_nemesis::{FaultKind, LogPattern, Node};
 pub struct Layout {
     pub services: Vec<ServiceLayout>,
     pub edges: Vec<EdgeLayout>,
-    /// The kinds of fault of the run.
+    /// The kinds of fault that the run injects.
     pub kinds: Vec<FaultKind>,
-    /// Whether the harness sees single operations, and not only the results of a test suite.
+    /// True if the harness sees single operations, and not only the results of a test suite.
     pub has_workload: bool,
     pub has_jobs: bool,
-    /// Whether the workload has keys to contend for, and the user has left its load open.
+    /// True if the workload has keys to contend for, and the user has not fixed its load.
     pub can_contend: bool,
-    /// Whether faults can hit single packets.
+    /// True if faults can hit single packets, on the virtual network.
     pub has_switch: bool,
-    /// Whether a write takes longer than a kill does.
+    /// True if a disk write takes longer than a kill does.
     pub has_slow_disks: bool,
-    /// The longest timer of its nodes, if that is known.
+    /// The longest timer of the system's nodes, if it is known.
     pub election_timeout: Option<Duration>,
 }
 
 #[derive(Clone, Debug)]
 pub struct ServiceLayout {
     pub name: String,
-    /// Its place in the stack, which decides how a fault counts against its contract.
+    /// The service's place in the stack, which decides how a fault counts against its contract.
     pub in_stack: StackService,
     pub nodes: Vec<Node>,
-    /// The kinds of fault that it may get.
+    /// The kinds of fault that the service may get.
     pub kinds: Vec<FaultKind>,
     pub budget: Budget,
     /// The kinds whose limit does not count the nodes that other faults have taken away.
     pub by_themselves: Vec<FaultKind>,
     pub has_clients: bool,
-    /// Whether its nodes work together, unlike the copies of a web server.
+    /// True if the service's nodes work together, unlike the copies of a web server.
     pub is_cluster: bool,
-    /// Whether it is known to keep each key on one node only.
+    /// True if the service is known to keep each key on only one node.
     pub is_unreplicated: bool,
-    /// The services that connect to it.
+    /// The services that connect to this one.
     pub callers: Vec<String>,
-    /// Its leader in a schedule, if its nodes report one.
+    /// The target that means the service's leader in a schedule, if its nodes report a leader.
     pub leader: Option<Targets>,
-    /// The line in which a node says that it has won an election.
+    /// The log line in which a node says that it has won an election.
     pub election_line: Option<LogPattern>,
-    /// The number of nodes that may be away while it still promises to serve.
+    /// The number of nodes that may be away while the service still promises to serve.
     pub spare_nodes: usize,
-    /// The messages and records at which its nodes can be asked to crash.
+    /// The messages and records at which the nodes can be asked to crash.
     pub crash_kinds: CrashKinds,
 }
 
-/// The connections to a service, from another one or from the clients.
+/// The connections to a service, from another service or from the clients.
 #[derive(Clone, Debug)]
 pub struct EdgeLayout {
-    /// The position of the service that answers.
+    /// The position of the service that responds.
     pub service: usize,
     pub targets: Targets,
     pub kinds: Vec<FaultKind>,
@@ -67,7 +68,7 @@ pub struct EdgeLayout {
 /// The reason why a scenario is not tried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// The system or the run lacks this.
+    /// The system or the run lacks what the text names.
     Needs(&'static str),
     /// The run lacks this kind of fault.
     NeedsFault(FaultKind),
@@ -96,14 +97,15 @@ impl Layout {
         self.services.iter().map(|it| it.nodes.len()).sum()
     }
 
-    /// The position of the service with the last of these nodes; without any, of the first service.
+    /// Returns the position of the service that has the last of these nodes, or 0 if there are
+    /// none.
     pub fn service_of(&self, nodes: &[Node]) -> usize {
         let has_last =
             |it: &ServiceLayout| nodes.last().is_some_and(|node| it.nodes.contains(node));
         self.services.iter().position(has_last).unwrap_or(0)
     }
 
-    /// The clusters of at least this size, with their positions.
+    /// Returns the clusters of at least `least` nodes, with their positions.
     pub fn clusters(&self, least: usize) -> Result<Vec<(usize, &ServiceLayout)>, Obstacle> {
         let mut clusters = Vec::from_iter(self.services.iter().enumerate());
         clusters.retain(|(_, service)| service.is_cluster);
@@ -118,7 +120,7 @@ impl Layout {
         Ok(clusters)
     }
 
-    /// Those of them in which a node may stand in for another.
+    /// Returns the clusters of at least `least` nodes in which one node may replace another.
     pub(super) fn replicated_clusters(
         &self,
         least: usize,
@@ -131,7 +133,8 @@ impl Layout {
         Ok(clusters)
     }
 
-    /// Passes on the attempts of a scenario, or explains why it has none without this kind of fault.
+    /// Returns the attempts of a scenario. If there are none, returns the obstacle for `kind`, the
+    /// fault that it needs.
     pub(super) fn require_any<T>(
         &self,
         attempts: Vec<T>,
@@ -161,7 +164,8 @@ impl ServiceLayout {
         self.spare_nodes > 0
     }
 
-    /// Whether it may get this fault while so many of its nodes are away, the targets included.
+    /// Returns whether the service may get this fault while `away` of its nodes are away, the
+    /// targets included.
     pub fn allows(&self, kind: FaultKind, away: usize) -> bool {
         self.kinds.contains(&kind) && away <= self.budget.of(kind)
     }
@@ -170,8 +174,8 @@ impl ServiceLayout {
         self.allows(kind, self.nodes.len())
     }
 
-    /// Whether a node may get ready after this fault only while the others work. A contract that limits the
-    /// loss of memory by itself suggests that nodes recover from each other.
+    /// Returns whether a node may get ready after this fault only while the others work. A contract
+    /// with a separate limit on the loss of memory suggests that nodes recover from each other.
     pub(super) fn may_need_others_after(&self, kind: FaultKind) -> bool {
         kind.ends_processes() && self.by_themselves.contains(&kind)
     }
@@ -180,8 +184,9 @@ impl ServiceLayout {
         kinds.iter().copied().find(|kind| self.allows(*kind, away))
     }
 
-    /// Whether faults can wait for its calls on files. These are intercepted where the power may fail.
-    /// In a schedule such a fault may meet any other, so the contract must set no limit.
+    /// Returns whether faults can wait for the service's file calls, which are intercepted only if
+    /// power losses are enabled. In a schedule, such a fault may overlap any other, so the contract
+    /// must set no limit.
     pub(super) fn can_aim(&self) -> bool {
         let is_unlimited = |kind: &FaultKind| self.allows_on_all(*kind);
         self.kinds.contains(&FaultKind::PowerLoss) && self.kinds.iter().all(is_unlimited)

@@ -1,4 +1,4 @@
-//! The order of one pass through the scenarios. Each has one turn before any has two.
+//! The order of one pass through the scenarios. Each scenario has one turn before any has two.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use tribunal_nemesis::schedule::stream;
 
 use super::{Attempt, Essential, Layout, Rank, SCRIPTED, Scenario};
 
-/// Turns of an attempt that follow each other.
+/// Consecutive turns of one attempt.
 #[derive(Clone, Debug)]
 pub struct PlannedAttempt {
     pub scenario: Scenario,
     pub attempt: Attempt,
-    /// Seeds all its random choices, whatever the others have done.
+    /// The label that seeds the attempt's random choices, independently of other attempts.
     pub label: String,
     pub first_turn: usize,
 }
 
-/// The seed orders the attempts of one rank.
+/// Plans one pass, in the order of the ranks. The seed orders the attempts of equal rank.
 pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
     let mut all = Vec::new();
     for scenario in &SCRIPTED {
@@ -38,6 +38,7 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
             all.push(planned);
         }
     }
+    // Drop the attempts that have no turn left after their first was split off.
     all.retain(|it| it.first_turn < it.attempt.turns || !it.attempt.repeats_for.is_zero());
 
     all.shuffle(&mut stream(seed, &format!("scenarios/round/{pass}")));
@@ -53,7 +54,8 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
 }
 
 impl PlannedAttempt {
-    /// `None` if that turn stays with the others.
+    /// Returns the rank to which the attempt's first turn is promoted, or `None` if that turn stays
+    /// with the others.
     fn rank_of_first_turn(&self, earlier: &[PlannedAttempt]) -> Option<Rank> {
         let mut same = earlier
             .iter()

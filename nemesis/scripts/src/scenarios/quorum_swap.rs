@@ -1,8 +1,9 @@
-//! One bare majority hands over to another. They share a single node, so everything depends on what that
-//! node remembers (Paxos Made Simple, §2.2). It crashes when it has just spoken, and has not yet synced.
+//! The scenario `quorum-swap`: one bare majority hands over to another. They share a single node,
+//! so everything depends on what that node remembers (Paxos Made Simple, §2.2). It crashes when it
+//! has just sent a message, and has not yet synced.
 //!
-//! Or a deposed leader is needed for the next majority, which must choose between two logs that end
-//! differently (Raft paper, §5.4.1).
+//! In a variant, a deposed leader is needed for the next majority, which must choose between two
+//! logs that end differently (Raft paper, §5.4.1).
 
 use std::time::Duration;
 
@@ -16,16 +17,18 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("quorum-swap", attempts)
 };
 
-/// About two more turns of each script.
+/// The time for which a script is repeated: about two more turns.
 const REPEATS_FOR: Duration = Duration::from_millis(1700);
 
-/// Under load, the node crashes within the first time. It is back after the second, when nobody is left
-/// who could repair it.
+/// The time within which the shared node crashes under load.
 const CRASH_WITHIN: &str = "100ms";
+/// The downtime of the shared node. When it is back, no node is left that could repair it.
 const DOWN_TIME: &str = "150ms";
 
-/// Clients send several writes in the first time. The sync that holds them up outlasts the kills.
+/// The time for which the shared node's sync is held up before the kills. Clients send several
+/// writes in it.
 const UNSYNCED_TIME: &str = "80ms";
+/// The delay of that sync, which outlasts the kills.
 const SLOW_SYNC: &str = "300ms";
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -54,7 +57,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Kill)
 }
 
-/// Leaves a bare majority. Returns the names of its leader and of the other nodes.
+/// Kills a minority, which leaves a bare majority. Returns the names of the leader and of the
+/// killed nodes.
 fn kill_minority(script: &mut ScriptWriter<'_>) -> (String, String) {
     let head = script.name_leader("head");
     let late = name_minority(script, "late", &head);
@@ -70,7 +74,8 @@ fn name_minority(script: &mut ScriptWriter<'_>, name: &str, except: &str) -> Str
     )
 }
 
-/// A correct majority acknowledges nothing while one of its nodes waits for a sync.
+/// Swaps the majorities while the shared node's disk is slow. A correct majority acknowledges
+/// nothing while one of its nodes waits for a sync.
 fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
     let (head, late) = kill_minority(script);
     let shared = if script.turn.is_multiple_of(2) {
@@ -92,7 +97,8 @@ fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// On a host without disk faults, only chance makes the shared node the slowest.
+/// Swaps the majorities on a host without disk faults, where only chance makes the shared node the
+/// slowest.
 fn swap(script: &mut ScriptWriter<'_>) {
     let (head, late) = kill_minority(script);
 
@@ -114,6 +120,8 @@ fn swap(script: &mut ScriptWriter<'_>) {
     );
 }
 
+/// Deposes the leader, and then makes it part of the next majority, with a log that ends
+/// differently.
 fn bring_back_rival(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     let kept = script.name(
@@ -127,7 +135,7 @@ fn bring_back_rival(script: &mut ScriptWriter<'_>) {
         "partition {old} --cut reset",
         // The successor gets no time to make its log the longer one.
         "await 1 write",
-        // After a restart, nobody knows any more what was decided.
+        // After a restart, no node remembers what was decided.
         "kill {kept}",
         "kill {gone}",
         "heal {old}",

@@ -1,5 +1,5 @@
-//! Everything crashes at once, so that no node can repair another. Then it does so again, which finds a
-//! recovery that keeps data only in memory. The final reads follow.
+//! The scenario `restart-all`: everything crashes at once, so that no node can repair another. Then
+//! it does so again, which finds a recovery that keeps data only in memory. The final reads follow.
 
 use tribunal_nemesis::FaultKind::{self, Kill, PowerLoss};
 
@@ -27,7 +27,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 fn restart(script: &mut ScriptWriter<'_>) {
     let mut killed = services_for(script, Kill);
 
-    // The second crash follows the last write of idle clients: no later one has flushed it.
+    // The second crash follows the last write of idle clients, which no later write has flushed.
     if script.turn > 0 && !killed.is_empty() {
         let killed = killed.join(",");
         return steps!(script, "kill {killed} --for 0s --quiet");
@@ -48,7 +48,7 @@ fn restart(script: &mut ScriptWriter<'_>) {
     steps!(script, "kill {killed}");
 }
 
-/// The services that survive this fault on all their nodes.
+/// Returns the services that survive this fault on all their nodes.
 fn services_for<'a>(script: &ScriptWriter<'a>, kind: FaultKind) -> Vec<&'a str> {
     let services = script.layout.services.iter();
     let surviving = services.filter(|it| it.allows_on_all(kind));

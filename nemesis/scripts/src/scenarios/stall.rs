@@ -1,5 +1,5 @@
-//! A dependency stalls beyond the timeouts of its callers, and then goes on with what they had sent. For
-//! the leader of a cluster, that dependency is its quorum.
+//! The scenario `stall`: a dependency stalls beyond the timeouts of its callers, and then processes
+//! what they had sent. For the leader of a cluster, that dependency is its quorum.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,21 +14,26 @@ use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario::new("stall", attempts);
 
-/// No client sees the timeouts and leases between services. The usual ones are one or two seconds.
+/// The minimum length of a stall. No client sees the timeouts and leases between services; the
+/// usual ones are one or two seconds.
 const STALL_MIN: &str = "2.5s";
 
-/// Requests that do not need the dependency have ended by then, and others are waiting for it.
+/// The time after which requests that do not need the dependency have ended, and others are waiting
+/// for it.
 const QUEUE_UP_TIME: &str = "200ms";
 
-/// Outlasts the default timeout of clients.
+/// The wait for callers to give up, which outlasts the default timeout of clients.
 const CALLERS_GIVE_UP: &str = "responses --within 5.5s --optional";
 
-/// Requests within a cluster have timed out by then, and their retries are waiting.
+/// The length of a quorum's stall. By then, requests within the cluster have timed out, and their
+/// retries are waiting.
 const QUORUM_STALL: Duration = Duration::from_millis(1800);
 
-/// From before the first timeout of its peers until after their last one. A node has a transaction in the
-/// right phase only now and then, so this takes about twenty turns.
+/// The lengths of a brief stall: from before the first timeout of the node's peers until after
+/// their last.
 const BRIEF_STALL_MS: Range<u64> = 300..1200;
+/// The time for brief stalls. A node has a transaction in the right phase only now and then, so
+/// this takes about twenty turns.
 const BRIEF_STALLS_FOR: Duration = Duration::from_secs(10);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -76,7 +81,7 @@ fn stall_node(script: &mut ScriptWriter<'_>) {
     let victim = script.name_leader("victim");
     steps!(script, "await open-write");
 
-    // At a sync, the node has decided something that nobody else knows yet.
+    // At a sync, the node has decided something that no other node knows yet.
     if script.can_aim_at(FileAction::Sync) {
         steps!(script, "pause {victim} --after sync:{CALLS_UNTIL_BUSY}");
     } else {
@@ -92,7 +97,8 @@ fn stall_node(script: &mut ScriptWriter<'_>) {
     steps!(script, "hold {STALL_MIN}");
 }
 
-/// The peers begin to settle its transactions without it, and then its late messages arrive (BHG §7.4).
+/// Pauses a node briefly. Its peers begin to settle its transactions without it, and then its late
+/// messages arrive (BHG §7.4).
 fn stall_briefly(script: &mut ScriptWriter<'_>) {
     let victim = script.name("victim", "any", &[]);
     let time = Duration::from_millis(script.rng.random_range(BRIEF_STALL_MS));
@@ -112,8 +118,8 @@ fn stall_edge(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// Only a bare majority returns at first. It needs the leader, so the writes that have timed out there
-/// take effect after all.
+/// Pauses all followers, and resumes only a bare majority at first. That majority needs the leader,
+/// so the writes that timed out there take effect after all.
 fn stall_quorum(script: &mut ScriptWriter<'_>) {
     let nodes = script.service().nodes.len();
     let head = script.name_leader("head");

@@ -1,5 +1,5 @@
-//! Fits a script to a contract. Where that forbids a kill, a pause or a cut takes its place: most scripts only
-//! need the node to be away.
+//! Fits a script to a contract. Where the contract forbids a kill, a pause or a cut takes its
+//! place: most scripts only need the node to be away.
 //!
 //! Every script is written for a system that survives all faults. This one rule fits it to the contract, so no
 //! scenario needs a variant for that.
@@ -14,14 +14,14 @@ use super::{Layout, ServiceLayout};
 use crate::outline::Outline;
 use crate::{Script, Step};
 
-/// Each kind can stand in for the one before it. A paused node sends nothing that was held, unlike one that
-/// is cut off, so it is more like a dead one.
+/// The chain of substitutes: each kind can replace the one before it. A paused node sends nothing
+/// that was held, unlike a node that is cut off, so it is more like a dead node.
 const SUBSTITUTES: [FaultKind; 4] = [PowerLoss, Kill, Pause, Partition];
 
-/// Longer than any script.
+/// A time that is longer than any script.
 const WHOLE_ROUND: Duration = Duration::from_secs(3600);
 
-/// The steps with allowed faults; `None` if there are no such.
+/// Returns the steps with every forbidden fault replaced, or `None` if that is impossible.
 pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<Vec<Step>> {
     loop {
         let forbidden = find_forbidden(&steps, layout)?;
@@ -29,6 +29,7 @@ pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<V
             return Some(steps);
         }
 
+        // Replace the last forbidden fault that has a substitute, and then check again.
         let (position, kind) = forbidden
             .into_iter()
             .rev()
@@ -37,8 +38,8 @@ pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<V
     }
 }
 
-/// The positions of the faults that the run lacks, that go beyond the contract, or whose nodes would not
-/// come back for the rest of the script. `None` for a wrong script.
+/// Returns the positions of the faults that the run lacks, that go beyond the contract, or whose
+/// nodes would not come back for the rest of the script. Returns `None` for a malformed script.
 fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
     let script = Script::generated("", steps.to_vec());
     let outline = Outline::of(&script, layout.node_count() as Node).ok()?;
@@ -75,11 +76,13 @@ fn is_healed_later(steps: &[Step], position: usize) -> bool {
     steps[position..].iter().any(heals_it)
 }
 
-/// A fault with only its nodes in this service, and with the time for which it counts there.
+/// Returns a fault as it counts against one service's contract: with only that service's nodes, and
+/// the time for which it counts.
 fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<ScheduledFault> {
     let mut own = fault.within(&service.in_stack)?;
 
-    // Later steps wait for a trigger point. A later kill would wait in vain for a node that needs the others.
+    // Drop the trigger point, because later steps wait for it. A node that needs the others counts
+    // for the whole round, because a later kill would wait for it in vain.
     own.after = None;
     if service.may_need_others_after(own.fault) {
         own.lasts = WHOLE_ROUND;
@@ -87,7 +90,8 @@ fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<Schedul
     Some(own)
 }
 
-/// Only a fault that lasts until its heal does nothing but keep its nodes away.
+/// Returns the next substitute for a step's fault. Only a fault that lasts until its heal has one,
+/// because it does nothing but keep its nodes away.
 fn substitute_for(step: &Step) -> Option<FaultKind> {
     let fault = step
         .fault()
@@ -96,6 +100,7 @@ fn substitute_for(step: &Step) -> Option<FaultKind> {
     SUBSTITUTES.get(place + 1).copied()
 }
 
+/// Changes the kind of the fault at `position`, and of the step that heals it.
 fn replace_kind(steps: &mut [Step], position: usize, kind: FaultKind) {
     let (earlier, later) = steps.split_at_mut(position + 1);
     let fault = earlier[position].fault_mut().expect("it has a substitute");
@@ -110,6 +115,6 @@ fn replace_kind(steps: &mut [Step], position: usize, kind: FaultKind) {
 
     fault.order.kind = Some(kind.to_string());
     fault.quiet &= kind.has_option(FaultOption::Quiet);
-    // Data that was only held would arrive after the heal.
+    // Reset the connections: data that was only held would arrive after the heal.
     fault.order.cut = (kind == Partition).then_some(Cut::Reset);
 }

@@ -7,12 +7,14 @@
 //!                  ^ 3 writes    ^ 1 write ^ 6 writes
 //! ```
 //!
-//! Every move replaces one majority by another, so whatever was decided depends on the nodes that both
-//! share (Lamport, "Paxos Made Simple", §2.2). These often restart just then. A few moves make figure 8 of
-//! the Raft paper, a stale candidate, or a deposed leader that returns, and nobody has to write those down.
+//! Every *move* replaces one majority by another, so whatever was decided depends on the nodes that
+//! both share (Lamport, "Paxos Made Simple", §2.2). These nodes often restart just then. A few
+//! moves produce figure 8 of the Raft paper, a stale candidate, or a deposed leader that returns,
+//! without a script for each.
 //!
-//! The walk finds bugs by the number of its tries, so it waits for no recovery and for no node. A move that
-//! the contract forbids gets another form, and a fault that has no room at its moment is skipped.
+//! The walk finds bugs by the number of its tries, so it waits for no recovery and for no node. A
+//! move that the contract forbids takes another form, and a fault that the contract has no room for
+//! at its time is skipped.
 //!
 //! | module | holds |
 //! |---|---|
@@ -38,26 +40,29 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("walk", attempts)
 };
 
-/// The ways to take a node away. Each stands in for the one before it.
+/// The ways to take a node away. Each can replace the one before it.
 const ABSENCES: [FaultKind; 3] = [Partition, Pause, Kill];
 
 const RESTARTS: [FaultKind; 2] = [Kill, PowerLoss];
 
-/// Half of a default run. With its short timers, a built-in system makes as many moves in a third of that.
+/// The time of a walk among replicas: half of a default run.
 const TIME_AMONG_REPLICAS: Duration = Duration::from_secs(48);
+/// The time for a built-in system, whose short timers let it make as many moves in a third of the
+/// time.
 const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 
-/// Without majorities, few orders of faults differ.
+/// The time of a walk through the whole system. Without majorities, few orders of faults differ.
 const TIME_THROUGH_SYSTEM: Duration = Duration::from_secs(6);
 
-/// The last of these rounds is the first that holds links. A report says so if it has had no time.
+/// The minimum number of rounds. The last of them is the first that holds links, and a report says
+/// so if there was no time for it.
 const TURNS_AMONG_REPLICAS: usize = 3;
 const TURNS_THROUGH_SYSTEM: usize = 2;
 
 /// The nodes among which a round moves.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Ground {
-    /// Those of one service, where a majority can go on without the others.
+    /// The nodes of one service, where a majority can continue without the others.
     Replicas,
     /// Single nodes of all services.
     WholeSystem,
@@ -125,7 +130,7 @@ impl Ground {
         }
     }
 
-    /// Those of them whose links may all be held.
+    /// Returns the services of this ground whose links may all be held.
     fn held_services<'a>(
         self,
         script: &ScriptWriter<'a>,

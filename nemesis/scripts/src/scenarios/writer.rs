@@ -1,4 +1,5 @@
-//! All that a scenario knows when it writes the steps of a turn.
+//! `ScriptWriter`: the facts that a scenario has when it writes the steps of a turn, and helpers
+//! for writing them.
 
 use std::time::Duration;
 
@@ -11,16 +12,20 @@ use super::{Attempt, Layout, ServiceLayout};
 use crate::Step;
 use crate::names::is_taken;
 
-/// A power loss waits half of this for its sync. A node under load makes several in that time.
+/// The length of a power loss. It waits half of this for its sync, and a node under load syncs
+/// several times in that time.
 pub(super) const POWER_OFF: &str = "160ms";
 
-/// So many writes change every key that is in use, several times. A slow load gets a second for them.
+/// A wait for enough writes to change every key in use several times. A slow load gets a second for
+/// them.
 pub(super) const MORE_WRITES: &str = "25 writes --within 1s --optional";
 
-/// Clients hurry while a fault waits for a call. After so many calls, several requests are under way.
+/// The number of file calls after which several requests are under way. Clients hurry while a fault
+/// waits for a call.
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
 
-/// The times of the scenarios fit such a system. They shrink for one that is known to be quicker.
+/// The election timeout that the scenarios' times are made for. They shrink for a system that is
+/// known to be quicker.
 const USUAL_ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 
 pub struct ScriptWriter<'a> {
@@ -28,24 +33,26 @@ pub struct ScriptWriter<'a> {
     pub attempt: &'a Attempt,
     /// Counts the repetitions of the attempt, from 0.
     pub turn: usize,
-    /// Whether a node of the service has just reported that it leads.
+    /// True if a node of the service has just reported that it leads.
     pub has_leader: bool,
     /// The calls that the service has made on its files while it served, the rarest first.
     pub calls: Vec<FileCall>,
-    /// `None` until the run has seen one.
+    /// The longest failover of the run so far, or `None` until it has seen one.
     pub longest_failover: Option<Duration>,
     pub rng: ChaCha8Rng,
     pub steps: Vec<Step>,
 }
 
+/// A kind of call that a service makes on some of its files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileCall {
     pub action: FileAction,
-    /// A pattern, such as `wal/*`.
+    /// A pattern for the files, such as `wal/*`.
     pub files: String,
-    /// Whether it is far less frequent than the most frequent call, as those of a snapshot are.
+    /// True if the call is far less frequent than the most frequent one, as those of a snapshot
+    /// are.
     pub is_rare: bool,
-    /// Whether it comes many times a second.
+    /// True if the call comes many times a second.
     pub is_frequent: bool,
 }
 
@@ -56,11 +63,13 @@ impl FileCall {
 }
 
 impl<'a> ScriptWriter<'a> {
-    /// Lets the attempt write its steps, and fits them to the contract. There are none if they cannot fit.
+    /// Lets the attempt write its steps, and fits them to the contract. Returns no steps if they
+    /// cannot fit.
     pub fn write(mut self) -> Vec<Step> {
         (self.attempt.script)(&mut self);
 
-        // A scenario checks its other kinds of fault itself, and those that it can skip.
+        // Only faults that end processes need fitting. A scenario checks its other kinds itself,
+        // and those that it can skip.
         let mut faults = self.steps.iter().filter_map(Step::fault);
         if faults.any(|it| it.kind().ends_processes() && !it.may_be_skipped()) {
             return fit_to_contract(self.steps, self.layout).unwrap_or_default();
@@ -76,7 +85,8 @@ impl<'a> ScriptWriter<'a> {
         &self.layout.services[self.attempt.service]
     }
 
-    /// Names some nodes of the service, and returns the word for them. An only node needs no name.
+    /// Names some nodes of the service, and returns the word for them. A service's only node needs
+    /// no name.
     pub(super) fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
         let service = self.service();
         if service.nodes.len() == 1 {
@@ -98,12 +108,12 @@ impl<'a> ScriptWriter<'a> {
         name
     }
 
-    /// Without a known leader, each turn tries another node.
+    /// Names the leader. Without a known leader, each turn tries another node.
     pub(super) fn name_leader(&mut self, name: &str) -> String {
         self.name(name, if self.has_leader { "leader" } else { "any" }, &[])
     }
 
-    /// The leader in every second turn, and in between each node.
+    /// Names the leader in every second turn, and each node in turn between those.
     pub(super) fn name_victim(&mut self) -> String {
         if self.turn.is_multiple_of(2) {
             return self.name_leader("victim");
@@ -111,7 +121,7 @@ impl<'a> ScriptWriter<'a> {
         self.name("victim", "any", &[])
     }
 
-    /// The word for all nodes of a service.
+    /// Returns the word for all nodes of a service.
     pub(super) fn all_of(&self, service: &'a ServiceLayout) -> &'a str {
         if self.layout.is_composed() {
             return &service.name;
@@ -119,24 +129,25 @@ impl<'a> ScriptWriter<'a> {
         "all"
     }
 
-    /// The connections of the attempt; by default, those of the clients.
+    /// Returns the connections of the attempt, by default those of the clients.
     pub(super) fn edge(&self) -> Targets {
         let of_clients = || Targets::Nodes(self.service().nodes.clone());
         self.attempt.edge.clone().unwrap_or_else(of_clients)
     }
 
-    /// Whether a fault can wait for this action, and will not wait long.
+    /// Returns whether a fault can wait for this file action, and will not wait long.
     pub(super) fn can_aim_at(&self, action: FileAction) -> bool {
         let is_frequent = |call: &FileCall| call.action == action && call.is_frequent;
         self.service().can_aim() && self.calls.iter().any(is_frequent)
     }
 
-    /// Whether the harness sees the requests that the nodes of the service get.
+    /// Returns whether the harness sees the requests that the service's nodes get.
     pub(super) fn sees_requests(&self) -> bool {
         self.service().has_clients && self.layout.has_workload
     }
 
-    /// Holds the latest fault for a time that is meant to outlast the usual timeouts.
+    /// Holds the latest fault for `usual`, which outlasts the usual timeouts. The time shrinks for
+    /// a system with shorter ones.
     pub(super) fn outlast_timeouts(&mut self, usual: Duration) {
         let known = self
             .layout
@@ -147,7 +158,7 @@ impl<'a> ScriptWriter<'a> {
         steps!(self, "hold {ms}ms");
     }
 
-    /// A kill, or a power loss at this sync, as short as it can be.
+    /// Adds the shortest possible kill, or a power loss at this sync.
     pub(super) fn crash(&mut self, kind: FaultKind, nodes: &str, sync: u64) {
         match kind {
             FaultKind::PowerLoss => steps!(self, "{kind} {nodes} --sync {sync} --for {POWER_OFF}"),
@@ -156,7 +167,7 @@ impl<'a> ScriptWriter<'a> {
     }
 }
 
-/// A step whose words are ours, so that a mistake in them is a bug.
+/// Parses a step that the program has generated. Panics on an error, which would be a bug.
 pub fn generated_step(text: &str) -> Step {
     text.parse()
         .unwrap_or_else(|why| panic!("generated the step `{text}`: {why}"))

@@ -1,4 +1,4 @@
-//! The faults of a move, and whether the contract has room for them.
+//! The faults of one move of the walk, and whether the contract has room for them.
 
 use std::fmt;
 
@@ -10,10 +10,10 @@ use crate::scenarios::ServiceLayout;
 #[derive(Clone)]
 pub struct Group<'a> {
     pub service: &'a ServiceLayout,
-    /// Its target in a step.
+    /// The group's target in a step: a name or a list of nodes.
     pub word: String,
     pub size: usize,
-    /// Empty if only the run will know them.
+    /// The nodes. Empty if they are known only during the run.
     pub nodes: Vec<Node>,
 }
 
@@ -22,12 +22,12 @@ pub struct Absence<'a> {
     pub group: Group<'a>,
     pub kind: FaultKind,
     pub cut: Option<Cut>,
-    /// The other end of a partition that does not cut its group off from everybody.
+    /// The other end of a partition that does not cut its group off from every node.
     pub peer: Option<String>,
 }
 
 impl<'a> Group<'a> {
-    /// So many nodes that are yet to be chosen.
+    /// Returns a group of `size` nodes that are yet to be chosen.
     pub fn of_size(service: &'a ServiceLayout, size: usize) -> Group<'a> {
         Group {
             service,
@@ -49,7 +49,7 @@ impl<'a> Absence<'a> {
     }
 }
 
-/// The beginning of its step.
+/// Formats the beginning of the step that starts the fault.
 impl fmt::Display for Absence<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, self.group.word)?;
@@ -63,11 +63,14 @@ impl fmt::Display for Absence<'_> {
     }
 }
 
-/// Whether there are enough nodes for these faults, and the contract allows them at the same time.
+/// Returns whether there are enough nodes for these faults, and the contract allows them at the
+/// same time.
 pub fn has_room(faults: &[&Absence<'_>]) -> bool {
     faults.iter().all(|fault| {
         let (service, kind) = (fault.group.service, fault.kind);
         let mut counted = faults.to_vec();
+        // A kind with a separate limit counts only its own faults, and all kinds that end processes
+        // count together.
         if service.by_themselves.contains(&kind) {
             counted
                 .retain(|it| it.kind == kind || it.kind.ends_processes() && kind.ends_processes());

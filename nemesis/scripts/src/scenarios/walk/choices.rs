@@ -1,4 +1,4 @@
-//! Chooses the nodes of a move and their faults, as far as the contract allows them.
+//! Chooses the nodes of one move of the walk and their faults, as far as the contract allows them.
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use tribunal_adapter::Extent;
@@ -12,7 +12,8 @@ use super::{ABSENCES, Ground, RESTARTS};
 use crate::scenarios::ServiceLayout;
 
 impl<'a> Walker<'a, '_> {
-    /// A service of the round that may get one of these faults: if possible, one with nodes that are not away.
+    /// Chooses a service that may get one of these faults, if possible one with nodes that are not
+    /// away.
     pub fn draw_service(
         &mut self,
         kinds: &[FaultKind],
@@ -26,7 +27,7 @@ impl<'a> Walker<'a, '_> {
             .min_by_key(|it| count_away(it, away) >= it.nodes.len())
     }
 
-    /// The way in which so many more nodes may restart.
+    /// Chooses a kind of restart that the contract allows for `size` more nodes, if there is one.
     pub fn draw_restart(
         &mut self,
         service: &'a ServiceLayout,
@@ -41,7 +42,7 @@ impl<'a> Walker<'a, '_> {
         kinds.choose(&mut self.script.rng).copied()
     }
 
-    /// The fault that follows the `last` one.
+    /// Chooses the fault that follows the `last` one.
     pub fn choose_next(
         &mut self,
         service: &'a ServiceLayout,
@@ -67,6 +68,7 @@ impl<'a> Walker<'a, '_> {
         next
     }
 
+    /// Chooses how a partition cuts: completely, in one direction, or only one link.
     fn choose_cut(&mut self, next: &mut Absence<'a>, last: Option<&Absence<'a>>) {
         let resets = self.chance(self.gait.shares.reset);
         next.cut = Some(if resets { Cut::Reset } else { Cut::Hold });
@@ -92,7 +94,8 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// The restart of the nodes that stay through a handover, if the contract has room for it.
+    /// Chooses the restart of the *pivots*, the nodes that stay through a handover, if the contract
+    /// has room for it.
     pub fn choose_pivots(
         &mut self,
         last: Option<&Absence<'a>>,
@@ -115,7 +118,8 @@ impl<'a> Walker<'a, '_> {
         ))
     }
 
-    /// Names nodes that are not `away`. Roles are the same in a replay, where elections end differently.
+    /// Names nodes that are not `away`, by role if possible. Roles stay the same in a replay, where
+    /// elections end differently.
     pub fn choose(
         &mut self,
         name: &str,
@@ -145,7 +149,7 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// The same whatever their roles.
+    /// Names nodes that are not `away`, whatever their roles.
     fn choose_any(
         &mut self,
         name: &str,
@@ -161,6 +165,7 @@ impl<'a> Walker<'a, '_> {
 
         let mut nodes = service.nodes.clone();
         nodes.shuffle(&mut self.script.rng);
+        // Put the nodes that are away last, so that they are chosen only if needed.
         nodes.sort_by_key(|node| away.iter().any(|it| it.group.nodes.contains(node)));
         group.nodes = nodes[..size].to_vec();
         group.nodes.sort_unstable();

@@ -1,8 +1,10 @@
-//! The parameters of one round of the walk.
+//! The parameters of one round of the walk, the scenario that cuts off one minority after another.
+//! Each cut is a *move*, and a *hold* delays the packets of a link.
 //!
-//! Most bugs need two or three like moves in a row, and any other ingredient spoils those: a restart makes
-//! a deposed leader forget its clients, and holds slow down the elections. So a round has only a few
-//! ingredients, and much of each (Groce et al., "Swarm testing", ISSTA 2012, section 2).
+//! Most bugs need two or three similar moves in a row, and any other ingredient spoils those: a
+//! restart makes a deposed leader forget its clients, and holds slow down the elections. So a round
+//! has only a few ingredients, and much of each (Groce et al., "Swarm testing", ISSTA 2012, section
+//! 2).
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,7 +17,8 @@ use tribunal_nemesis::schedule::log_uniform;
 use super::Ground;
 use crate::scenarios::ScriptWriter;
 
-/// The rounds repeat this order, so that a short run has each theme. The plainest causes come first.
+/// The themes of successive rounds. The order repeats, so that a short run has each theme. The
+/// plainest causes come first.
 const THEMES: [Theme; 9] = [
     Theme::Leaders,
     Theme::Restarts,
@@ -27,25 +30,29 @@ const THEMES: [Theme; 9] = [
     Theme::Mixed,
     Theme::Races,
 ];
+/// Every third round of `THEMES` is a race.
 const RACE_PERIOD: usize = 3;
 
-/// The longest holds, in failovers. Short ones reorder the most messages, and only long ones outlast a
-/// timeout. The races take them in this order.
+/// The longest hold of each race in turn, in failover times. Short holds reorder the most messages,
+/// and only long ones outlast a timeout.
 const HOLDS: [f64; 5] = [0.15, 0.6, 0.05, 1.5, 0.15];
 
-/// Two operations race if they are about one round trip apart, with or without a hold.
+/// The range of gaps between contending operations. Two operations race if they are about one round
+/// trip apart, with or without a hold.
 const CONTEST_GAPS: Range<Duration> = Duration::from_millis(3)..Duration::from_millis(40);
 
-/// The timeouts of a system that has shown no slower failover. Those of its requests are rarely shorter.
+/// The assumed failover time of a system that has shown no slower failover. Its request timeouts
+/// are rarely shorter.
 const USUAL_FAILOVER: Duration = Duration::from_secs(1);
 
-/// Figure 8 of the Raft paper takes four changes of the leader.
+/// The maximum number of moves in a round. Figure 8 of the Raft paper takes four changes of leader.
 const MOVES_MAX: u32 = 6;
 const MOVES_MIN: u32 = 3;
 
-/// A slow system gets fewer moves, so that its round takes about so long.
+/// The intended length of a round. A slow system gets fewer moves to fit it.
 const ROUND_TIME: Duration = Duration::from_secs(16);
 
+/// The mix of ingredients in a round.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Theme {
     /// One leader after another is deposed, and returns as its successor goes.
@@ -58,17 +65,18 @@ enum Theme {
     Mixed,
 }
 
-/// The moment at which the walk moves on.
+/// The point at which the walk makes its next move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// After a few writes, while the others know little about them.
+    /// After a few writes, while the other nodes know little about them.
     Writes,
     /// After some time, so that timers run out, also on the side that is cut off.
     Timeouts,
-    /// Nobody is cut off. Links are held, and nodes restart just after they have sent.
+    /// No node is cut off. Links are held, and nodes restart just after they have sent a message.
     Races,
 }
 
+/// The randomly chosen parameters of one round.
 pub struct Gait {
     pub pace: Pace,
     /// The time of one failover, which is the unit of all waits.
@@ -77,19 +85,21 @@ pub struct Gait {
     pub shares: MoveShares,
     /// The longest hold of a link.
     pub holds: Option<Duration>,
-    /// The time between two operations of a contest.
+    /// The time between two contending operations, if the round has contention.
     pub contention: Option<Duration>,
 }
 
 /// The share of the moves that have each ingredient.
 pub struct MoveShares {
+    /// The leader, and not a follower, is chosen.
     pub leader: f64,
-    /// A message ends the move before, instead of the usual wait.
+    /// A sent message ends the previous move, instead of the usual wait.
     pub haste: f64,
     /// A pause takes the place of the cut.
     pub pause: f64,
     /// Only one link, or one direction, is cut.
     pub partial: f64,
+    /// The cut resets connections, instead of holding their data.
     pub reset: f64,
     pub restart: f64,
 }
@@ -140,7 +150,8 @@ impl MoveShares {
     fn draw(theme: Theme, rng: &mut ChaCha8Rng) -> MoveShares {
         let mut one_of = |values: &[f64]| *values.choose(rng).expect("there are some");
 
-        // Data that was only held arrives at the heal, and tells a node at once what it has missed.
+        // Reset connections by default: data that was only held arrives at the heal, and tells a
+        // node at once what it has missed.
         let plain = MoveShares {
             leader: 0.5,
             haste: 0.0,

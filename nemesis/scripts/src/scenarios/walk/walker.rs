@@ -1,7 +1,8 @@
-//! Writes the moves of one round.
+//! Writes the steps of one round of the walk. Each *move* takes some nodes away, and brings back
+//! those of the previous move.
 //!
-//! A move names all its nodes before its first fault. Only the fault of the move before is in place then,
-//! so no name has to wait for a node.
+//! A move names all its nodes before its first fault. Only the previous move's fault is in place
+//! then, so no name has to wait for a node.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -15,24 +16,29 @@ use super::gait::{Gait, Pace};
 use super::{ABSENCES, Ground, RESTARTS};
 use crate::scenarios::ScriptWriter;
 
-/// The heal of the move before is verified in this time. A node that still starts is not awaited.
+/// The flags that skip a fault if it cannot begin at once. The previous move's heal is verified in
+/// this time, but a node that is still starting is not awaited.
 const OR_SKIP: &str = "--within 50ms --optional";
 
-/// A move ends after up to two to the power of this many writes. More would let every node catch up.
+/// A move ends after at most two to the power of this number of writes. More would let every node
+/// catch up.
 const WRITES_LOG_MAX: f64 = 3.0;
 
-/// These are in failovers. A split vote takes two.
+/// The wait for writes, in failover times, like the three constants below. A split vote takes two.
 const WRITES_WITHIN: f64 = 2.0;
 const SEND_WITHIN: f64 = 1.5;
 const TIMED_MOVES: Range<f64> = 0.2..2.5;
 const RACE_MOVES: Range<f64> = 0.2..1.0;
 
-/// The writes before which a node may crash. Before its first one, nothing has changed.
+/// The writes at which a node that joins a new leader may crash. Before its first write, nothing
+/// has changed.
 const WRITES_OF_JOINING: RangeInclusive<u64> = 2..=4;
 
-/// Among the moves with a restart. A node that returns with its memory knows of its old role.
+/// The share of the moves with a restart in which the returning nodes restart too. A node that
+/// returns with its memory knows of its old role.
 const RETURN_BY_RESTART_SHARE: f64 = 0.4;
 
+/// Writes the steps of one round, move by move.
 pub struct Walker<'a, 'w> {
     pub script: &'w mut ScriptWriter<'a>,
     pub ground: Ground,
@@ -64,7 +70,7 @@ impl<'a> Walker<'a, '_> {
         self.wait();
     }
 
-    /// A node restarts while the responses to its last message are under way, or held.
+    /// Restarts a node while the responses to its last message are under way, or held.
     fn race(&mut self) {
         self.wait();
         if self.chance(self.gait.shares.restart)
@@ -77,9 +83,10 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// Returns the fault that stays until the next move.
+    /// Writes one move. Returns the fault that stays until the next move.
     fn move_on(&mut self, last: Option<&Absence<'a>>) -> Option<Absence<'a>> {
-        // A hasty move comes as soon as a node has spoken, in the middle of an election or a catch-up.
+        // A hasty move comes as soon as a node has sent a message, in the middle of an election or
+        // a catch-up.
         let is_hasty = last.is_some() && self.chance(self.gait.shares.haste);
         if self.number > 1 && !is_hasty {
             self.wait();
@@ -100,7 +107,8 @@ impl<'a> Walker<'a, '_> {
             self.await_send(&next.group);
         }
 
-        // If the contract has no room for a restart next to a cut, the restart takes the cut's place.
+        // If the contract has no room for a restart in addition to a cut, the restart takes the
+        // cut's place.
         let Group { service, size, .. } = next.group;
         if wants_restart && let Some(kind) = self.draw_restart(service, size, &[]) {
             self.heal(last);
@@ -112,7 +120,8 @@ impl<'a> Walker<'a, '_> {
         Some(next)
     }
 
-    /// The next nodes go before the last ones return, if the contract allows that.
+    /// Takes the next nodes away before the last ones return, if the contract allows that, and
+    /// otherwise afterwards.
     fn hand_over(&mut self, last: Option<&Absence<'a>>, next: &Absence<'a>) {
         if has_room(&[last.as_slice(), &[next]].concat()) {
             self.take_away(next);
@@ -123,8 +132,9 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// A node needs several writes to join a new leader, such as its vote, its epoch and its entries. In a
-    /// hasty move it crashes between two of them (ZOOKEEPER-4643), or when it has just sent a message.
+    /// Crashes the pivots, which are the nodes that both majorities share. A node needs several
+    /// writes to join a new leader, such as its vote, its epoch and its entries. In a hasty move it
+    /// crashes between two of them (ZOOKEEPER-4643), or when it has just sent a message.
     fn crash(&mut self, pivots: &Absence<'a>, is_hasty: bool) {
         let can_aim = self.ground == Ground::Replicas && self.script.can_aim_at(FileAction::Write);
         if is_hasty && can_aim && self.chance(0.5) {
@@ -141,7 +151,8 @@ impl<'a> Walker<'a, '_> {
         self.take_away(pivots);
     }
 
-    /// The nodes that both majorities share are down meanwhile, so only their disks connect the two.
+    /// Swaps the majorities while the nodes that both share are down, so that only their disks
+    /// connect the two.
     fn hand_over_by_disks(
         &mut self,
         last: Option<&Absence<'a>>,
@@ -150,7 +161,7 @@ impl<'a> Walker<'a, '_> {
     ) {
         self.take_away(next);
 
-        // The nodes that return may have only their disks, too.
+        // Sometimes restart the returning nodes as well, so that they too have only their disks.
         if let Some(Absence { group, kind, .. }) = last
             && *kind == Partition
             && self.chance(RETURN_BY_RESTART_SHARE)
@@ -203,7 +214,7 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// `--for 0s` would wait until the nodes are ready.
+    /// Restarts nodes with a fault and its heal. `--for 0s` would wait until the nodes are ready.
     fn restart(&mut self, absence: &Absence<'_>) {
         self.take_away(absence);
         self.heal(Some(absence));
