@@ -1,7 +1,9 @@
-//! Compiles the libraries that nodes load, for programs that use the C library of GNU. One moves
-//! clocks, one repeats interrupted calls on files, and one takes the reports of Antithesis's SDKs.
+//! Compiles the libraries that nodes load, for programs that use glibc. `clock` shifts clocks,
+//! `retry` repeats interrupted file calls, and `voidstar` receives the reports of Antithesis's
+//! SDKs.
 //!
-//! Without them everything else works. The program then says that it cannot move clocks, and why.
+//! Everything else works without these libraries. The program then says that it cannot move clocks,
+//! and why.
 
 use std::env;
 use std::fs;
@@ -22,7 +24,8 @@ fn main() {
     build("voidstar", "src/mechanisms/voidstar/library.rs");
 }
 
-/// Writes `NAME.so`. If that cannot be compiled, the file is empty, and the reason is returned.
+/// Writes `NAME.so`, and returns an empty string. If the library cannot be compiled, writes an
+/// empty file and returns the reason.
 fn build(name: &str, source: &str) -> String {
     let folder = env::var("OUT_DIR").expect("cargo says where");
     let library = Path::new(&folder).join(format!("{name}.so"));
@@ -33,7 +36,7 @@ fn build(name: &str, source: &str) -> String {
     why
 }
 
-/// Compiles it; why not, in a line.
+/// Compiles one library. The error is a one-line reason.
 fn compile(name: &str, source: &str, library: &Path) -> Result<(), String> {
     let said = |name: &str| env::var(name).unwrap_or_default();
     let target = ["OS", "ENV", "ARCH"].map(|name| said(&format!("CARGO_CFG_TARGET_{name}")));
