@@ -1,10 +1,10 @@
-//! Injects faults into nodes and the links between them: draws a schedule, installs each fault,
+//! Injects faults into nodes and the links between them: generates a schedule, installs each fault,
 //! checks that it takes effect, heals it, and verifies the heal.
 //!
 //! # Start here
 //!
-//! [`schedule::draw`] generates a [`schedule::Schedule`] from a seed. A [`Nemesis`] carries it out on
-//! your [`Cluster`], and gives a [`FaultReport`] with the evidence for each fault.
+//! [`schedule::draw`] generates a [`schedule::Schedule`] from a seed. A [`Nemesis`] executes it on
+//! your [`Cluster`], and returns a [`FaultReport`] with the evidence for each fault.
 //!
 //! ```
 //! use std::time::Duration;
@@ -51,7 +51,7 @@
 //! as a wait status, a stopped thread or a probe that was held. It counts as healed only after a
 //! check.
 
-// Windows does not carry out faults, so some descriptions are unused there.
+// Windows injects no faults, so some descriptions are unused there.
 #![cfg_attr(windows, allow(dead_code))]
 
 #[cfg(unix)]
