@@ -1,12 +1,12 @@
 //! The φ accrual detector (Hayashibara, Défago, Yared and Katayama, SRDS 2004): a peer is suspected
 //! once its silence is unlikely.
 //!
-//! The latest silences are taken for a sample of a normal distribution with mean μ and deviation σ.
-//! The next sign of life comes after a silence longer than t with the likelihood `P(t) = 1 - Φ((t -
-//! μ) / σ)`, and `φ(t) = -log10 P(t)` (§IV-B). A suspicion at φ = 1 is wrong about once in ten
-//! times, and at φ = 3 about once in a thousand.
+//! The latest silences are treated as a sample of a normal distribution with mean μ and deviation
+//! σ. The next sign of life comes after a silence longer than t with the likelihood
+//! `P(t) = 1 - Φ((t - μ) / σ)`, and `φ(t) = -log10 P(t)` (§IV-B). A suspicion at φ = 1 is wrong
+//! about once in ten times, and at φ = 3 about once in a thousand.
 //!
-//! φ is a whole number of thousandths from a table, so that it is the same on every machine.
+//! φ is a whole number of thousandths from a table, so that it is the same on every host.
 
 use std::collections::VecDeque;
 
@@ -25,7 +25,8 @@ impl Accrual {
 /// The settings. Times are in units of the node's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccrualSettings {
-    /// A peer with a greater φ, in thousandths, is suspected. Below [`PHI_MAX`].
+    /// The value of φ, in thousandths, above which a peer is suspected. It must be below
+    /// [`PHI_MAX`].
     pub threshold: u64,
     /// The number of latest silences in the sample; at least 1.
     pub window: usize,
@@ -33,7 +34,8 @@ pub struct AccrualSettings {
     pub expected: u64,
     /// The minimum deviation, without which the slightest delay of a regular peer is suspicious.
     pub deviation_min: u64,
-    /// A longer silence is always suspicious. This bounds the time until a failure is noticed.
+    /// The length beyond which a silence is always suspicious. This bounds the time until a failure
+    /// is noticed.
     pub most: u64,
 }
 
@@ -67,7 +69,7 @@ impl Window {
         phi(late * SIGMA / deviation)
     }
 
-    /// Both in thousandths.
+    /// Returns the mean and the standard deviation of the silences, both in thousandths.
     fn mean_and_deviation(&self, config: &Config<AccrualSettings>) -> (i128, i128) {
         let count = self.0.len().max(1) as i128;
         let silences = self.0.iter().map(|silence| i128::from(*silence));
@@ -77,6 +79,7 @@ impl Window {
             true => i128::from(config.patience.expected) * SIGMA,
             false => sum * SIGMA / count,
         };
+        // This is the variance times `count` squared, which stays a whole number.
         let spread = count * squares - sum * sum;
         let deviation = (spread * SIGMA * SIGMA / (count * count)).isqrt();
         let least = match config.breaks(Wrong::DeviationWithoutFloor) {
@@ -97,7 +100,7 @@ fn phi(deviations: i128) -> u64 {
     phi as u64
 }
 
-/// Keeps the sum of squares from overflowing.
+/// The cap on a recorded silence, which keeps the sum of squares from overflowing.
 const SILENCE_MAX: u64 = 1 << 40;
 
 impl SuspicionRule for Window {
@@ -120,7 +123,7 @@ impl SuspicionRule for Window {
         }
     }
 
-    /// The silence of a failed peer says nothing about its normal behaviour.
+    /// Does nothing: the silence of a failed peer says nothing about its normal behaviour.
     fn was_mistaken(&mut self, _: &Config<AccrualSettings>) {}
 }
 

@@ -1,14 +1,14 @@
-//! The wrong versions of the detectors, and how to find them. Each is a single guarded expression,
+//! The seeded bugs of the detectors, and how to find them. Each is a single guarded expression,
 //! which uses its variant of [`Wrong`].
 
 use tribunal_machine::bugs::wrong_versions;
 use tribunal_machine::later_bugs::LaterBug;
 
-/// Its mark is in the observer's `timeout`.
+/// A seeded bug without a variant of `Wrong`. It is selected by a mark in the observer's `timeout`.
 pub(crate) const IGNORES_OLD_SUSPICION: LaterBug = LaterBug::new(0, "old-suspicion-ignored");
 
 wrong_versions! {
-    /// The wrong versions of the heartbeat detector.
+    /// The seeded bugs of the heartbeat detector.
     pub const HEARTBEAT_BUGS = [
         MistakeNotLearnt = "mistake-not-learnt" {
             about: "the timeout for a node does not grow after a false suspicion",
@@ -49,7 +49,7 @@ wrong_versions! {
         }
     ];
 
-    /// The wrong versions of the accrual detector.
+    /// The seeded bugs of the accrual detector.
     pub const ACCRUAL_BUGS = [
         DeviationWithoutFloor = "deviation-without-floor" {
             about: "if heartbeats arrive at equal intervals, their deviation is 0, so the smallest delay is suspicious",
@@ -66,7 +66,7 @@ wrong_versions! {
         "suspicion-never-withdrawn" of HEARTBEAT_BUGS {}
     ];
 
-    /// The wrong versions of the observer detector.
+    /// The seeded bugs of the observer detector.
     pub const OBSERVER_BUGS = [
         "old-suspicion-ignored" {
             about: "a suspicion that names an old epoch is ignored, although a restarted node knows no other",

@@ -1,7 +1,7 @@
 //! The heartbeat detector: a peer is suspected after a timeout.
 //!
-//! An adaptive timeout grows with each mistake, so that mistakes end whatever the bounds are
-//! (Chandra and Toueg 1996, Figure 10).
+//! An adaptive timeout grows with each false suspicion, so that these mistakes end whatever the
+//! timing bounds are (Chandra and Toueg 1996, Figure 10).
 
 use super::Wrong;
 use super::pulse::{Config, Pulse, SuspicionRule};
@@ -20,12 +20,13 @@ impl Heartbeat {
 pub struct Timeouts {
     /// The initial timeout of each peer.
     pub first: u64,
-    /// The time that a mistake adds; 0 for a fixed timeout.
+    /// The time that each false suspicion adds; 0 for a fixed timeout.
     pub step: u64,
     /// The maximum timeout.
     pub most: u64,
 }
 
+// An adaptive timeout has no constructor: set the three fields directly.
 impl Timeouts {
     /// A timeout that never changes.
     pub fn fixed(timeout: u64) -> Self {

@@ -7,8 +7,9 @@
 //! | [`Accrual`] | is silent for longer than is likely, given its earlier silences (Hayashibara et al., SRDS 2004) |
 //! | [`Observer`] | its single observer, or a node that it observes, no longer hears; suspicions spread and are refuted (after SWIM: Das, Gupta and Motivala, DSN 2002) |
 //!
-//! They are for comparing timeouts, and for seeing what partial synchrony can promise. They are no
-//! membership service: the set of nodes is fixed, and two nodes may disagree for a while.
+//! The detectors are for comparing timeouts, and for seeing what partial synchrony can promise.
+//! They are not a membership service: the set of nodes is fixed, and two nodes may disagree for a
+//! while.
 //!
 //! Nothing is durable: a restarted node begins again. So `--host` has no effect, and the fault
 //! `crash-at` fires only after a message or a response.
@@ -40,8 +41,8 @@
 //! - *strong completeness*: in the end, every running node suspects every stopped node forever;
 //! - *eventual strong accuracy*: in the end, no running node suspects another.
 //!
-//! Both make an eventually perfect detector, ◇P. If the bounds hold from the start, and the
-//! timeouts are long enough for them, accuracy is not only eventual: *strong accuracy*.
+//! Together, these make an eventually perfect detector, ◇P. If the bounds hold from the start, and
+//! the timeouts are long enough for them, accuracy also holds from the start: *strong accuracy*.
 //!
 //! With too short a timeout, a detector suspects healthy nodes:
 //!
@@ -54,11 +55,11 @@
 //!
 //! # Embedding one
 //!
-//! [`Pulse`], of which [`Heartbeat`] and [`Accrual`] are two kinds, is a plain value that another
+//! [`Heartbeat`] and [`Accrual`] are two kinds of [`Pulse`], a plain value that another state
 //! machine can own. Call [`Pulse::hear`] for each message from a peer, [`Pulse::beat`] when your
-//! own timer expires, and [`Pulse::suspects`] for the result. It needs a clock. A machine without
-//! one embeds an [`ActivityTracker`], whose timeout is a timer of that machine. The leaders of Raft and Zab
-//! do so, to step down when no quorum is heard.
+//! own timer expires, and [`Pulse::suspects`] for the result. `Pulse` needs a clock. A state
+//! machine without a clock embeds an [`ActivityTracker`], whose timeout is one of that machine's
+//! timers. The leaders of Raft and Zab do so, to step down when they cannot reach a quorum.
 //!
 //! # After the faults
 //!
@@ -102,7 +103,7 @@ pub type SuspectSet = BTreeSet<NodeId>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Beat;
 
-/// A detector keeps nothing on its disk.
+/// An empty type of records, because a detector keeps nothing on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum NoRecord {}
 

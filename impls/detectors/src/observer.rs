@@ -1,4 +1,5 @@
-//! The observer detector: each node is watched by one other, its observer, and watches it in turn.
+//! The observer detector: each node (a *subject*) is watched by one other node, its observer, and
+//! watches that observer in turn.
 //!
 //! ```text
 //!  observer                                subject
@@ -15,9 +16,10 @@
 //! node between a subject and its observer is suspected by the subject.
 //!
 //! Links do not keep the order of suspicions, so every node counts its epochs. A suspicion names an
-//! epoch, and a node that learns that it is suspected begins a later one and announces it (an
-//! incarnation in SWIM, §4.2). Only the latest epoch counts, and in it a suspicion. A restarted node
-//! knows only old epochs, so whoever gets such a suspicion polls the suspect and sees for itself.
+//! epoch. A node that learns that it is suspected begins a later epoch and announces it (an
+//! incarnation in SWIM, §4.2). Only the latest epoch counts, and within an epoch a suspicion wins.
+//! A restarted node knows only old epochs, so a node that receives a suspicion with an old epoch
+//! polls the suspect itself.
 
 use std::collections::BTreeSet;
 
@@ -44,12 +46,12 @@ pub struct ObserverConfig {
     pub subjects: BTreeSet<NodeId>,
     /// The maximum silence of a subject or an observer, in units of the node's clock.
     pub timeout: u64,
-    /// The rule that is broken, if any.
+    /// The seeded bug, if any.
     pub bug: Option<Wrong>,
 }
 
 impl ObserverConfig {
-    /// A correct node, in a cluster where every node has an observer.
+    /// Configures a node without a bug, in a cluster where every node has an observer.
     pub fn new(id: NodeId, nodes: impl IntoIterator<Item = NodeId>, timeout: u64) -> Self {
         let peers = peers_of(id, nodes);
         let subjects = peers.iter().copied().chain([id]).collect();
@@ -72,6 +74,7 @@ impl ObserverConfig {
         all.insert(self.id);
         all.retain(|other| *other != node && self.subjects.contains(&node));
         let (before, behind): (Vec<_>, Vec<_>) = all.into_iter().partition(|other| *other < node);
+        // The order is circular: first the nodes after `node`, then those before it.
         behind.into_iter().chain(before)
     }
 }
@@ -103,9 +106,9 @@ pub struct Observer {
     peers: Map<NodeId, Peer>,
     epoch: u64,
     observer: Option<NodeId>,
-    /// The latest poll by the observer, or the time when the observer was chosen.
+    /// The time of the observer's latest poll, or the time when the observer was chosen.
     polled: u64,
-    /// The latest poll by this node.
+    /// The time of this node's latest poll.
     beaten: u64,
 }
 
@@ -113,7 +116,7 @@ pub struct Observer {
 struct Peer {
     epoch: u64,
     suspected: bool,
-    /// For a subject of this node that owes a reply: the time of its previous one.
+    /// The time of the peer's last reply, if it is a subject of this node; otherwise `None`.
     replied: Option<u64>,
 }
 
@@ -122,7 +125,7 @@ impl Observer {
     pub const ABOUT: &'static str = "observer failure detector: one other node polls each node, \
                                      and is replaced if it stays silent";
 
-    /// Suspects no node. The next node is the observer.
+    /// Creates a detector that suspects no node, with the next node as its observer.
     pub fn new(clock: u64, config: &ObserverConfig) -> Self {
         let is_mine = |peer: NodeId| config.observers(peer).next() == Some(config.id);
         let peer = |peer: &NodeId| {
@@ -148,7 +151,7 @@ impl Observer {
         peers.filter(|peer| self.is_suspected(*peer)).collect()
     }
 
-    /// Whether it suspects that peer.
+    /// Returns whether this node suspects `peer`.
     pub fn is_suspected(&self, peer: NodeId) -> bool {
         self.peers.get(&peer).is_some_and(|peer| peer.suspected)
     }
@@ -158,7 +161,7 @@ impl Observer {
         self.observer
     }
 
-    /// The nodes that it observes.
+    /// Returns the nodes that this node observes.
     pub fn subjects(&self) -> impl Iterator<Item = NodeId> + '_ {
         let mine = self.peers.iter().filter(|(_, peer)| peer.replied.is_some());
         mine.map(|(id, _)| *id)
@@ -169,7 +172,7 @@ impl Observer {
         self.epoch
     }
 
-    /// Its clock at its latest poll.
+    /// Returns the node's clock at its latest poll.
     pub fn last_heartbeat(&self) -> u64 {
         self.beaten
     }
@@ -192,13 +195,15 @@ impl Observer {
         }
     }
 
+    /// Suspects silent subjects and a silent observer, polls the subjects, and repeats all
+    /// suspicions.
     fn beat(&mut self, context: Context<'_, Self>, out: &mut ObserverOutputs) {
         let clock = context.clock.0;
         let is_over = |since: u64| clock.saturating_sub(since) > unmarked(context.config.timeout);
         let was_paused = is_over(self.beaten);
         self.beaten = clock;
         if was_paused {
-            // While the node was not running, it could not hear others.
+            // This node was paused and could not hear others, so restart their timeouts.
             self.polled = clock;
             for peer in self.peers.values_mut() {
                 peer.replied = peer.replied.and(Some(clock));
@@ -229,7 +234,8 @@ impl Observer {
         out.set_timer(Beat, Span::Heartbeat);
     }
 
-    /// Chooses the first observer that is not suspected, or the very first if all are.
+    /// Chooses the first possible observer that is not suspected, or the very first if all are. A
+    /// change begins a new epoch, and is announced.
     fn choose_observer(&mut self, context: Context<'_, Self>, out: &mut ObserverOutputs) {
         let mut order = context.config.observers(context.config.id);
         let first = order.clone().find(|node| !self.is_suspected(*node));
@@ -263,6 +269,7 @@ impl Observer {
                 self.on_alive(context, (from, epoch), observer, out);
             }
             ObserverMessage::Suspect { node, epoch } if node == context.config.id => {
+                // The sender has missed a later epoch, so tell only that sender.
                 if epoch < self.epoch {
                     return out.send_gated(from, self.alive_message(), Gate::Now);
                 }
@@ -288,12 +295,15 @@ impl Observer {
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
         };
+        // Adopt a suspicion of a later epoch, or of the known epoch if the node is not suspected
+        // yet.
         if (epoch, true) > (peer.epoch, peer.suspected) {
             (peer.epoch, peer.suspected) = (epoch, true);
             return self.choose_observer(context, out);
         }
 
-        // The node is a subject from now on, until a reply names another observer.
+        // The suspicion names an old epoch, so poll the suspect. It stays a subject until a reply
+        // names another observer.
         let is_ignored = IGNORES_OLD_SUSPICION.is_in(context.config.timeout);
         if !peer.suspected && peer.replied.is_none() && !is_ignored {
             peer.replied = Some(context.clock.0);
@@ -312,7 +322,8 @@ impl Observer {
             return;
         };
         if epoch < peer.epoch {
-            // It has lost its later epochs in a restart, or the message is old.
+            // The sender has lost its later epochs in a restart, or the message is old. A suspicion
+            // makes a restarted sender begin a later epoch.
             let (node, epoch) = (from, peer.epoch);
             return out.send_gated(from, ObserverMessage::Suspect { node, epoch }, Gate::Now);
         }

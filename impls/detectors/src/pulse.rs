@@ -1,6 +1,6 @@
 //! Heartbeat detectors: every node sends heartbeats to all others, and suspects silent nodes.
 //!
-//! They differ in the silence that they tolerate: [`SuspicionRule`].
+//! The detectors differ only in the silence that they tolerate, which a [`SuspicionRule`] decides.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -21,16 +21,17 @@ pub trait SuspicionRule: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The settings.
     type Settings: Clone + Debug + PartialEq + Eq + Send + Sync + 'static;
 
-    /// The state for a peer of which nothing is known.
+    /// Creates the state for a peer of which nothing is known.
     fn new(config: &Config<Self::Settings>) -> Self;
 
-    /// Whether a silence of this length is too long.
+    /// Returns whether a silence of this length is too long.
     fn is_over(&self, silence: u64, config: &Config<Self::Settings>) -> bool;
 
-    /// A peer that was not suspected was heard after this silence.
+    /// Called when a peer that was not suspected is heard after this silence.
     fn heard(&mut self, silence: u64, config: &Config<Self::Settings>);
 
-    /// A suspected peer was heard: a mistake, unless the peer had failed and restarted.
+    /// Called when a suspected peer is heard. The suspicion was a mistake, unless the peer had
+    /// failed and restarted.
     fn was_mistaken(&mut self, config: &Config<Self::Settings>);
 }
 
@@ -39,18 +40,18 @@ pub trait SuspicionRule: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 pub struct Config<S> {
     /// The name of the node.
     pub id: NodeId,
-    /// The nodes that it watches.
+    /// The nodes that this node watches.
     pub watched: BTreeSet<NodeId>,
-    /// The nodes that watch it, and receive its heartbeats.
+    /// The nodes that watch this node, and receive its heartbeats.
     pub audience: BTreeSet<NodeId>,
     /// The settings of [`SuspicionRule`].
     pub patience: S,
-    /// The rule that is broken, if any.
+    /// The seeded bug, if any.
     pub bug: Option<Wrong>,
 }
 
 impl<S> Config<S> {
-    /// A correct node, in a cluster where each node watches all others.
+    /// Configures a node without a bug, in a cluster where each node watches all others.
     pub fn new(id: NodeId, nodes: impl IntoIterator<Item = NodeId>, patience: S) -> Self {
         let others = peers_of(id, nodes);
         Config {
@@ -78,20 +79,20 @@ pub enum PulseMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Pulse<P> {
     peers: Map<NodeId, Peer<P>>,
-    /// The time of its latest heartbeat.
+    /// The time of the node's latest heartbeat.
     beaten: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Peer<P> {
-    /// The time when it was last heard, or of the node's start.
+    /// The time when the peer was last heard, or else of this node's start.
     heard: u64,
     suspected: bool,
     patience: P,
 }
 
 impl<P: SuspicionRule> Pulse<P> {
-    /// Suspects no node yet.
+    /// Creates a detector that suspects no node yet.
     pub fn new(clock: u64, config: &Config<P::Settings>) -> Self {
         let known: &BTreeSet<NodeId> = match config.breaks(Wrong::UnheardNeverSuspected) {
             true => &BTreeSet::new(),
@@ -104,7 +105,7 @@ impl<P: SuspicionRule> Pulse<P> {
         }
     }
 
-    /// A message from a peer arrived.
+    /// Records that a message from a peer has arrived.
     pub fn hear(&mut self, from: NodeId, clock: u64, config: &Config<P::Settings>) {
         if !config.watched.contains(&from) {
             return;
@@ -126,7 +127,7 @@ impl<P: SuspicionRule> Pulse<P> {
         let gap = clock.saturating_sub(self.beaten);
         self.beaten = clock;
         for peer in self.peers.values_mut().filter(|peer| !peer.suspected) {
-            // While the node was not running, it could not hear others.
+            // If this node was paused, it could not hear others, so restart the peer's timeout.
             if peer.patience.is_over(gap, config) {
                 peer.heard = clock;
             }
@@ -146,12 +147,12 @@ impl<P: SuspicionRule> Pulse<P> {
         peers.filter(|peer| self.is_suspected(*peer)).collect()
     }
 
-    /// Whether it suspects that peer.
+    /// Returns whether this node suspects `peer`.
     pub fn is_suspected(&self, peer: NodeId) -> bool {
         self.peers.get(&peer).is_some_and(|peer| peer.suspected)
     }
 
-    /// Its clock at its latest heartbeat.
+    /// Returns the node's clock at its latest heartbeat.
     pub fn last_heartbeat(&self) -> u64 {
         self.beaten
     }

@@ -207,7 +207,8 @@ impl ServerMachine for Observer {
         Ok(config)
     }
 
-    /// A node may choose each of the others as its observer before it finds a running one.
+    /// Allows one timeout for each peer: a node may choose each of them as its observer before it
+    /// finds a running one.
     fn silence(config: &ObserverConfig) -> Option<SuspicionTimeout> {
         let (others, timeout) = (config.peers.len() as u64, unmarked(config.timeout));
         Some(silence(timeout, others * timeout, false))

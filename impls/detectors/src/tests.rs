@@ -1,4 +1,4 @@
-//! The detectors, input by input.
+//! Tests of the detectors, one input at a time.
 
 use super::*;
 use tribunal_machine::machine::{
@@ -62,7 +62,7 @@ impl<M: Machine<Timer = Beat, Request = Suspects, Response = SuspectSet, Durable
         self.give(Input::Message { from, message });
     }
 
-    /// Beats once each unit up to this time.
+    /// Expires the heartbeat timer once per time unit, up to this time.
     fn beat_until(&mut self, clock: u64) {
         while self.clock < clock {
             self.clock += 1;

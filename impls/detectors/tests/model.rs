@@ -1,5 +1,5 @@
-//! The failure detectors, exhaustively: the shipped bounds, every wrong
-//! version, and the bounds of time one unit beyond what timeouts stand.
+//! Exhaustive checks of the failure detectors: the shipped bounds, every seeded bug, and timing
+//! bounds one unit beyond what the timeouts tolerate.
 
 use crate::models::catalogue::{self, checked, with};
 use tribunal_detectors::model::{AccrualSystem, HeartbeatSystem, ObserverSystem};
@@ -19,7 +19,7 @@ fn shipped<S: ModelSystem>(limits: &[(Limit, u8)]) -> Bounds {
     limits.iter().fold(bounds, limited)
 }
 
-/// The names of what is broken; nothing where all holds.
+/// Returns the names of the violated properties; empty if all hold.
 fn broken<S: ModelSystem>(bounds: Bounds, granularity: Granularity) -> Vec<&'static str> {
     let report = checked::<S>(&CheckOptions {
         granularity,
@@ -51,7 +51,7 @@ fn a_clock_that_runs_further_ahead_than_declared_refutes_accuracy() {
     assert_eq!(broken, ["Strong Accuracy"]);
 }
 
-/// A timeout that is too short learns, and then makes no mistakes.
+/// An adaptive timeout that is too short grows, and then makes no more mistakes.
 #[test]
 fn an_adaptive_timeout_learns_bounds_that_it_was_not_told() {
     let settings = [("timeout", 1), ("step", 1), ("most", 3), ("stable-from", 1)];
@@ -81,8 +81,8 @@ fn a_node_that_nobody_would_notice_is_refused() {
 mod long_sweeps {
     use super::*;
 
-    /// The timeout of the shipped bounds stands a delay of one unit, and none of
-    /// two; a timeout that is longer by one does.
+    /// The timeout of the shipped bounds tolerates a delay of one unit, but not of two. A timeout
+    /// that is one unit longer tolerates two.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn a_delay_one_unit_beyond_what_the_timeout_stands_refutes_accuracy() {
@@ -125,7 +125,7 @@ mod sweeps {
         catalogue::every_wrong_version_breaks_its_property::<AccrualSystem>();
     }
 
-    /// A node that restarts begins anew, and is noticed if it then stops.
+    /// A restarted node begins from scratch, and is suspected if it then stops.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn restarted_nodes_suspect_and_are_suspected() {
@@ -137,8 +137,8 @@ mod sweeps {
         assert_eq!(broken::<ObserverSystem>(observer, atomic), [""; 0]);
     }
 
-    /// Of the accrual detector, for the sake of time. Nothing is on disk, so that it
-    /// makes no difference when writes complete.
+    /// Covers only the accrual detector, to save time. Nothing is on disk, so it makes no
+    /// difference when writes complete.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn the_shipped_bounds_but_for_ticks_have_this_many_states() {

@@ -23,7 +23,7 @@ pub(super) fn setting_of<D: Detector>(bounds: &Bounds, setting: &Setting) -> u64
     bounds.setting(D::settings(), setting.name).into()
 }
 
-/// The guarantees of heartbeat detectors, given their longest timeout.
+/// Returns the deadlines of a heartbeat detector, given its longest timeout.
 fn pulse_deadlines(timing: Timing, longest: u64, mistakes: u64) -> Deadlines {
     Deadlines {
         detects: timing.clock_lead() + longest + timing.period,
@@ -33,7 +33,7 @@ fn pulse_deadlines(timing: Timing, longest: u64, mistakes: u64) -> Deadlines {
     }
 }
 
-/// Two nodes for this many time units, with settings.
+/// Returns bounds for two nodes and this many time units, with the chosen settings.
 fn two_nodes<D: Detector>(ticks: u8, chosen: &[(&Setting, u8)]) -> Bounds {
     let mut bounds = Bounds::of(2).with(Limit::Timers, 200);
     for (setting, value) in chosen {
@@ -42,7 +42,7 @@ fn two_nodes<D: Detector>(ticks: u8, chosen: &[(&Setting, u8)]) -> Bounds {
     bounds.with(Limit::Ticks, ticks)
 }
 
-/// Messages have no maximum delay at first.
+/// Returns the profile `late`, in which messages have no maximum delay at first.
 fn late_profile<D: Detector>(ticks: u8, in_flight: u8, who: (&Setting, u8)) -> Profile {
     let bounds = two_nodes::<D>(ticks, &[(&STABLE_FROM, 3), who]);
     Profile::new("late", bounds.with(Limit::InFlight, in_flight))
@@ -53,13 +53,15 @@ settings! {
     WATCHERS = "watchers", 2 in 0..=20:
         "number of nodes, the first ones, that watch all others; 0 for all. A few are enough, because watchers do not influence each other";
 }
-/// A window of silences multiplies the states, so fewer nodes watch.
+/// The setting `watchers` for the accrual detector. Its window of silences multiplies the states,
+/// so fewer nodes watch by default.
 const WATCHERS_OF_WINDOWS: Setting = Setting {
     default: 1,
     ..WATCHERS
 };
 
-/// The configuration of a node, which watches others or is watched, as the bounds say.
+/// Returns the configuration of a node. It watches others only if the setting `watchers` includes
+/// it, and sends heartbeats only to watchers.
 fn pulse_config<D: Detector, P>(
     id: NodeId,
     bounds: &Bounds,
@@ -75,7 +77,8 @@ fn pulse_config<D: Detector, P>(
     config
 }
 
-/// Whether a node is among the first ones, as many as a setting says; 0 stands for all.
+/// Returns whether a node is among the first N, where N is the value of the setting. 0 means all
+/// nodes.
 fn is_among<D: Detector>(bounds: &Bounds, setting: &Setting, node: NodeId) -> bool {
     let count = setting_of::<D>(bounds, setting);
     count == 0 || u64::from(node.0) <= count
@@ -158,6 +161,7 @@ impl Detector for Heartbeat {
     fn promise(bounds: &Bounds) -> Deadlines {
         let timing = Timing::from_bounds::<Self>(bounds);
         let Timeouts { first, step, most } = timeouts(bounds);
+        // Allow one mistake for each step by which the first timeout is too short.
         let short = timing.longest_silence().min(most).saturating_sub(first);
         pulse_deadlines(timing, most, short.div_ceil(step.max(1)))
     }
@@ -221,6 +225,7 @@ impl Detector for Accrual {
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Config<AccrualSettings> {
         let set = |setting| setting_of::<Self>(bounds, setting);
         let patience = AccrualSettings {
+            // The setting is in tenths, and the detector counts in thousandths.
             threshold: (100 * set(&THRESHOLD)).min(PHI_MAX - 1),
             window: set(&WINDOW) as usize,
             expected: set(&PERIOD),
@@ -254,7 +259,7 @@ settings! {
         "number of nodes, the first ones, that are observed; 0 for all, which is necessary to notice more than one stopped node";
 }
 
-/// The longest time without a reply from a subject, or without a poll from an observer.
+/// Returns the longest time without a reply from a subject, or without a poll from an observer.
 fn observer_silence(timing: Timing) -> u64 {
     let reply = timing.period + 2 * timing.clock_lead();
     reply.max(timing.longest_silence())
@@ -307,14 +312,16 @@ impl Detector for Observer {
         })
     }
 
-    /// A node may choose each stopped node as its observer before it finds a running one.
+    /// Returns deadlines that grow with the number of stopped nodes. A node may choose each of them
+    /// as its observer before it finds a running one.
     fn promise(bounds: &Bounds) -> Deadlines {
         let timing = Timing::from_bounds::<Self>(bounds);
         let others = bounds.nodes.saturating_sub(1);
         let halts = bounds.get(Limit::Halts);
         // A simulation does not count stops, so all nodes but one may stop.
         let stopped = if halts == 0 { others } else { halts };
-        // The suspicion of a restarted node takes one more turn, in which others see for themselves.
+        // A suspicion from a restarted node takes one more turn, in which the others poll the
+        // suspect themselves.
         let second_hand = u8::from(bounds.get(Limit::Crashes) > 0 && stopped < others);
         let taken = u64::from(stopped + second_hand);
         let patience = setting_of::<Self>(bounds, &TIMEOUT) + timing.period;

@@ -10,8 +10,8 @@
 //! (`--halts`). `Timing::longest_silence` is the longest silence that a timeout must allow; with a `delay`
 //! one unit longer, accuracy is violated.
 //!
-//! A bounded model ends, so "eventually" needs a deadline. Each detector states from which time on
-//! its [`Deadlines`] holds, in every state that follows. A restart begins a new deadline.
+//! A bounded model ends, so "eventually" needs a deadline. Each detector's [`Deadlines`] state from
+//! which time on its guarantees must hold in every state. A restart begins a new deadline.
 
 mod kinds;
 mod properties;
@@ -55,10 +55,10 @@ pub trait Detector: DetectorState {
     /// The searches that make a check, in addition to the one within the default bounds.
     fn profiles() -> Vec<Profile>;
 
-    /// The settings of every detector, then its own.
+    /// The settings common to all detectors, followed by this detector's own.
     fn settings() -> &'static [Setting];
 
-    /// The wrong versions.
+    /// The seeded bugs.
     fn bugs() -> &'static [Bug];
 
     /// The reason why the detector does not support these bounds, if it does not.
@@ -70,7 +70,7 @@ pub trait Detector: DetectorState {
     /// The configuration of a node.
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Self::Config;
 
-    /// Selects a wrong version that has no variant of [`Wrong`].
+    /// Selects a seeded bug that has no variant of [`Wrong`].
     #[doc(hidden)]
     fn seed_later_bug(config: &mut Self::Config, name: &str) {
         let _ = (config, name);
@@ -79,16 +79,17 @@ pub trait Detector: DetectorState {
     /// The deadlines of the detector's guarantees.
     fn promise(bounds: &Bounds) -> Deadlines;
 
-    /// Whether a node watches the others.
+    /// Returns whether a node watches the others.
     fn watches(bounds: &Bounds, node: NodeId) -> bool {
         let _ = (bounds, node);
         true
     }
 
-    /// The settings that a simulation draws at random, in addition to the times.
+    /// The values that a simulation chooses from at random for these settings, in addition to the
+    /// times.
     fn draws() -> &'static [(&'static str, &'static [u8])];
 
-    /// Goals of its own.
+    /// The goals that are specific to this detector.
     fn goals(bounds: &Bounds) -> Vec<Goal<DetectorSystem<Self>>> {
         let _ = bounds;
         Vec::new()
@@ -99,24 +100,25 @@ pub trait Detector: DetectorState {
 pub trait DetectorState:
     Machine<Timer = Beat, Request = Suspects, Response = SuspectSet, Durable = ()> + Sized
 {
-    /// Whether it suspects that peer.
+    /// Returns whether this node suspects `peer`.
     fn is_suspected(&self, peer: NodeId) -> bool;
 
-    /// Its clock at the latest heartbeat.
+    /// Returns the node's clock at its latest heartbeat.
     fn beaten(&self) -> u64;
 
-    /// A node in one line, for paths.
+    /// Describes the node in one line, for counterexamples.
     fn describe(&self) -> String;
 }
 
 /// The deadlines of a detector's guarantees, in clock units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadlines {
-    /// Once a node has stopped and the timing bounds hold, all others suspect it after this long.
+    /// The time after which all others suspect a stopped node, once the timing bounds hold.
     pub detects: u64,
-    /// Whether `detects` counts from the last stop, because nodes may notice failures only in turn.
+    /// True if `detects` counts from the last stop, because nodes may notice failures only one
+    /// after another.
     pub in_turn: bool,
-    /// Once the timing bounds hold, no running node is suspected after this long.
+    /// The time after which no running node is suspected, once the timing bounds hold.
     pub settles: u64,
     /// The number of mistakes that are still allowed, because the detector learns from each.
     pub mistakes: u8,
@@ -151,14 +153,15 @@ impl Timing {
         }
     }
 
-    /// How far a receiver's clock may be beyond the sender's when a message arrives. If it was
-    /// further ahead at the sending already, the message arrives before the clock advances.
+    /// Returns how far a receiver's clock may be beyond the sender's when a message arrives. If it
+    /// was already further ahead than `delay` at the sending, the message arrives before the clock
+    /// advances.
     pub(crate) fn clock_lead(self) -> u64 {
         self.delay.max(self.drift)
     }
 
-    /// The longest silence between two messages of a peer that sends every period: the first
-    /// arrives while the receiver's clock is behind.
+    /// Returns the longest silence between two messages of a peer that sends every period. It
+    /// occurs if the first message arrives while the receiver's clock is behind.
     pub(crate) fn longest_silence(self) -> u64 {
         self.period + self.clock_lead() + self.drift
     }
@@ -174,30 +177,33 @@ pub struct DetectorSystem<D> {
     detector: PhantomData<fn() -> D>,
 }
 
-/// The history that properties need.
+/// The history that the properties need, which no node stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
-    /// When nodes last restarted, by their clocks.
+    /// The time of each node's last restart, by its own clock.
     restarted: Map<NodeId, u64>,
-    /// How often a node began to suspect another since the timing bounds hold, up to the limit.
+    /// The number of times that a node began to suspect another since the timing bounds began to
+    /// hold. Counting stops just above the allowed number.
     mistakes: Map<(NodeId, NodeId), u8>,
-    /// Whether a suspicion was withdrawn.
+    /// True if any suspicion was withdrawn.
     withdrawn: bool,
 }
 
 impl<D: Detector> DetectorSystem<D> {
-    /// The time from which on the timing bounds hold for a node as if they always had.
+    /// Returns the time from which the timing bounds hold for these nodes, and none of them
+    /// restarts again.
     fn stable_from(&self, ghost: &Ghost, nodes: &[NodeId]) -> u64 {
         let restarts = nodes.iter().filter_map(|node| ghost.restarted.get(node));
         let latest = restarts.max().copied().unwrap_or_default();
         latest.max(self.timing.stable_from)
     }
 
-    /// Whether the deadline for accuracy has passed for a node.
+    /// Returns whether the deadline for accuracy has passed for these nodes.
     fn is_settled(&self, ghost: &Ghost, nodes: &[NodeId], clock: u64) -> bool {
         clock >= self.stable_from(ghost, nodes) + self.deadlines.settles
     }
 
+    /// Records in the ghost which suspicions a node's step has begun or withdrawn.
     fn record_step(
         &self,
         ghost: &mut Draft<'_, Ghost>,
@@ -311,7 +317,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
                 after,
                 clock,
             } => self.record_step(ghost, node, (before, after), clock.0),
-            // A restart ends its earlier mistakes.
+            // The node has restarted. Forget the mistakes that it has made, and those about it.
             NodeEvent::Shown { node, clock, .. } if clock.0 > 0 => {
                 ghost.restarted.insert(node, clock.0);
                 ghost.mistakes.retain(|(a, b), _| *a != node && *b != node);
@@ -338,14 +344,17 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         }
     }
 
-    /// A single running node can report its suspicions.
+    /// Requires progress if any node of the core is running, because a single node can report its
+    /// suspicions.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.iter().any(|node| !cluster.is_halted(*node))
     }
 
-    /// A seed often ends before the deadline for the last stop. This lets it go on until then.
+    /// Checks that every watcher suspects the stopped nodes. A seed often ends before the deadline
+    /// for the last stop, and this check lets it go on until then.
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
-        // Time waits for every node that has not stopped.
+        // Time advances only with every node that has not stopped, so all of them must be in the
+        // core.
         if !cluster.running().all(|node| core.contains(&node)) {
             return Ok(());
         }
@@ -381,17 +390,20 @@ fn join_names(nodes: &BTreeSet<NodeId>) -> String {
     }
 }
 
-/// The heartbeat detector, compiled here so that other crates need not.
+/// Returns the model of the heartbeat detector. It is compiled here so that other crates need not
+/// compile it.
 pub fn heartbeat() -> Box<dyn System> {
     erased::<HeartbeatSystem>()
 }
 
-/// The observer detector, compiled here so that other crates need not.
+/// Returns the model of the observer detector. It is compiled here so that other crates need not
+/// compile it.
 pub fn observer() -> Box<dyn System> {
     erased::<ObserverSystem>()
 }
 
-/// The accrual detector, compiled here so that other crates need not.
+/// Returns the model of the accrual detector. It is compiled here so that other crates need not
+/// compile it.
 pub fn accrual() -> Box<dyn System> {
     erased::<AccrualSystem>()
 }

@@ -28,7 +28,8 @@ pub(super) fn properties<D: Detector>() -> Vec<Property<DetectorSystem<D>>> {
 }
 
 impl<D: Detector> DetectorSystem<D> {
-    /// A step changes only this node, and stopped nodes never change, so no other node is checked.
+    /// Checks that `node` suspects every stopped node by the deadline. A step changes only this
+    /// node, and stopped nodes never change, so no other node is checked.
     fn check_completeness(&self, cluster: &Cluster<Self>, node: NodeId) -> Judgement {
         let Some(machine) = running_state(cluster, node) else {
             return Ok(());
@@ -41,6 +42,7 @@ impl<D: Detector> DetectorSystem<D> {
         let halted = || cluster.nodes().filter(|peer| cluster.is_halted(*peer));
         for peer in halted() {
             let at = cluster.clock(peer).0;
+            // If failures are noticed one after another, the deadline counts from the latest stop.
             let stopped = match self.deadlines.in_turn {
                 true => halted()
                     .map(|node| cluster.clock(node).0)
@@ -63,6 +65,8 @@ impl<D: Detector> DetectorSystem<D> {
         check_suspicions(cluster, node, |peer| {
             let is_settled = self.is_settled(ghost, &[node, peer], clock);
             let is_recovering = !is_settled && (has_restarted(node) || has_restarted(peer));
+            // A mistake is allowed if the timing bounds do not hold from the start, or soon after a
+            // restart.
             self.timing.stable_from > 0 || is_recovering
         })
     }
@@ -82,7 +86,8 @@ fn running_state<D: Detector>(cluster: &Cluster<DetectorSystem<D>>, node: NodeId
     cluster.shown(node).filter(|_| !cluster.is_halted(node))
 }
 
-/// A running node suspects no running peer, except those about which it may still err.
+/// Checks that a running node suspects no running peer, except those for which `may_err` allows a
+/// mistake.
 fn check_suspicions<D: Detector>(
     cluster: &Cluster<DetectorSystem<D>>,
     node: NodeId,
@@ -114,6 +119,7 @@ pub(super) fn goals<D: Detector>(system: &DetectorSystem<D>) -> Vec<Goal<Detecto
             cluster.running().count() < cluster.size() && cluster.running().filter(watches).all(all)
         },
     }];
+    // A false suspicion needs an unstable period that is longer than the longest silence.
     if system.timing.stable_from > system.timing.longest_silence() {
         goals.push(Goal {
             name: "a suspicion is taken back",
