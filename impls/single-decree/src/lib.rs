@@ -39,7 +39,7 @@ pub use self::server::SERVER;
 pub type Ballot = (u64, NodeId);
 type Out = Outputs<SingleDecree>;
 
-/// The wrong versions.
+/// The seeded bugs.
 pub const BUGS: &[Bug] = &[Bug {
     check_args: words!("--profile whole"),
     ..hasty("a promise is sent before it is durable", "Agreement")
@@ -52,7 +52,7 @@ pub struct Config {
     pub id: NodeId,
     /// All nodes, including this one.
     pub nodes: BTreeSet<NodeId>,
-    /// When a promise may be sent: it must be durable, or it is worthless.
+    /// The gate for sending a promise. A promise is worthless unless it is durable first.
     pub promise: Gate,
 }
 
@@ -69,12 +69,12 @@ pub enum Message {
     Accepted(Ballot),
 }
 
-/// The data that an acceptor must remember. Each durable fact contains all of it.
+/// The data that an acceptor must remember. Each saved record contains all of it.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Acceptor {
-    /// The node accepts no lower ballot.
+    /// The promised ballot. The node accepts no lower one.
     pub promised: Ballot,
     /// The last accepted value, if any.
     pub accepted: Option<(Ballot, u64)>,
@@ -88,7 +88,9 @@ pub struct Retry;
 enum Proposer {
     #[default]
     Idle,
+    /// Phase 1: the promises so far, each with the sender's last accepted value.
     Preparing(Map<NodeId, Option<(Ballot, u64)>>),
+    /// Phase 2: the proposed value, and the nodes that have accepted it.
     Accepting(u64, BTreeSet<NodeId>),
     Chosen(u64),
 }
@@ -115,12 +117,13 @@ impl SingleDecree {
         Some(value)
     }
 
-    /// Whether its client waits for an answer.
+    /// Returns whether a client waits for this node's response.
     pub fn is_asked(&self) -> bool {
         self.wanted.is_some()
     }
 
-    /// The node makes its own promise durable first, so no ballot is used twice.
+    /// Begins phase 1 with a higher ballot. The node makes its own promise durable first, so no
+    /// ballot is used twice.
     fn prepare(&mut self, config: &Config, out: &mut Out) {
         self.ballot = (self.acceptor.promised.0 + 1, config.id);
         self.acceptor.promised = self.ballot;
@@ -130,6 +133,7 @@ impl SingleDecree {
         out.set_timer(Retry, Span::Election);
     }
 
+    /// Saves the acceptor's state, and sends a message to all peers once that is durable.
     fn send_all(&self, message: Message, config: &Config, out: &mut Out) {
         out.persist(vec![self.acceptor]);
         let peers = config.nodes.iter().filter(|peer| **peer != config.id);
@@ -152,6 +156,8 @@ impl SingleDecree {
             }
             (Message::Promise(b, last), Proposer::Preparing(all)) if b == self.ballot => {
                 all.insert(from, last);
+                // The proposer also accepts the value itself, so it must not have promised a higher
+                // ballot meanwhile.
                 if all.len() >= majority(config.nodes.len()) && self.acceptor.promised == b {
                     // "The value of the highest-numbered proposal among the responses, or any value
                     // if there are none."

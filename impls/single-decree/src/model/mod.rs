@@ -130,7 +130,7 @@ impl ModelSystem for SingleDecreeSystem {
         match seen {
             NodeEvent::Persisted { node, durable } => {
                 // A value that is durable on a node counts as its vote, even without a message: a
-                // proposer sends itself none.
+                // proposer sends no message to itself.
                 if let Some((ballot, value)) = durable.accepted {
                     ledger.proposal(SLOT, ballot, &value, is_wanted(value));
                     ledger.vote(SLOT, ballot, node);
@@ -193,6 +193,7 @@ impl ModelSystem for SingleDecreeSystem {
                     to: |system, cluster| !has_waiting_client(system, cluster),
                     goal: "where no client waits",
                     grant: |bounds| {
+                        // Grant two more ballots than the search can have used.
                         let ballots = bounds.get(Limit::Operations) + bounds.get(Limit::Elections);
                         bounds.with(Limit::Elections, ballots + 2)
                     },
@@ -230,12 +231,13 @@ impl ModelSystem for SingleDecreeSystem {
         ]
     }
 
-    /// Without a timer, a proposer whose ballot lost does not continue.
+    /// Returns whether a search may end in this state. Without a timer, a proposer whose ballot
+    /// lost does not continue.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         cluster.had_faults() || !cluster.ghost().learned().is_empty()
     }
 
-    /// The timers of a simulation never run out.
+    /// Returns false, because a simulation has unlimited timers for retries.
     fn may_wait(&self, _: &Cluster<Self>) -> bool {
         false
     }
@@ -267,7 +269,8 @@ fn nodes(bounds: &Bounds) -> BTreeSet<NodeId> {
     (1..=bounds.nodes).map(NodeId).collect()
 }
 
-/// Paxos for a single value, compiled here so that other crates need not.
+/// Returns the model of Paxos for a single value. It is compiled here so that other crates need not
+/// compile it.
 pub fn system() -> Box<dyn System> {
     erased::<SingleDecreeSystem>()
 }

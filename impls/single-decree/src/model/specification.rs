@@ -3,7 +3,8 @@ use tribunal_checker::Specification;
 use super::SingleDecreeSystem;
 use tribunal_search::object::Object;
 
-/// Decides on the first proposed value, and returns it to every client (Herlihy 1991).
+/// The specification of consensus: it decides on the first proposed value, and returns that to
+/// every client (Herlihy 1991).
 #[derive(Clone, Copy, Debug)]
 pub struct Consensus;
 
