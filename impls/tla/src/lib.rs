@@ -42,13 +42,13 @@ use tribunal_search::system::Judgement;
 /// `rmState` of a resource manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RmState {
-    /// It executes its part of the transaction.
+    /// The resource manager executes its part of the transaction.
     Working,
-    /// It can commit or abort.
+    /// The resource manager can commit or abort.
     Prepared,
-    /// It has committed.
+    /// The resource manager has committed.
     Committed,
-    /// It has aborted.
+    /// The resource manager has aborted.
     Aborted,
 }
 

@@ -11,7 +11,8 @@ use tribunal_search::coverage::ActionKind;
 #[derive(Clone, Debug)]
 pub struct TCommit {
     resource_managers: u8,
-    /// A wrong version: a prepared resource manager commits.
+    /// True for the seeded bug in which a prepared resource manager commits without waiting for the
+    /// others.
     commits_alone: bool,
 }
 

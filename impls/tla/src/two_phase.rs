@@ -17,14 +17,14 @@ use tribunal_search::coverage::ActionKind;
 pub struct TwoPhase {
     resource_managers: u8,
     is_symmetric: bool,
-    /// A wrong version: a single prepared resource manager is enough to commit.
+    /// True for the seeded bug in which a single prepared resource manager is enough to commit.
     commits_early: bool,
 }
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
-    /// `tmState`: `None` until it has decided, then whether to commit.
+    /// `tmState`: `None` until the transaction manager has decided, then whether to commit.
     decided: Option<bool>,
     resource_managers: SmallVec<[ResourceManager; NODES_MAX as usize]>,
 }
@@ -33,9 +33,9 @@ pub struct State {
 struct ResourceManager {
     /// `rmState`.
     state: RmState,
-    /// Whether its message `Prepared` is in `msgs`.
+    /// True if this resource manager's message `Prepared` is in `msgs`.
     said_prepared: bool,
-    /// Whether it is in `tmPrepared`.
+    /// True if this resource manager is in `tmPrepared`.
     known_prepared: bool,
 }
 
@@ -125,7 +125,7 @@ impl PlainModel for TwoPhase {
                 actions.push(Action::RMPrepare(number));
                 actions.push(Action::RMChooseToAbort(number));
             }
-            // The decision is always in `msgs`.
+            // Once there is a decision, its message is in `msgs`, and stays there.
             actions.extend(state.decided.map(|commit| match commit {
                 true => Action::RMRcvCommitMsg(number),
                 false => Action::RMRcvAbortMsg(number),
@@ -136,7 +136,7 @@ impl PlainModel for TwoPhase {
     fn next(&self, state: &State, action: &Action) -> State {
         let mut next = State {
             decided: state.decided,
-            // Faster than a clone, which copies one by one.
+            // This is faster than a clone, which copies the elements one by one.
             resource_managers: SmallVec::from_slice(&state.resource_managers),
         };
         let rms = &mut next.resource_managers;
@@ -153,6 +153,7 @@ impl PlainModel for TwoPhase {
             }
             Action::RMRcvCommitMsg(number) => rms[index_of(number)].state = RmState::Committed,
         }
+        // Sorting gives one representative for all states that differ only in the managers' names.
         if self.is_symmetric {
             next.resource_managers.sort_unstable();
         }
@@ -220,6 +221,7 @@ impl Hash for State {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let decided = self.decided.map_or(2, u64::from);
         let rms = self.resource_managers.iter();
+        // Each resource manager takes four bits: two for its state, and one for each flag.
         hasher.write_u64(rms.fold(decided, |word, rm| {
             let flags = u64::from(rm.said_prepared) << 1 | u64::from(rm.known_prepared);
             word << 4 | (rm.state as u64) << 2 | flags

@@ -1,4 +1,4 @@
-//! Gray and Lamport's models, by their published counts of states.
+//! Tests Gray and Lamport's models against their published counts of states.
 
 use std::ops::ControlFlow;
 
@@ -11,7 +11,7 @@ fn check(name: &str, options: &CheckOptions) -> Result<Report, CheckError> {
     named(name).check(options, &mut |_| ControlFlow::Continue(()))
 }
 
-/// The unique states of so many resource managers, all of them right.
+/// Returns the number of unique states within the bounds, and asserts that the verdict is valid.
 fn states(name: &str, bounds: Bounds) -> u64 {
     let report = check(name, &CheckOptions::new(bounds)).expect("a check");
     assert_eq!(report.verdict, Verdict::Valid, "{name}, {bounds:?}");
@@ -111,7 +111,7 @@ fn what_these_models_do_not_have_is_refused() {
     });
 }
 
-/// What takes too long for every day.
+/// The slowest tests, which do not run by default.
 mod long_sweeps {
     use super::*;
 
