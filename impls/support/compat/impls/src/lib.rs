@@ -18,7 +18,7 @@ pub mod systems {
         tribunal_detectors::ACCRUAL,
     ];
 
-    /// The example machines, each with its single wrong version.
+    /// The example state machines, each with its single seeded bug.
     pub static EXAMPLES: &[BuiltIn] = &[
         tribunal_single_decree::SERVER,
         examples::EXAMPLES[0],

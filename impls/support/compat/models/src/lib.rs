@@ -16,7 +16,7 @@ pub use registry::systems;
 pub mod registry {
     pub use tribunal_search::registry::*;
 
-    /// All of them except those written with `tribunal-own`.
+    /// Returns the models of all systems except those written with `tribunal-own`.
     pub fn systems() -> Vec<Box<dyn System>> {
         let all = tribunal_systems::all().iter();
         let machines = all.filter(|system| system.own.is_none());
