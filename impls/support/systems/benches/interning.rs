@@ -1,13 +1,12 @@
-//! Raft with one crash in the interned form and in the plain one, side by
-//! side: `cargo bench -p tribunal-systems`, behind `--` with `atomic` or
-//! `staged` for one granularity, and `interned` or `plain` for one form. (With
-//! the two crashes that are shipped the plain form takes gigabytes.)
+//! Compares the interned and the plain form of states, on Raft with one crash:
+//! `cargo bench -p tribunal-systems`. After `--`, add `atomic` or `staged` for one granularity, and
+//! `interned` or `plain` for one form. (With the two crashes of the shipped bounds, the plain form
+//! takes gigabytes.)
 //!
-//! Each row is a process of its own, so that none inherits another's memory.
-//! It first explores a few hundred states: what the program itself takes, such
-//! as its code, is there before anything is measured. CPU time is that of all
-//! threads; bytes for each unique state are the most that the process ever
-//! held beyond what it held then.
+//! Each row runs in its own process, so that none inherits another's memory. The process first
+//! explores a few hundred states, so that the program's own memory, such as its code, is loaded
+//! before the measurement. CPU time is that of all threads. The bytes per unique state come from
+//! the process's peak memory, minus what it held after that warm-up.
 
 use std::ops::ControlFlow;
 use std::process::{Command, ExitCode};
@@ -21,7 +20,7 @@ use tribunal_search::report::Verdict;
 use tribunal_search::search::Order;
 use tribunal_search::{CheckOptions, Granularity, Limit, ModelSystem, check};
 
-/// What a row explores with.
+/// The options of one row of the table.
 #[derive(Clone, Copy, PartialEq)]
 struct Row {
     interned: bool,
@@ -35,7 +34,7 @@ const PLAIN_BREADTH_FIRST: Row = Row {
     threads: 1,
 };
 
-/// The reference first.
+/// The rows, with the reference first.
 const ROWS: [Row; 5] = [
     PLAIN_BREADTH_FIRST,
     Row {
@@ -60,7 +59,7 @@ const ROWS: [Row; 5] = [
 
 const GRANULARITIES: [Granularity; 2] = [Granularity::Atomic, Granularity::Staged];
 
-/// What a process says of its row, in words on one line.
+/// The measurements of one row, which its process prints on one line.
 #[derive(Clone, Copy)]
 struct Figures {
     generated: u64,
@@ -157,7 +156,7 @@ fn cpu() -> i64 {
     usage.user_time().num_microseconds() + usage.system_time().num_microseconds()
 }
 
-/// The figures of a row, explored by a process of its own.
+/// Runs one row in a separate process, and returns its measurements.
 fn apart(granularity: usize, row: usize) -> Figures {
     let program = std::env::current_exe().expect("the name of this program");
     let output = Command::new(program)

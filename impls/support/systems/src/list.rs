@@ -8,19 +8,19 @@ use tribunal_search::registry;
 /// A system, with its model and its server.
 #[derive(Clone, Copy)]
 pub struct System {
-    /// Its name.
+    /// The system's name.
     pub name: &'static str,
     /// The model for `check` and `simulate`, if there is one.
     pub model: Option<fn() -> Box<dyn registry::System>>,
     /// The server for `run`, if there is one.
     pub server: Option<&'static BuiltIn>,
-    /// Whether the server is only for demonstration, so that campaigns do not include it.
+    /// True if the server is only for demonstration, so that campaigns do not include it.
     pub is_toy: bool,
     /// The protocol's own entry, if it is written with [`tribunal_own`].
     pub own: Option<Registration>,
 }
 
-/// The shipped systems, in the order of lists.
+/// Returns the shipped systems, in the order in which they are listed.
 pub fn all() -> &'static [System] {
     static ALL: OnceLock<Vec<System>> = OnceLock::new();
     ALL.get_or_init(|| {

@@ -8,7 +8,7 @@ use tribunal_runtime::systems::BuiltIn;
 
 use crate::System;
 
-/// Whether the program was built with the feature `built-in-systems`.
+/// True if the program was built with the feature `built-in-systems`.
 pub const HAS_BUILT_IN: bool = cfg!(feature = "built-in-systems");
 
 static PROGRAM: RwLock<ProgramSystems> = RwLock::new(ProgramSystems {
@@ -16,12 +16,13 @@ static PROGRAM: RwLock<ProgramSystems> = RwLock::new(ProgramSystems {
     is_alone: false,
 });
 
-/// Shared by the commands that run in tests. Whoever has it alone may replace a protocol.
+/// A lock that every running command of a test holds for reading. A protocol may be replaced only
+/// under the write lock.
 static TEST_COMMANDS: RwLock<()> = RwLock::new(());
 
 struct ProgramSystems {
     added: Vec<Registration>,
-    /// Whether the built-in systems are left out.
+    /// True if the built-in systems are left out.
     is_alone: bool,
 }
 
@@ -43,13 +44,14 @@ pub fn add(added: Vec<Registration>, is_alone: bool) {
 
 /// Runs a command of a test with these protocols.
 ///
-/// The tests of a program share its list of systems, and two may use one name for different
-/// protocols. Then the later one waits for the commands that are running, and takes the name over.
+/// The tests of a program share its list of systems, and two tests may use one name for different
+/// protocols. The later test then waits for the running commands, and takes the name over.
 pub fn run_with<T>(added: &[Registration], command: impl FnOnce() -> T) -> T {
     let _running = claim_names(added);
     command()
 }
 
+/// Registers the protocols, and returns a guard that stops other tests from replacing them.
 fn claim_names(added: &[Registration]) -> RwLockReadGuard<'static, ()> {
     let is_in_the_way = |known: &Registration| added.iter().any(|it| it.is_namesake_of(known));
 
@@ -59,6 +61,7 @@ fn claim_names(added: &[Registration]) -> RwLockReadGuard<'static, ()> {
         program.add(added, false);
         return shared;
     }
+    // Another protocol has one of the names. Release both locks, and wait for all running commands.
     drop((program, shared));
 
     let alone = TEST_COMMANDS.write();
@@ -87,12 +90,12 @@ pub fn own_protocols() -> Vec<Registration> {
     own.collect()
 }
 
-/// The one of [`own_protocols`] with this name.
+/// Returns the entry of [`own_protocols`] with this name.
 pub fn own_protocol(name: &str) -> Option<Registration> {
     own_protocols().into_iter().find(|own| own.name == name)
 }
 
-/// Whether the user's program has added a system with this name.
+/// Returns whether the user's program has added a system with this name.
 pub fn is_own(name: &str) -> bool {
     with_program(|program| program.added.iter().any(|own| own.name == name))
 }
@@ -103,7 +106,7 @@ pub fn all_servers() -> Vec<&'static BuiltIn> {
     all.filter_map(|system| system.server).collect()
 }
 
-/// Whether a built-in system with this name can run as processes.
+/// Returns whether a system with this name has a server that is not a toy.
 pub fn has_server(name: &str) -> bool {
     let is_it = |system: &System| !system.is_toy && system.server.is_some_and(|it| it.name == name);
     systems().iter().any(is_it)

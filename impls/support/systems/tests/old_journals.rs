@@ -1,8 +1,7 @@
-//! What nodes of earlier versions have left behind is read whole: their
-//! journals, and the traces of what they did.
+//! Tests that the journals and traces of earlier versions can still be read completely.
 //!
-//! A system's folder in `kept/` is of a cluster of one node that was killed twice,
-//! and has begun checkpoints.
+//! A system's folder in `kept/` comes from a cluster of one node that was killed twice, and had
+//! begun checkpoints.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,8 +26,8 @@ fn copy_of(data: &Path) -> TempDir {
     copy
 }
 
-/// `found` is the fingerprint of what the earlier version itself found in the
-/// folder.
+/// Reads a kept folder. `found` is the fingerprint of the data that the earlier version itself
+/// found in it.
 fn reads<M: Machine>(system: &str, found: u64) {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kept");
     let kept = tests.join(system);

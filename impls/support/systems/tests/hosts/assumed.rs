@@ -1,4 +1,5 @@
-//! A second probe, for what a protocol can assume: no clients, ordered links, and free choices.
+//! A second probe protocol, which tests what a protocol can assume: no clients, ordered links, and
+//! free choices. A *sighting* is a behaviour of its host that the probe has observed.
 //!
 //! Each node sends numbers to its partner: two at its start, and one at each timeout.
 
@@ -22,7 +23,7 @@ use super::{run_seeds, table_of};
 enum Sighting {
     Request,
     LinkReport,
-    /// One that was sent before its receiver ran.
+    /// A message that was sent before its receiver started.
     MessageOfTheStart,
     MessageTwice,
     MessageOvertaken,
@@ -51,10 +52,11 @@ const ALL: [Sighting; 10] = {
 
 static SIGHTINGS: Mutex<BTreeSet<Sighting>> = Mutex::new(BTreeSet::new());
 
-/// The messages that n2 has received as a process.
+/// The number of messages that n2 has received as a process.
 static RECEIVED: AtomicU64 = AtomicU64::new(0);
 
-/// Whether nodes may restart. A receiver cannot see that its sender has, until the gap is over.
+/// True if nodes may restart. A receiver cannot see that its sender has restarted until the gap is
+/// over.
 static HAS_CRASHES: AtomicBool = AtomicBool::new(false);
 
 fn note_if(is_seen: bool, sighting: Sighting) {
@@ -69,7 +71,7 @@ fn take_sightings() -> BTreeSet<Sighting> {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Counting {
-    /// The number of its earlier starts.
+    /// The number of the node's earlier starts.
     life: u8,
     sent: u64,
     /// The partner's life and number in the last message.

@@ -1,6 +1,6 @@
-//! The model is never kinder than the server. One protocol notes what it can observe of its host, and
-//! runs in a search, in simulations and as real nodes. The header of
-//! `impls/support/machine/src/machine.rs` has the list in words.
+//! Tests that the model is never kinder than the server. A probe protocol records what it can
+//! observe of its host, and runs in a search, in simulations and as real nodes. The header of
+//! `impls/support/machine/src/machine.rs` lists these behaviours in words.
 
 mod assumed;
 mod probe;
@@ -38,7 +38,7 @@ fn run_seeds(model: &dyn System) {
     assert_eq!(report.verdict, Verdict::Valid, "{report:?}");
 }
 
-/// What a search, the seeds and a server have shown.
+/// Formats a table of the sightings in a search, in simulations and on a server.
 fn table_of<S: Debug + Ord>(all: &[S], hosts: [&BTreeSet<S>; 3]) -> String {
     let mut table = format!("{:<26}search seeds  server\n", "");
     for sighting in all {

@@ -1,4 +1,5 @@
-//! A protocol that does nothing useful, and notes what its host shows it.
+//! A probe: a protocol that does nothing useful, but records each behaviour of its host that it
+//! observes (a *sighting*).
 //!
 //! A node saves the id of a request, and sends it to its partner. The partner tries to answer the
 //! client itself, and replies. The node then sends the id to itself, and answers twice.
@@ -14,23 +15,23 @@ use tribunal_own::{
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sighting {
-    /// At another node, or after a restart.
+    /// A request id was seen again, at another node or after a restart.
     RequestIdAgain,
     RequestIdAbove32Bits,
     MessageDecoded,
     MessageAsSent,
-    /// After a restart.
+    /// After a restart, a record was as it was saved, without having been encoded.
     RecordAsSaved,
-    /// The same, from a checkpoint.
+    /// After a restart, the disk's data had been decoded from a checkpoint.
     DiskDecoded,
-    /// One that was sent before its sender knew of a session.
+    /// A message that was sent before its sender knew of a session.
     MessageBeforeSession,
     MessageToItself,
     ClockAtZero,
     ClocksFarApart,
     TimerExpired,
     CancelledTimerExpired,
-    /// The last three are what a client hears.
+    /// The last three variants are responses that a client receives.
     AnswerOfTheAskedNode,
     AnswerOfAnotherNode,
     SecondAnswer,
@@ -61,7 +62,7 @@ impl Sighting {
 
 static SIGHTINGS: Mutex<BTreeSet<Sighting>> = Mutex::new(BTreeSet::new());
 
-/// Clocks that differ by more do not agree on the time, however slow a message was.
+/// The difference beyond which two clocks really disagree, however slow a message was.
 pub const FAR_TICKS: u64 = 500;
 
 pub fn take_sightings() -> BTreeSet<Sighting> {
@@ -78,7 +79,7 @@ fn note_if(is_seen: bool, sighting: Sighting) {
     }
 }
 
-/// Notes the answer that a client has heard.
+/// Records the response that a client has received.
 pub fn note_answer(number: u64) {
     SIGHTINGS
         .lock()
@@ -112,7 +113,7 @@ impl Object for Anything {
     }
 }
 
-/// True until it is encoded.
+/// A marker that is true until it is encoded, which reveals whether a value was serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Fresh {
     #[serde(skip)]

@@ -17,7 +17,7 @@ use tribunal_runtime::trace::NodeConfig;
 
 use super::probe::{FAR_TICKS, Probe, Sighting, has_seen, note_answer, take_sightings};
 
-/// So long it may take on the slowest host; it takes less than a second.
+/// The time limit for the slowest host. The test usually takes less than a second.
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// Asks both nodes, and then again after each has restarted: n1 from its journal, and n2 from a
@@ -81,7 +81,7 @@ impl Relay {
         Relay { address, target }
     }
 
-    /// Ends its connections. The nodes open new ones.
+    /// Closes the relay's connections. The nodes open new ones.
     pub fn cut(&self) {
         self.target.send_modify(|_| {});
     }
@@ -142,7 +142,7 @@ fn options(config: &NodeConfig, peer: SocketAddr, folder: &Path) -> Options {
         checkpoint_bytes: if is_first { CHECKPOINT_BYTES } else { 1 },
         disk: Default::default(),
         crashable: false,
-        // As on a host that was started earlier.
+        // Offset the clock, as on a host that was started earlier.
         clock: ClockOptions {
             offset_ms: if is_first {
                 1_000 * FAR_TICKS as i64
@@ -160,7 +160,7 @@ fn options(config: &NodeConfig, peer: SocketAddr, folder: &Path) -> Options {
 }
 
 impl RunningNode {
-    /// A node refuses until it has a session.
+    /// Repeats a request until it is answered. A node refuses until it has a session.
     async fn ask_until_answered(&self) {
         let mut connection = Connection::open(self.clients).await.unwrap();
         let ask = Body::from_iter([("type".to_owned(), "ask".into())]);

@@ -1,5 +1,5 @@
-//! The properties that every system has once its faults have ended, as a protocol of a user gets
-//! them: without a word about them.
+//! Tests the properties that every system has once its faults have ended. A user's protocol gets
+//! them without declaring anything.
 
 use std::collections::VecDeque;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -163,7 +163,7 @@ fn desk(bug: Option<&str>, seeds: RangeInclusive<u64>) -> Report {
     simulated(&*erased::<Model<Desk>>(), bug, seeds)
 }
 
-/// Those of the three properties that the report lists.
+/// Returns which of the three properties the report lists.
 fn judged(report: &Report) -> Vec<&'static str> {
     let names = report.properties.iter().map(|property| property.name);
     let is_one = |name: &&str| [IS_ANSWERED, LEADER_STAYS, STATE_IS_BOUNDED].contains(name);

@@ -1,5 +1,4 @@
-//! A system's wrong versions, held against its catalogue; and counts of
-//! states.
+//! Shared helpers that check a system's seeded bugs against its catalogue, and count states.
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -9,7 +8,7 @@ use tribunal_search::bounds::{Profile, START};
 use tribunal_search::report::{PropertyReport, PropertyResult, Report, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem, System};
 
-/// The hosts of a model, by the names of the catalogue.
+/// The hosts of a model, by their names in the catalogue.
 pub const HOSTS: [(&str, Granularity); 2] = [
     ("atomic", Granularity::Atomic),
     ("staged", Granularity::Staged),
@@ -33,12 +32,12 @@ pub fn explored(system: &dyn System, options: &CheckOptions) -> Report {
     checked.expect("a check")
 }
 
-/// Bounds with a setting of the system's own.
+/// Returns the bounds with one of the system's own settings.
 pub fn with<S: ModelSystem>(bounds: Bounds, name: &str, value: u8) -> Bounds {
     bounds.with_setting(S::settings(), name, value)
 }
 
-/// What a catalogue entry's arguments ask for, as the command line reads them.
+/// Converts a catalogue entry's arguments to options, as the command line would.
 pub fn options<S: ModelSystem>(bug: &Bug, granularity: Granularity) -> CheckOptions {
     let mut bounds = S::default_bounds();
     let mut from = None;
@@ -58,7 +57,8 @@ pub fn options<S: ModelSystem>(bug: &Bug, granularity: Granularity) -> CheckOpti
             }
             "--prefix" => from = (*value != START).then(|| (*value).to_owned()),
             "--property" => {
-                // Else a plain check, which judges what the search is for, might not see it.
+                // The profile must not be limited to one property, or a plain check might miss the
+                // bug.
                 let judges = property.replace((*value).to_owned());
                 assert!(judges.is_none(), "{}: {judges:?} is judged alone", bug.name);
             }
@@ -95,18 +95,18 @@ fn hosts(bug: &Bug) -> impl Iterator<Item = Granularity> {
     shown.map(|(_, granularity)| granularity)
 }
 
-/// Every wrong version breaks the property that its entry names, on the first
-/// of the hosts that it names.
+/// Asserts that every seeded bug breaks the property that its entry names, on the first host that
+/// the entry names.
 pub fn every_wrong_version_breaks_its_property<S: ModelSystem>() {
     wrong_versions_break_their_properties::<S>(S::bugs(), 0..1);
 }
 
-/// The same for a few of them, which is quick.
+/// Checks only the first two seeded bugs in that way, which is quick.
 pub fn the_first_wrong_versions_break_their_properties<S: ModelSystem>() {
     wrong_versions_break_their_properties::<S>(&S::bugs()[..2], 0..1);
 }
 
-/// The same on the other hosts.
+/// Asserts that every seeded bug breaks its property on the entry's other hosts.
 pub fn every_wrong_version_breaks_its_property_elsewhere<S: ModelSystem>() {
     wrong_versions_break_their_properties::<S>(S::bugs(), 1..HOSTS.len());
 }
@@ -131,7 +131,7 @@ fn wrong_versions_break_their_properties<S: ModelSystem>(bugs: &[Bug], places: R
     }
 }
 
-/// The entry that the first word names. Further words replace its arguments.
+/// Returns the entry that the first word of `text` names. Further words replace its arguments.
 fn with_arguments<S: ModelSystem>(text: &'static str) -> Bug {
     let words = Vec::from_iter(text.split(' ')).leak();
     let mut bug = *S::bugs()
@@ -144,9 +144,9 @@ fn with_arguments<S: ModelSystem>(text: &'static str) -> Bug {
     bug
 }
 
-/// Each property is named by an entry, or asked for alone with the arguments of
-/// one that names another, since it breaks that one as well. Other arguments may
-/// follow the name of that entry.
+/// Asserts that some seeded bug breaks each property. Either an entry names the property, or `also`
+/// pairs it with an entry that breaks it too, and it is then checked by itself. Other arguments may
+/// follow that entry's name.
 pub fn each_property_is_broken_by_a_wrong_version<S: ModelSystem>(also: &[(&str, &'static str)]) {
     let named: HashSet<&str> = S::bugs().iter().map(|bug| bug.property).collect();
     for property in S::new(&S::default_bounds(), None).properties() {
@@ -173,8 +173,8 @@ pub fn each_property_is_broken_by_a_wrong_version<S: ModelSystem>(also: &[(&str,
     }
 }
 
-/// The correct machine is valid with the arguments of every entry, on the host
-/// that includes what the other does.
+/// Asserts that the correct protocol is valid with the arguments of every entry, on the host whose
+/// behaviours include the other's.
 pub fn the_correct_machine_is_valid_with_the_same_arguments<S: ModelSystem>() {
     let shown = S::bugs().iter();
     let asked = shown.filter_map(|bug| Some((bug.name, options::<S>(bug, hosts(bug).last()?))));
@@ -191,7 +191,7 @@ pub fn the_correct_machine_is_valid_with_the_same_arguments<S: ModelSystem>() {
     }
 }
 
-/// A plain `check` goes everywhere that the arguments of an entry go, and asks as much. The
+/// Asserts that a plain `check` covers the states and properties of every entry's arguments. The
 /// bugs in `generated` are left to its generated searches.
 pub fn the_usual_searches_include_the_arguments<S: ModelSystem>(generated: &[&str]) {
     let options_of = |profile: &Profile| CheckOptions {
@@ -215,9 +215,9 @@ pub fn the_usual_searches_include_the_arguments<S: ModelSystem>(generated: &[&st
     }
 }
 
-/// Whether one check goes everywhere that another goes, and asks as much.
+/// Returns whether one check covers all the states and properties of another.
 fn includes(one: &CheckOptions, other: &CheckOptions) -> bool {
-    // What a full network does is another matter than how often something may happen.
+    // The capacity of the network is not a budget of events, so treat it separately.
     let budgets = Limit::ALL
         .into_iter()
         .filter(|limit| *limit != Limit::InFlight);
@@ -232,7 +232,8 @@ fn includes(one: &CheckOptions, other: &CheckOptions) -> bool {
         && (one.property.is_none() || one.property == other.property)
 }
 
-/// What only the staged host is said to show, the atomic one does not.
+/// Asserts that the atomic host does not find the bugs that the catalogue lists only for the staged
+/// host.
 pub fn what_is_sent_too_early_is_seen_only_where_persists_take_time<S: ModelSystem>() {
     let only_staged = |bug: &&Bug| bug.hosts.contains(&"staged") && !bug.hosts.contains(&"atomic");
     for bug in S::bugs().iter().filter(only_staged) {
@@ -244,8 +245,8 @@ pub fn what_is_sent_too_early_is_seen_only_where_persists_take_time<S: ModelSyst
     }
 }
 
-/// States generated and different ones, atomic and staged, from where a check
-/// usually begins.
+/// Returns the numbers of generated and unique states, for the atomic and the staged host, from the
+/// usual start of a check.
 pub fn counts<S: ModelSystem>(bounds: Bounds) -> [(u64, u64); 2] {
     HOSTS.map(|(_, granularity)| {
         let report = checked::<S>(&CheckOptions {

@@ -1,4 +1,4 @@
-//! Searches that are kept in files, and go on later.
+//! Tests of searches that are saved to files and resumed later.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -9,7 +9,7 @@ use tribunal_search::{Bounds, CheckError, CheckOptions, Limit};
 
 use crate::models::catalogue::named;
 
-/// Checks a system until it has met so many different states in all.
+/// Checks a system until it has reached `until` unique states in total.
 fn check(system: &str, options: &CheckOptions, until: u64) -> Result<Report, CheckError> {
     named(system).check(options, &mut |now| match now.states_unique < until {
         true => ControlFlow::Continue(()),
@@ -17,8 +17,8 @@ fn check(system: &str, options: &CheckOptions, until: u64) -> Result<Report, Che
     })
 }
 
-/// The end of a search that was cut into four parts, or a few more or less; none if it was over
-/// before anybody could look, as on a busy machine.
+/// Runs a search in about four parts, and returns its final report. Returns `None` if it finished
+/// before it could be interrupted, as on a busy host.
 fn in_parts(system: &str, options: &CheckOptions, states: u64) -> Option<Report> {
     let (mut until, mut count) = (states / 4, 0);
     loop {
@@ -32,7 +32,7 @@ fn in_parts(system: &str, options: &CheckOptions, states: u64) -> Option<Report>
     }
 }
 
-/// All that a search establishes, but for the time and the memory that it took.
+/// Formats all results of a search, except for its time and memory.
 fn established(report: Report) -> String {
     let Report { properties, .. } = &report;
     let counts = (report.states_generated, report.states_unique, report.depth);

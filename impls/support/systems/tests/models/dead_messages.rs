@@ -1,5 +1,5 @@
-//! Dropping dead messages changes nothing but the network. Where a seeded bug gives one an effect, a
-//! check notices, and keeps them.
+//! Tests that dropping *dead* messages, which can no longer have an effect, changes nothing but the
+//! network. If a seeded bug gives such a message an effect, a check notices and keeps them.
 
 use std::collections::HashSet;
 
@@ -21,7 +21,8 @@ struct StateSpace {
     has_dead_messages: bool,
 }
 
-/// Includes the violation, which is how a dead message with an effect shows.
+/// Hashes a state without its network and budgets. The hash includes any violation, which is how a
+/// dead message with an effect shows.
 fn core_fingerprint<S: ModelSystem>(cluster: &Cluster<S>) -> u64 {
     let nodes: Vec<_> = cluster
         .nodes()
@@ -109,7 +110,7 @@ fn assert_same_cores<S: ModelSystem>(bounds: Bounds, bug: Option<&'static str>) 
     }
 }
 
-/// Whether a check visits as many states as one without the reduction.
+/// Returns whether a check visits as many states as one without the reduction.
 fn keeps_dead_messages<S: ModelSystem>(options: CheckOptions, bug: Option<&str>) -> bool {
     let [reduced, full] = [true, false].map(|dead| {
         let report = checked::<S>(&CheckOptions {
@@ -137,7 +138,8 @@ fn elections(nodes: u8, count: u8) -> Bounds {
     Bounds::of(nodes).with(Limit::Elections, count)
 }
 
-/// The smallest cluster in which a reply outlives its election, and the memory of its receiver.
+/// Returns the smallest cluster in which a reply outlives both its election and the memory of its
+/// receiver.
 fn pair_with_crash() -> Bounds {
     elections(2, 2).with(Limit::Crashes, 1)
 }
@@ -163,7 +165,8 @@ fn raft_reaches_the_same_states() {
 fn raft_with_pre_votes_reaches_the_same_states() {
     let bounds = with::<RaftSystem>(pair_with_crash(), "pre-vote", 1);
 
-    // The last bug shows if symmetry takes nodes for alike that have all voted for n1.
+    // The last bug detects a symmetry reduction that wrongly treats all nodes that have voted for
+    // n1 as alike.
     for bug in [
         None,
         Some("prevote-reply-counted-as-vote"),

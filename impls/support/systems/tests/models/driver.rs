@@ -1,4 +1,4 @@
-//! None of the traps of the engine reaches a user.
+//! Tests the driver of a check: none of the search engine's pitfalls may reach a user.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -11,17 +11,18 @@ use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::system::{Check, ClientOp, Draft, Goal, NodeEvent, Property, Violation};
 use tribunal_search::{Bounds, CheckOptions, Cluster, Limit, ModelSystem, Report, check};
 
-/// How the machine goes wrong.
+/// The flaw of the test's state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Flaw {
     None,
-    /// The third ping is a panic.
+    /// The third ping causes a panic.
     Panics,
-    /// Nobody answers.
+    /// No node answers.
     Mute,
 }
 
-/// Node 1 pings for every request, the others count and answer.
+/// A state machine in which node 1 pings for every request, and the others count the pings and
+/// answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Ping {
     pings: u8,
@@ -86,7 +87,7 @@ impl Machine for Ping {
     }
 }
 
-/// The system; what it holds for wrong depends on the wrong version.
+/// The system under test. Its properties depend on the seeded bug.
 #[derive(Clone, Debug)]
 struct Pings {
     operations: u8,
@@ -109,7 +110,7 @@ impl ModelSystem for Pings {
     type Machine = Ping;
     type Operation = u8;
     type Object = NoObject;
-    /// How many answers left.
+    /// The number of responses that have left.
     type Ghost = u8;
     const NAME: &'static str = "pings";
     const ABOUT: &'static str = "pings, for tests";
@@ -210,12 +211,13 @@ impl ModelSystem for Pings {
         vec![]
     }
 
-    /// A false claim: a node heeds every ping, not only the first.
+    /// Makes a false claim for the bug `buries`: a node reacts to every ping, not only the first.
     fn is_dead(&self, _: &u8, pings: &u8) -> bool {
         self.bug == Some("buries") && *pings > 0
     }
 
-    /// Nobody asks again for what is lost, so only the version that heeds no ping promises an answer.
+    /// Lost pings are never resent, so only the bug `mute`, which ignores all pings, promises a
+    /// response.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         self.bug != Some("mute") || cluster.had_faults() || cluster.is_everything_answered()
     }
@@ -308,7 +310,7 @@ fn a_property_can_be_judged_alone() {
     assert_eq!(report.properties.len(), 1);
 }
 
-/// Far more states than can be visited in the time that tests have.
+/// Returns options with far more states than a test has time to visit.
 fn endless() -> CheckOptions {
     let mut options = options(None);
     options.bounds = options

@@ -1,5 +1,4 @@
-//! Elections as systems of their own: wrong versions, and how many states there
-//! are.
+//! Tests elections as systems of their own: their seeded bugs, and their numbers of states.
 
 use crate::models::catalogue::{self, counts, with};
 use tribunal_raft::model::RaftElectionSystem;
@@ -7,7 +6,7 @@ use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 use tribunal_zab::model::ZabElectionSystem;
 
-/// How many states there are, from each of which there is a way.
+/// Returns the number of states, and asserts that a leader is reachable from each.
 fn always<S: ModelSystem>(bounds: Bounds) -> u64 {
     let report = catalogue::checked::<S>(&CheckOptions {
         granularity: Granularity::Atomic,
@@ -22,7 +21,7 @@ fn always<S: ModelSystem>(bounds: Bounds) -> u64 {
     report.states_unique
 }
 
-/// What takes too long for every day.
+/// The slowest tests, which do not run by default.
 mod long_sweeps {
     use super::*;
 
@@ -39,8 +38,8 @@ mod long_sweeps {
 mod sweeps {
     use super::*;
 
-    /// Termination is asked of every state, with pre-votes, quorum checks, timers
-    /// that have expired and sessions that have broken too.
+    /// Termination is required from every state, also with pre-votes, quorum checks, expired timers
+    /// and broken sessions.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn there_is_always_a_way_to_a_leader() {
@@ -64,7 +63,7 @@ mod sweeps {
                     .with(Limit::Crashes, 2)
                     .with(Limit::Breaks, 1),
             ),
-            // Who stopped first is not missed, and who is alone need not be told.
+            // A node that has halted is not waited for, and a single node needs no messages.
             always::<RaftElectionSystem>(elections(3, 2).with(Limit::Halts, 1)),
             always::<ZabElectionSystem>(elections(1, 1).with(Limit::Crashes, 1)),
         ];
@@ -89,7 +88,7 @@ mod sweeps {
 mod core_sweeps {
     use super::*;
 
-    /// Every property is broken by some wrong version.
+    /// Every property is broken by some seeded bug.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn each_property_is_broken_by_a_wrong_version() {

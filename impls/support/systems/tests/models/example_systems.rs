@@ -11,7 +11,7 @@ use tribunal_search::system::{Check, ClientOp, Goal, Judgement, Property, Recove
 use tribunal_search::{Bounds, Cluster, Limit, ModelSystem};
 pub use tribunal_single_decree::model::SingleDecreeSystem as Decree;
 
-/// The gate that the wrong version gets wrong.
+/// Returns the gate that the seeded bug gets wrong.
 fn gate(bug: Option<&str>) -> Gate {
     if bug.is_some() {
         Gate::Now
@@ -128,7 +128,7 @@ impl ModelSystem for Commitment {
         ]
     }
 
-    /// The coordinator decides alone, if it must; nobody else does.
+    /// Only the coordinator can decide by itself, so progress needs it in the core.
     fn must_progress(&self, _: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.contains(&coordinator::COORDINATOR)
     }
@@ -243,7 +243,7 @@ impl ModelSystem for Leased {
         }]
     }
 
-    /// One to grant, and one to ask.
+    /// Progress needs the grantor, and another node to ask for the lock.
     fn must_progress(&self, _: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.contains(&lock::GRANTOR) && core.len() > 1
     }

@@ -1,4 +1,5 @@
-//! The example machines on the model: how many states, and what is found.
+//! Checks the example state machines in the model: their numbers of states, and the bugs that are
+//! found.
 
 use std::ops::ControlFlow;
 
@@ -32,7 +33,7 @@ fn commitment() -> Bounds {
     bounds.with(Limit::Crashes, 1).with(Limit::Breaks, 1)
 }
 
-/// Unique states, atomic and staged.
+/// Returns the numbers of unique states on the atomic and the staged host.
 fn states<S: ModelSystem>(bounds: Bounds) -> [u64; 2] {
     BOTH.map(|granularity| {
         let report = checked::<S>(&with(bounds, granularity, None));
@@ -41,7 +42,8 @@ fn states<S: ModelSystem>(bounds: Bounds) -> [u64; 2] {
     })
 }
 
-/// A wrong gate is no difference where persists complete at once.
+/// Asserts that only the staged host finds the bug. A wrong gate makes no difference where persists
+/// complete at once.
 fn only_the_staged_host_refutes<S: ModelSystem>(bounds: Bounds, property: &str, steps: usize) {
     let atomic = checked::<S>(&with(bounds, Granularity::Atomic, Some("hasty")));
     assert_eq!(atomic.verdict, Verdict::Valid);
@@ -66,7 +68,7 @@ fn a_lease_granted_too_early_gives_two_holders() {
 fn a_prefix_is_part_of_the_path() {
     let mut options = with(decree(), Granularity::Staged, Some("hasty"));
     options.from = Some("one-promise".into());
-    // Another is broken on the way there.
+    // Select this property, because another one is violated earlier on the path.
     options.property = Some("Agreement".into());
     let report = checked::<Decree>(&options);
     let violated = report.violated().next().expect("a violation");
@@ -96,7 +98,7 @@ fn a_goal_is_asked_only_where_its_budgets_are_there() {
 
 #[test]
 fn a_goal_that_is_out_of_reach_is_invalid() {
-    // Nobody aborts what nobody asked for, whatever else goes wrong.
+    // Without a request, there is nothing to abort, whatever else goes wrong.
     let bounds = Commitment::default_bounds().with(Limit::Operations, 0);
     let report = checked::<Commitment>(&with(bounds, Granularity::Atomic, None));
     let missed = report
@@ -109,7 +111,7 @@ fn a_goal_that_is_out_of_reach_is_invalid() {
 
 #[test]
 fn a_goal_is_owed_only_where_a_usual_search_comes_to_it() {
-    // Behind its last round a check goes no further, and so comes to no second epoch.
+    // A check goes no further than its last round, so it never reaches a second epoch.
     let bounds = Bounds::of(3)
         .with(Limit::Elections, 1)
         .with(Limit::Operations, 1)
@@ -133,7 +135,7 @@ mod long_sweeps {
     fn the_order_of_the_search_and_the_number_of_threads_change_no_count() {
         let bounds = commitment();
         let mut usual = with(bounds, Granularity::Staged, None);
-        // A search by breadth has no full symmetry.
+        // A breadth-first search has no full symmetry.
         usual.reductions.symmetry = false;
         let counts = |order, threads| {
             let report = checked::<Commitment>(&CheckOptions {

@@ -11,7 +11,7 @@ use tribunal_search::{CheckOptions, Cluster, ModelSystem, Reductions, System};
 
 use crate::models::catalogue::explored;
 
-/// All reductions but one, and none.
+/// Returns each set of all reductions but one, and the empty set.
 pub fn fewer() -> Vec<(&'static str, Reductions)> {
     let all = Reductions::ALL;
     let without = |change: fn(&mut Reductions)| {
@@ -30,8 +30,7 @@ pub fn fewer() -> Vec<(&'static str, Reductions)> {
     ]
 }
 
-/// Every projection of a state that can be reached, and how many states were
-/// visited.
+/// Returns the projections of all reachable states, and the number of states visited.
 pub fn reachable<S: ModelSystem, P: Eq + Hash + Ord>(
     system: S,
     settings: Settings,
@@ -52,8 +51,8 @@ pub fn reachable<S: ModelSystem, P: Eq + Hash + Ord>(
     (projections.into_iter().collect(), seen.len())
 }
 
-/// The verdict, and the properties that are violated, with every reduction
-/// and without each must be what is expected.
+/// Asserts that the verdict and the violated properties are as expected, with all reductions and
+/// without each.
 pub fn verdicts_stay(system: &dyn System, options: &CheckOptions, expected: &Verdict) {
     let usual = CheckOptions {
         reductions: Reductions::ALL,

@@ -10,7 +10,7 @@ use tribunal_search::{Bounds, CheckOptions, Limit};
 
 use crate::models::catalogue::explored;
 
-/// Each node holds a handle, so their number is that of the nodes in memory.
+/// A token of which each node holds a handle, so that the handles count the nodes in memory.
 static TOKEN: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
 static KEPT: Mutex<Option<Cluster<Counted>>> = Mutex::new(None);
 

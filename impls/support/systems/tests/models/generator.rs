@@ -1,4 +1,4 @@
-//! The generated searches: what they count as covered, and what they find.
+//! Tests the generated searches: which features they count as covered, and what they find.
 
 use std::ops::ControlFlow;
 
@@ -25,8 +25,9 @@ fn run(system: &dyn System, search: &GeneratedSearch) -> Option<SearchOutcome> {
         .ok()
 }
 
-/// The features that have not occurred after the bases and their first features. `change`
-/// alters each search before it runs, and `spoil` its outcome before it is recorded.
+/// Returns the features that have not occurred after the base searches and their first extensions.
+/// `change` alters each search before it runs, and `spoil` alters its outcome before it is
+/// recorded.
 fn never_occurred(change: fn(&mut GeneratedSearch), spoil: fn(&mut SearchOutcome)) -> Vec<String> {
     let raft = named("raft");
     let mut generator = Generator::new(raft.ingredients().unwrap(), |_| None);
@@ -56,7 +57,7 @@ fn a_written_search_gets_its_neighbours() {
         (name == written.name).then_some(10)
     });
 
-    // They wait for the bases.
+    // The neighbours come only after the base searches.
     for base in generator.next_batch() {
         generator.record(&base, None);
     }
@@ -120,7 +121,7 @@ fn a_limit_on_states_cuts_a_search_at_the_same_place_each_time() {
     assert!(one == other && one < all, "{one} {other} {all}");
 }
 
-/// With so many retries, the recovery of one state can take hundreds of others.
+/// With this many retries, the recovery of one state can take hundreds of other states.
 #[test]
 fn costly_recoveries_count_towards_the_limit_on_states() {
     let paxos = named("paxos");

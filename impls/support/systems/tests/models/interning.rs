@@ -1,5 +1,5 @@
-//! Interned handles and remembered steps establish what the plain form does, and one
-//! engine what the other does: the same states, of every system.
+//! Tests that interned handles and cached steps give the same results as the plain form, and that
+//! both engines agree: the same states, for every system.
 
 use crate::models::example_systems::{Commitment, Decree, Leased};
 use tribunal_search::engine::Engine;
@@ -10,9 +10,8 @@ use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem, Sys
 
 use crate::models::catalogue::{explored, named};
 
-/// The forms agree on the verdict, on how many states there are and how many
-/// of them are generated, on how often each kind of action is taken, on the
-/// budgets that were met, and on how often each goal is reached.
+/// Asserts that the forms agree on the verdict, the numbers of unique and generated states, the
+/// count of each kind of action, the budgets that were met, and the count of each goal.
 fn agree(system: &dyn System, usual: &CheckOptions) {
     let found = |engine, order, threads, interned| {
         let mut options = CheckOptions {
@@ -22,7 +21,7 @@ fn agree(system: &dyn System, usual: &CheckOptions) {
             interned,
             ..usual.clone()
         };
-        // The plain form searches by breadth, which has no full symmetry.
+        // The plain form searches breadth-first, which has no full symmetry.
         options.reductions.symmetry = false;
         let report = explored(system, &options);
         let counts = report.properties.iter().map(|each| (each.name, each.count));

@@ -1,4 +1,4 @@
-//! The journal of a check, from which a part goes on after a restart.
+//! Tests the journal of a check, from which a part of the check resumes after a restart.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -10,7 +10,8 @@ use tribunal_search::{Bounds, CheckOptions, Limit};
 
 use crate::models::catalogue::named;
 
-/// One start of a check with one search. Returns the number of searches that it knew, and the outcome.
+/// Starts a check with one search. Returns the number of searches that its journal already had, and
+/// the outcome.
 fn start(file: &Path, crashes: u8) -> (usize, SearchOutcome) {
     let bounds = Bounds::of(3).with(Limit::Operations, 1);
     let options = CheckOptions {
@@ -36,7 +37,8 @@ fn a_finished_search_comes_back_whole_and_another_one_runs() {
     let (known, first) = start(&file, 0);
     assert_eq!((known, &first.report.verdict), (0, &Verdict::Valid));
 
-    // The text has the time of the search, so it is equal only if none has run.
+    // The text includes the duration of the search, so it is equal only if the search did not run
+    // again.
     let (known, again) = start(&file, 0);
     assert_eq!((known, format!("{again:?}")), (1, format!("{first:?}")));
 

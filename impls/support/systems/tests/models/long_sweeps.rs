@@ -1,4 +1,4 @@
-//! What takes too long for every day, and blocks a release all the same.
+//! The slowest tests. They do not run by default, but a failure still blocks a release.
 
 use tribunal_detectors::model::{AccrualSystem, HeartbeatSystem, ObserverSystem};
 use tribunal_paxos::model::PaxosSystem;
@@ -13,8 +13,8 @@ use crate::models::catalogue::{self, checked, named, with};
 use crate::models::example_systems::Commitment;
 use crate::models::interning;
 
-/// `.ci/run long-sweeps` runs all usual searches of these systems on the staged host. That
-/// shows that the correct machine is valid wherever a wrong version is refuted.
+/// `.ci/run long-sweeps` runs all usual searches of these systems on the staged host. That shows
+/// that the correct protocol is valid wherever a seeded bug is found.
 #[test]
 fn the_usual_searches_include_the_arguments_of_wrong_versions() {
     catalogue::the_usual_searches_include_the_arguments::<RaftSystem>(&[
@@ -47,8 +47,8 @@ fn the_correct_two_phase_commit_is_valid_with_the_arguments_of_wrong_versions() 
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<TwoPhaseSystem>();
 }
 
-/// What the shipped bounds leave out: pipelined slots, reads, sessions, copies
-/// that arrive late, snapshots, quorums that are no majorities.
+/// Covers what the shipped bounds leave out: pipelined slots, reads, sessions, late duplicates,
+/// snapshots, and quorums that are not majorities.
 #[test]
 #[ignore = "a long sweep: run by .ci/run all"]
 fn windows_reads_snapshots_and_flexible_quorums_have_this_many_states() {
@@ -98,7 +98,8 @@ fn wrong_versions_break_their_properties_on_other_hosts_too() {
     catalogue::every_wrong_version_breaks_its_property_elsewhere::<AccrualSystem>();
 }
 
-/// With crashes, retries and copies, as far as the plain form goes in a minute.
+/// Compares both forms with crashes, retries and duplicates, as far as the plain form gets in a
+/// minute.
 #[test]
 #[ignore = "a long sweep: run by .ci/run all"]
 fn what_crashes_is_the_same_in_both_forms() {

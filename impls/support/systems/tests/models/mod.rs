@@ -1,4 +1,4 @@
-//! The models as their users see them.
+//! Tests of the models, through the interfaces that their users see.
 //!
 //! | module | holds |
 //! |---|---|

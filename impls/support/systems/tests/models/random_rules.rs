@@ -33,7 +33,7 @@ const ODD_FROM: Setting = setting(
     "the phase from which n2 has its own rules; 0 is never",
 );
 
-/// A phase only grows, so the states have an end however often a message arrives.
+/// The highest phase. A phase only grows, so the states are finite however often a message arrives.
 const LAST_PHASE: u8 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -50,10 +50,10 @@ struct RandomRules {
     partner: Option<NodeId>,
 }
 
-/// What each node believes, and what it has on disk.
+/// Each node's state in memory, and its state on disk.
 type NodeStates = Vec<(RandomRules, RandomRules)>;
 
-/// The states that were judged, by the bounds of their search. Each test has other bounds.
+/// The states that were checked, by the bounds of their search. Each test has different bounds.
 static JUDGED: Mutex<BTreeMap<String, BTreeSet<NodeStates>>> = Mutex::new(BTreeMap::new());
 
 impl Protocol for RandomRules {
@@ -121,7 +121,7 @@ fn bounds(nodes: u8, rules: u8) -> Bounds {
     bounds.with(Limit::Timers, 2)
 }
 
-/// Uses symmetry from the first state, or never.
+/// Returns the reachable states, with symmetry either from the first state on or never.
 fn reachable(bounds: Bounds, has_symmetry: bool) -> (BTreeSet<NodeStates>, SearchOutcome) {
     let mut options = CheckOptions::new(bounds);
     options.threads = 1;
@@ -138,10 +138,11 @@ fn reachable(bounds: Bounds, has_symmetry: bool) -> (BTreeSet<NodeStates>, Searc
     (judged.unwrap(), outcome)
 }
 
-/// More than two nodes with three phases can make use of.
+/// More repeats than two nodes with three phases can make use of.
 const REPEATS_MAX: u8 = 8;
 
-/// Each number reaches a part of what any number does, and some number reaches all of it.
+/// Checks that each finite limit reaches a subset of the states that `any` does, and that some
+/// limit reaches all of them.
 fn compare_with_numbers(bounds: Bounds, limit: Limit) -> Result<(), TestCaseError> {
     let (all, _) = reachable(bounds.with(limit, ANY), false);
     for count in 0..=REPEATS_MAX {

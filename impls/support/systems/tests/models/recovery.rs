@@ -1,5 +1,5 @@
-//! Whether there is always a way: asked of a toy that is right, and of wrong
-//! ones.
+//! Tests the check of recoverability, which requires a path (a *way*) from every state to a goal.
+//! The tests use a toy protocol, with and without seeded bugs.
 
 use std::ops::ControlFlow;
 
@@ -17,27 +17,27 @@ use tribunal_search::system::{
 };
 use tribunal_search::{Bounds, CheckOptions, Cluster, Granularity, Limit, ModelSystem, check};
 
-/// How the machine goes wrong.
+/// The flaw of the toy's state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Flaw {
     None,
-    /// Node 1 tells once, and relies on it.
+    /// Node 1 sends the news only once, and relies on its arrival.
     Once,
-    /// Whoever crashed before it knew takes nothing any more.
+    /// A node that crashed before it knew the news accepts nothing any more.
     Sulks,
-    /// Whoever is told passes it on, and only that, for ever.
+    /// A node that receives the news only passes it on, forever.
     Gossips,
 }
 
-/// Node 1 has news for all others, and tells them whenever its timer expires.
-/// The first time only wakes them.
+/// The toy: node 1 has news for all others, and sends it whenever its timer expires. The first
+/// message only wakes them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Herald {
     is_awake: bool,
     knows: Knows,
 }
 
-/// What a node keeps: whether it was woken, and whether it knows.
+/// The durable state of a node: whether it was woken, and whether it knows the news.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Knows {
     was_woken: bool,
@@ -107,7 +107,7 @@ impl Machine for Herald {
     }
 }
 
-/// What the system with the flaw "leaks" breaks wherever anybody comes to know.
+/// The property that the seeded bug `leaks` breaks as soon as any node learns the news.
 const KEPT: &str = "Secrets Are Kept";
 
 const BUGS: [Bug; 4] = {
@@ -226,7 +226,7 @@ impl ModelSystem for News {
         Vec::new()
     }
 
-    /// News that is passed on for ever.
+    /// Stops the search at news that is passed on forever.
     fn is_beyond(&self, _: &Cluster<Self>, cluster: &Cluster<Self>) -> bool {
         cluster.messages().any(|envelope| envelope.message > 3)
     }
@@ -264,7 +264,8 @@ fn a_way_is_asked_for_from_every_state() {
     }
 }
 
-/// The first to come upon the step is a way, on which it counts for nothing.
+/// The search for a way meets the violating step first, and ignores violations. The main search
+/// must still report it.
 #[test]
 fn what_was_met_on_a_way_first_is_judged_all_the_same() {
     for threads in [1, 2] {
@@ -279,7 +280,7 @@ fn what_was_met_on_a_way_first_is_judged_all_the_same() {
     }
 }
 
-/// The steps of a shortest path to a state without a way.
+/// Returns the steps of a shortest path to a state that has no way to the goal.
 fn path(bug: &str, threads: usize) -> Vec<String> {
     let report = checked::<News>(&CheckOptions {
         threads,

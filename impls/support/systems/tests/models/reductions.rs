@@ -1,5 +1,5 @@
-//! Reductions change neither verdicts nor what can become durable and be
-//! answered, as long as the network has room.
+//! Tests that reductions change neither the verdicts nor the reachable durable states and
+//! responses, as long as the network has room.
 
 use std::collections::HashSet;
 
@@ -11,7 +11,7 @@ use tribunal_search::registry::erased;
 use tribunal_search::report::Verdict;
 use tribunal_search::{Bounds, CheckOptions, Cluster, Granularity, Limit, ModelSystem, Reductions};
 
-/// What is durable on every node, and what clients were told.
+/// Describes the durable state of every node, and the responses to clients.
 fn projection<S: ModelSystem>(cluster: &Cluster<S>) -> String {
     let durable: Vec<_> = cluster.nodes().map(|node| cluster.durable(node)).collect();
     let told: Vec<_> = (0..cluster.operations().len())

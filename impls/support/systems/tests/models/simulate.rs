@@ -1,5 +1,4 @@
-//! Simulation: the same every time, valid where the machine is right, and
-//! able to notice where it is not.
+//! Tests that simulations are deterministic, accept correct protocols, and find seeded bugs.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -83,7 +82,7 @@ fn does_not_depend_on_threads(bugs: &[Option<&str>], seeds: u64) {
     }
 }
 
-/// Each with the property by which it is found first.
+/// Seeded bugs, each with the property by which a simulation finds it first.
 const FOUND: [(&str, &str); 6] = [
     ("vote-cleared-by-same-term-append", "A Vote Stays"),
     (
@@ -142,7 +141,8 @@ fn a_failing_seed_fails_alone_by_the_same_path() {
     assert_eq!(violated(&many).path, violated(&alone).path);
 }
 
-/// The examples have sessions, clocks, and one with every wrong gate.
+/// Asserts that an example is valid, and that its seeded bug `hasty` violates `property`. Between
+/// them, the examples cover sessions, clocks, and every wrong gate.
 fn right_is_valid_and_hasty_is_not<S: ModelSystem>(property: &str) {
     let right = simulated::<S>(&options(None, 300));
     assert_eq!(right.verdict, Verdict::Valid, "{right:#?}");
@@ -150,8 +150,7 @@ fn right_is_valid_and_hasty_is_not<S: ModelSystem>(property: &str) {
     assert_eq!(violated(&hasty).name, property);
 }
 
-/// A node answers by itself, unless it crashed before and is the wrong
-/// version: then it is silent for ever.
+/// A state machine that answers by itself. With the seeded bug, it is silent forever after a crash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Echo {
     silent: bool,
@@ -283,7 +282,7 @@ impl ModelSystem for Echoes {
         false
     }
 
-    /// The mute owe nothing.
+    /// Requires no progress under the bug `mute`.
     fn must_progress(&self, _: &Cluster<Self>, core: &[NodeId]) -> bool {
         self.bug != Some("mute") && core.len() > 1
     }
@@ -310,7 +309,7 @@ fn a_healed_core_that_gets_nothing_done_is_a_violation_with_its_path() {
         (2..=3).contains(&silenced),
         "each of the core: {crashes:#?}"
     );
-    // What it had to save is on its disk before it crashes, or survives the crash.
+    // The record that the node had to save is on its disk before it crashes, or survives the crash.
     let kept = count("with 1 of 1 pending");
     assert_eq!(
         (written + kept, crashes.len()),
@@ -327,7 +326,7 @@ fn a_stuck_cluster_is_found_even_if_later_restarts_would_free_it() {
         report.verdict == Verdict::Invalid && violated(&report).name == PROGRESS
     };
 
-    // If only the last state of each seed were judged, fewer than 40 would find it.
+    // If only the last state of each seed were checked, fewer than 40 seeds would find it.
     let found = (1..LONG_SEED).filter(finds_it).count();
     assert!(found >= 50, "{found} seeds");
 }
@@ -376,7 +375,7 @@ fn a_simulation_that_is_broken_off_is_unknown_and_says_how_far_it_came() {
             },
         )
     };
-    // A busy machine needs longer for its first seed.
+    // A busy host needs longer for its first seed.
     let mut limits = [300, 3_000, 30_000].into_iter().map(within);
     let late = limits.find(|report| report.seeds_run > 0).expect("a seed");
     let mut progress = |progress: Progress| match progress.seeds {
@@ -405,7 +404,7 @@ fn a_wrong_version_that_there_is_not_is_refused() {
     assert!(error.expect_err("refused").is_usage());
 }
 
-/// What takes too long for every day.
+/// The slowest tests, which do not run by default.
 mod long_sweeps {
     use super::*;
 
@@ -463,7 +462,7 @@ mod long_sweeps {
         }
     }
 
-    /// Which goals there are depends on what a seed draws.
+    /// The set of goals depends on the settings that a seed chooses.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn each_goal_is_counted_under_its_own_name() {
@@ -476,7 +475,7 @@ mod long_sweeps {
             let is_reached = matches!(reached(name), Some(PropertyResult::Reached));
             assert!(is_reached, "{name}");
         }
-        // Only where several slots are open at a time.
+        // This goal exists only if several slots are open at a time.
         assert!(reached("a gap is filled").is_some());
         // A compare-and-swap that does not match commits nothing.
         let mut go_on = |_| ControlFlow::Continue(());
@@ -556,8 +555,8 @@ mod long_sweeps {
         right_is_valid_and_hasty_is_not::<Leased>("Mutual Exclusion");
     }
 
-    /// Its wrong version takes a crash in the moment of the only decision that a
-    /// run makes: tens of thousands of seeds.
+    /// Only the correct version is simulated. Its seeded bug needs a crash at the moment of a run's
+    /// only decision, which takes tens of thousands of seeds.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn a_single_decree_is_valid() {

@@ -1,4 +1,4 @@
-//! A cluster of any protocol, and the commands of a script that move it.
+//! A cluster of any protocol, and the script commands that drive it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
@@ -8,22 +8,22 @@ use tribunal_machine::{
     Channel, Clock, Context, Gate, Input, Machine, NodeId, Outcome, Output, Outputs, RequestId,
 };
 
-/// After so many rounds nobody waits any longer for messages to come to an end.
+/// The number of rounds after which a script stops waiting for the messages to end.
 const ROUNDS_MAX: usize = 1000;
 
-/// What a script needs to know of a protocol.
+/// The interface that scripts need from a protocol.
 pub trait Scripted: Machine {
-    /// What its timers are called, in small letters. What else tells them
-    /// apart follows in parentheses.
+    /// The names of the protocol's timers, in lower case. Any argument of a timer follows its name
+    /// in parentheses.
     const TIMERS: &'static [&'static str];
 
-    /// How one of `nodes` is configured, by the options of `cluster`.
+    /// Configures one of `nodes` from the options of the command `cluster`.
     fn config(id: NodeId, nodes: &[NodeId], options: Words<'_>) -> Self::Config;
 
-    /// What `request` asks; `ticket` is what followed `as`.
+    /// Parses the words of the command `request`. `ticket` is the part after `as`.
     fn request(words: &[&str], ticket: Option<Ticket>) -> Self::Request;
 
-    /// What `show` says of a node.
+    /// Describes a node for the command `show`.
     fn shown(&self, config: &Self::Config, durable: &Self::Durable) -> String;
 }
 
@@ -39,19 +39,19 @@ impl<'a> Words<'a> {
         Some(first)
     }
 
-    /// The argument of the option before it.
+    /// Takes the argument of the current option.
     pub fn word(&mut self) -> &'a str {
         self.next().expect("an argument")
     }
 
-    /// The argument of the option before it, a number.
+    /// Takes the argument of the current option, as a number.
     pub fn number(&mut self) -> u64 {
         number(self.word())
     }
 }
 
-/// Sets what an option is about that Raft, Paxos and Zab have. Each has a configuration of its
-/// own type, with the same names in it.
+/// Applies an option that Raft, Paxos and Zab have in common. This is a macro because each has its
+/// own type of configuration, with the same field names.
 macro_rules! set_common {
     ($config:ident, $option:ident, $options:ident) => {
         match $option {
@@ -72,25 +72,25 @@ struct Node<M: Machine> {
     machine: M,
     durable: M::Durable,
     outstanding: Vec<Vec<M::Record>>,
-    /// What has not left yet: `None` stands for a persist that goes first.
+    /// The outputs that have not left yet. `None` marks a persist that must complete first.
     held: Vec<Option<Output<M>>>,
     timers: BTreeSet<M::Timer>,
 }
 
-/// What happened that a walk may want to judge.
+/// An event that a random walk may want to check.
 pub enum Event<M: Machine> {
-    /// A node has this on disk now.
+    /// A record has become durable on a node.
     Durable(NodeId, M::Record),
     /// A client was answered.
     Answered(RequestId, Outcome<M::Response>),
 }
 
-/// Nodes, and the messages under way between them.
+/// The nodes of a script, and the messages in flight between them.
 pub struct Cluster<M: Machine> {
     nodes: BTreeMap<NodeId, Node<M>>,
     network: Vec<(NodeId, NodeId, M::Message)>,
-    /// The pairs that have a session, the lower node first. Only where the
-    /// machine expects sessions.
+    /// The pairs that have a session, the lower node first. Empty unless the state machine expects
+    /// sessions.
     sessions: BTreeSet<(NodeId, NodeId)>,
     said: String,
     events: Vec<Event<M>>,
@@ -109,7 +109,7 @@ impl<M: Machine> Default for Cluster<M> {
 }
 
 impl<M: Scripted> Cluster<M> {
-    /// Does what a line of a script asks; gives what is to be seen of it.
+    /// Executes one line of a script, and returns its output.
     pub fn command(&mut self, words: &[&str]) -> String {
         match *words {
             ["cluster", count, ref options @ ..] => self.start(number(count), options),
@@ -158,7 +158,7 @@ impl<M: Scripted> Cluster<M> {
         }
     }
 
-    /// Does something to the sessions of a node with all others.
+    /// Applies `act` to a node and each of the others.
     fn with_others(&mut self, at: NodeId, act: impl Fn(&mut Self, NodeId, NodeId)) {
         let others: Vec<NodeId> = self.nodes.keys().copied().filter(|id| *id != at).collect();
         for other in others {
@@ -166,7 +166,7 @@ impl<M: Scripted> Cluster<M> {
         }
     }
 
-    /// A session begins, and both ends are told.
+    /// Begins a session, and notifies both ends.
     fn begin_session(&mut self, a: NodeId, b: NodeId) {
         if self.sessions.insert((a.min(b), a.max(b))) {
             self.step(a, Input::Link { peer: b, up: true });
@@ -174,8 +174,7 @@ impl<M: Scripted> Cluster<M> {
         }
     }
 
-    /// A session breaks, with all that is under way on it, and both ends are
-    /// told.
+    /// Breaks a session, drops its messages in flight, and notifies both ends.
     fn end_session(&mut self, a: NodeId, b: NodeId) {
         if self.sever(a, b) {
             self.step(a, Input::Link { peer: b, up: false });
@@ -183,7 +182,7 @@ impl<M: Scripted> Cluster<M> {
         }
     }
 
-    /// Ends a session that nobody is told of yet; whether there was one.
+    /// Ends a session without notifying its ends. Returns whether there was one.
     fn sever(&mut self, a: NodeId, b: NodeId) -> bool {
         if !self.sessions.remove(&(a.min(b), a.max(b))) {
             return false;
@@ -245,7 +244,7 @@ impl<M: Scripted> Cluster<M> {
         self.take(at, outputs);
     }
 
-    /// Takes what a node asks for.
+    /// Handles the outputs of a node's step.
     fn take(&mut self, at: NodeId, mut outputs: Outputs<M>) {
         let node = self.node(at);
         for output in outputs.take() {
@@ -266,7 +265,7 @@ impl<M: Scripted> Cluster<M> {
         self.release(at);
     }
 
-    /// Lets leave what may: what waits for no persist, in order.
+    /// Sends the held outputs that wait for no persist, in order.
     fn release(&mut self, at: NodeId) {
         let mut waiting = false;
         let mut kept = Vec::new();
@@ -332,8 +331,7 @@ impl<M: Scripted> Cluster<M> {
         }
     }
 
-    /// Delivers one of the messages under way between two nodes; the oldest is
-    /// the first.
+    /// Delivers the `nth` message in flight between two nodes, counted from the oldest.
     fn deliver_nth(&mut self, from: NodeId, to: NodeId, nth: u64) {
         let places = 0..self.network.len();
         let mut lane = places.filter(|place| {
@@ -352,31 +350,31 @@ impl<M: Scripted> Cluster<M> {
         self.events.extend(events);
     }
 
-    /// What happened since the last time.
+    /// Takes the events since the last call.
     pub fn take_events(&mut self) -> Vec<Event<M>> {
         std::mem::take(&mut self.events)
     }
 
-    /// Every node: its machine, and what is durable of it.
+    /// Returns every node with its state machine and its durable state.
     pub fn nodes(&self) -> impl Iterator<Item = (NodeId, &M, &M::Durable)> {
         let nodes = self.nodes.iter();
         nodes.map(|(id, node)| (*id, &node.machine, &node.durable))
     }
 
-    /// Who has something under way to whom.
+    /// Returns the pairs of a sender and a receiver with messages in flight.
     pub fn lanes(&self) -> Vec<(NodeId, NodeId)> {
         let lanes = self.network.iter().map(|(from, to, _)| (*from, *to));
         let lanes: BTreeSet<_> = lanes.collect();
         lanes.into_iter().collect()
     }
 
-    /// How many messages are under way between two nodes.
+    /// Returns the number of messages in flight between two nodes.
     pub fn under_way(&self, from: NodeId, to: NodeId) -> usize {
         let of_lane = |(f, t, _): &&(NodeId, NodeId, M::Message)| (*f, *t) == (from, to);
         self.network.iter().filter(of_lane).count()
     }
 
-    /// How many persists of a node are outstanding.
+    /// Returns the number of a node's outstanding persists.
     pub fn outstanding(&self, at: NodeId) -> usize {
         self.nodes[&at].outstanding.len()
     }
@@ -495,7 +493,7 @@ pub fn operation(words: &[&str]) -> Operation {
     }
 }
 
-/// What the keys of an object hold, such as `{1: 5}`.
+/// Formats the keys and values of an object, such as `{1: 5}`.
 pub fn values(store: &Store) -> String {
     let parts = store.parts().into_iter();
     let values = parts.filter_map(|part| match part {

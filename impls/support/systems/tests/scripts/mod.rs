@@ -1,8 +1,8 @@
-//! Runs the scripts of each system, in its folder `tests/scripts/`: whole clusters, step
-//! by step, with comments that carry the argument and the output beside each command.
+//! Runs the scripts of each system, in its folder `tests/scripts/`. A script drives a whole cluster
+//! step by step. Its comments explain the scenario, and the expected output follows each command.
 //!
 //! A script is a list of commands; four dashes and the output follow each.
-//! `UPDATE_EXPECT=1 cargo test -p tribunal-systems scripts::` writes the output anew.
+//! `UPDATE_EXPECT=1 cargo test -p tribunal-systems scripts::` rewrites the output.
 //!
 //! | command | does |
 //! |---|---|
@@ -18,16 +18,16 @@
 //! | `crash NODE [KEPT]` | crashes it with the oldest KEPT outstanding persists done, and recovers it |
 //! | `show` | shows every node |
 //!
-//! Where the machine expects sessions, all are up at the start; then:
+//! If the state machine expects sessions, all are up at the start, and there are two more commands:
 //!
 //! | command | does |
 //! |---|---|
 //! | `break A [B]` | breaks the session of two nodes, or all of one; what is under way on it is lost, and both ends are told |
 //! | `connect A [B]` | begins one anew, and tells both ends |
 //!
-//! A crash breaks the sessions of the node, and its peers are told.
+//! A crash breaks the sessions of the node, and its peers are notified.
 //!
-//! What a protocol adds stands beside the commands that its `tests/scripts.rs` reads.
+//! Each protocol lists its additional commands in its `tests/scripts.rs`.
 
 mod cluster;
 #[path = "../../../../paxos/tests/scripts.rs"]
@@ -91,7 +91,7 @@ fn check<M: Scripted>() {
     }
 }
 
-/// Fails if a wrong version does what every script says.
+/// Fails if some seeded bug leaves the output of every script unchanged.
 fn check_wrong_versions<M: Scripted>(bugs: impl Iterator<Item = &'static str>) {
     let scripts = scripts::<M>();
     let read = |path| std::fs::read_to_string(path).expect("a readable script");
@@ -118,8 +118,8 @@ fn scripts<M: Machine>() -> Vec<PathBuf> {
     paths
 }
 
-/// The script with its output written anew, as with these options at the end of
-/// `cluster`.
+/// Runs a script with these options appended to `cluster`, and returns the script with its actual
+/// output.
 fn run<M: Scripted>(script: &str, options: &[&str]) -> String {
     let mut cluster = Cluster::<M>::default();
     let mut shown = String::new();

@@ -20,7 +20,7 @@ fn write_keys<M: Scripted>(cluster: &mut Cluster<M>, leader: &str, keys: std::op
     }
 }
 
-/// Settles, but n3 gets nothing.
+/// Settles the cluster, but drops all messages to n3.
 fn settle_without_n3<M: Scripted>(cluster: &mut Cluster<M>) {
     loop {
         play(cluster, "persist n1; persist n2; drop n1 n3; drop n2 n3");

@@ -1,5 +1,5 @@
-//! Random walks: scripts that a seed draws, with what must hold behind every
-//! command.
+//! Random walks: scripts that are generated from a seed, with invariants that are checked after
+//! every command.
 //!
 //! A walk that fails prints its seed and its commands, which are a script.
 
@@ -8,7 +8,7 @@ mod two_phase;
 #[path = "../../../../zab/tests/walk.rs"]
 mod zab;
 
-/// SplitMix64.
+/// A random number generator (SplitMix64).
 struct Draw(u64);
 
 impl Draw {

@@ -1,7 +1,9 @@
-//! The systems that ship vouch for their reductions, so a search does not verify them. These tests do.
+//! The shipped systems vouch for their reductions, so a search does not verify them. These tests
+//! do, by comparison with the plain model.
 //!
-//! They promise that no property minds a node that is not shown. So what is compared is what remains
-//! once every node is shown: the machines, the disks and the results of clients.
+//! A node is *shown* while its state is visible to properties. The systems promise that no property
+//! depends on a node that is not shown. So the tests compare what remains once every node is shown:
+//! the state machines, the disks and the results of clients.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -20,7 +22,7 @@ use crate::models::plain::{PlainCluster, State};
 
 const STATES_MAX: usize = 3_000_000;
 
-/// Only the history of the clients is judged. The other properties take a real `Cluster`.
+/// Checks only the history of the clients. The other properties need a real `Cluster`.
 struct OnlyHistory;
 
 impl<M: Machine> Properties<M> for OnlyHistory {

@@ -1,4 +1,5 @@
-//! A random protocol with random properties and bounds, as plain data that proptest can shrink.
+//! A *case* for the comparison of the real and the plain model: a random protocol with random
+//! properties and bounds, as plain data that proptest can shrink.
 
 use proptest::collection::vec;
 use proptest::option::weighted;
@@ -12,15 +13,16 @@ use super::views::{Part, Reading, Test};
 
 pub const PHASES: u8 = 3;
 
-/// The constants and the optional handlers of a protocol, each of which takes a type of its own.
+/// The kind of a protocol: its constants and its optional handlers. Each kind needs a type of its
+/// own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Usual,
     Clientless,
-    /// It has an `on_saved`.
+    /// A protocol with an `on_saved`.
     Saving,
     Sessions,
-    /// It has clocks, and its history notes who has answered.
+    /// A protocol with clocks, whose history records which node has answered.
     Timed,
 }
 
@@ -29,7 +31,8 @@ pub enum Trigger {
     Start,
     Write,
     Read,
-    /// A message of this level. Its reactions have the next, and the last level gets none.
+    /// A message of this level. Messages sent in reaction have the next level, and the last level
+    /// causes no further messages.
     Message(u8),
     Timer(bool),
     Saved,
@@ -58,7 +61,7 @@ pub enum Response {
 pub enum Effect {
     Advance,
     SetPhase(u8),
-    /// Free choices.
+    /// Chooses the phase freely. `ChooseFlag` is a free choice too.
     ChoosePhase,
     ChooseFlag,
     /// Changes the field that `Hash` may leave out.
@@ -73,15 +76,15 @@ pub enum Effect {
     SendAll,
     /// Keeps the request for later.
     Keep,
-    /// Responds to the request, or else to the oldest one that was kept.
+    /// Responds to the current request, or else to the oldest kept request.
     Respond(Response),
-    /// Responds to the oldest one that was kept, and keeps it.
+    /// Responds to the oldest kept request, and keeps it.
     RespondAgain(Response),
     SetTimer(bool),
     CancelTimer(bool),
 }
 
-/// The first rule that fits an input applies.
+/// A reaction of the protocol. The first rule that matches an input applies.
 #[derive(Clone, Debug)]
 pub struct Rule {
     pub trigger: Trigger,
@@ -102,7 +105,7 @@ impl Rule {
     }
 }
 
-/// The number of nodes that a property of states is about.
+/// The nodes that a property of states is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     Cluster,
@@ -114,7 +117,7 @@ pub enum Scope {
 pub struct Invariant {
     pub scope: Scope,
     pub reading: Reading,
-    /// It is violated in about one of so many views.
+    /// The invariant is violated in about one of this many views.
     pub fails_every: Option<u64>,
     pub when: Option<Test>,
 }
@@ -132,7 +135,7 @@ pub struct RecoveryRule {
     pub when: Option<Test>,
     pub repairs: bool,
     pub exists: bool,
-    /// Whether `to` is a property of the end, so that `from` means nothing.
+    /// True if `to` is a property of the end, in which case `from` is ignored.
     pub is_of_end: bool,
 }
 
@@ -143,9 +146,9 @@ pub struct Case {
     /// The assumption about links, if there is one.
     pub links: Option<Assumption>,
     pub has_crashes: bool,
-    /// Whether `Hash` leaves out a field of the nodes.
+    /// True if `Hash` leaves out a field of the nodes.
     pub has_partial_hash: bool,
-    /// Whether the object is a register. Otherwise it allows every response.
+    /// True if the object is a register. Otherwise it allows every response.
     pub is_strict: bool,
     pub must_answer: bool,
     pub may_wait: Option<Test>,
@@ -157,7 +160,8 @@ pub struct Case {
     pub limits: Vec<(Limit, u8)>,
     pub granularity: Granularity,
     pub has_bug: bool,
-    /// It goes into every choice of the properties, and is the seed of a simulation.
+    /// A number that goes into every pseudo-random decision of the properties. It is also the seed
+    /// of a simulation.
     pub salt: u16,
 }
 
@@ -183,7 +187,8 @@ impl Case {
         self.links.into_iter().chain(crashes).chain(sizes).collect()
     }
 
-    /// Leaves out what a search refuses, and what the definition of a cluster leaves open.
+    /// Removes the features that a search refuses, and those that the definition of a cluster
+    /// leaves open.
     fn within_definition(mut self) -> Self {
         let mut effects = self.rules.iter().flat_map(|rule| &rule.effects);
         let chooses = effects.any(|it| matches!(it, Effect::ChoosePhase | Effect::ChooseFlag));
@@ -191,12 +196,13 @@ impl Case {
         self.limits.retain(|(limit, _)| match limit {
             Limit::Crashes | Limit::Halts | Limit::Damages => self.has_crashes,
             Limit::Operations | Limit::Reads => self.kind != Kind::Clientless,
-            // What follows a free choice may exceed it.
+            // The messages that follow a free choice may exceed this limit.
             Limit::InFlight => !chooses,
             _ => true,
         });
 
-        // The real model asks this condition at the choice, and the plain one before the step.
+        // The real model evaluates this condition at the choice, and the plain model before the
+        // step.
         if let Some(rule) = self.step_rule.as_mut().filter(|_| chooses) {
             rule.when = None;
         }
@@ -218,8 +224,9 @@ impl Case {
         self
     }
 
-    /// A search keeps all its shortcuts only if many independent choices are right, so chance seldom
-    /// gets there. The rule about steps then sees the machines, without reading a state.
+    /// Adjusts the case so that a search keeps all its shortcuts. That needs many independent
+    /// choices to be right, so random cases seldom get there. The rule about steps then sees the
+    /// state machines, without reading a state.
     fn with_all_shortcuts(self) -> Self {
         let reading = Reading {
             parts: vec![Part::Disks],
@@ -262,7 +269,7 @@ impl Case {
         }
     }
 
-    /// Only a stuck cluster makes such a case invalid.
+    /// Adjusts the case so that only a stuck cluster makes it invalid.
     fn with_duty_to_answer(self) -> Self {
         Case {
             must_answer: true,
@@ -355,7 +362,8 @@ fn rules(kind: Kind) -> impl Strategy<Value = Vec<Rule>> {
         1 => (select(idioms()), random(1)).prop_map(|(idiom, rules)| [idiom, rules.concat()].concat()),
     ];
 
-    // Otherwise nearly every cluster would be stuck at once, which hides the rarer ways to get stuck.
+    // Add rules that answer requests. Otherwise nearly every cluster would be stuck at once, which
+    // hides the rarer ways to get stuck.
     let answer = |trigger| Rule::new(trigger, None, &[Effect::Respond(Response::Answer)]);
     (rules, one_in(3)).prop_map(move |(mut rules, ignores_the_rest)| {
         if !ignores_the_rest {
@@ -365,7 +373,8 @@ fn rules(kind: Kind) -> impl Strategy<Value = Vec<Rule>> {
     })
 }
 
-/// What real protocols do. A few of these together get further than as many random rules.
+/// Returns rules that are typical of real protocols. A few of these together get further than as
+/// many random rules.
 fn usual_rules() -> Vec<Rule> {
     use Effect::*;
     use Response::*;
@@ -392,7 +401,7 @@ fn usual_rules() -> Vec<Rule> {
     ]
 }
 
-/// Rules that only make sense together, so that chance would hardly ever join them.
+/// Returns groups of rules that make sense only together, which chance would hardly ever combine.
 fn idioms() -> Vec<Vec<Rule>> {
     use Effect::*;
     use Response::*;
@@ -430,7 +439,7 @@ fn rule(trigger: Trigger) -> impl Strategy<Value = Rule> {
     })
 }
 
-/// One effect, or a few that real protocols have together.
+/// Generates one effect, or a few that real protocols have together.
 fn effects() -> impl Strategy<Value = Vec<Effect>> {
     use Effect::*;
     use Response::*;
@@ -467,7 +476,7 @@ fn effects() -> impl Strategy<Value = Vec<Effect>> {
     ]
 }
 
-/// A few kinds of event. The states of all at once would be too many.
+/// Generates limits for a few kinds of event. All kinds at once would give too many states.
 fn limits(kind: Kind) -> impl Strategy<Value = Vec<(Limit, u8)>> {
     use Limit::*;
     let mut choices = vec![
@@ -496,8 +505,9 @@ fn limits(kind: Kind) -> impl Strategy<Value = Vec<(Limit, u8)>> {
         .prop_map(|(writes, others)| [vec![(Operations, writes)], others].concat())
 }
 
-/// Many read only the disks, because only then does a search keep all its shortcuts. The others read a
-/// part next to another, so that they see more than each has by itself.
+/// Generates the parts of a state that a property reads. Many read only the disks, because only
+/// then does a search keep all its shortcuts. The others read two parts together, so that they see
+/// more than each part shows by itself.
 fn reading() -> impl Strategy<Value = Reading> {
     let firsts = [Part::Disks, Part::Disks, Part::Believed, Part::Results];
     let seconds = [&Part::ALL[..], &[Part::Messages, Part::Budgets]].concat();

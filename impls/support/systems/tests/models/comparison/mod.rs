@@ -1,4 +1,4 @@
-//! The real model against the [plain one](super::plain), which defines what a cluster can do.
+//! Compares the real model with the [plain one](super::plain), which defines what a cluster can do.
 //!
 //! | module | holds |
 //! |---|---|
@@ -28,10 +28,11 @@ use self::case::{Case, Kind, any_case};
 use self::protocol::{Clientless, RandomProtocol, Saving, Sessions, Timed, Usual};
 use self::searches::Agreement;
 
-/// One of so many cases is also simulated, which takes as long as ten searches.
+/// One in this many cases is also simulated, which takes as long as ten searches.
 const SIMULATED_EVERY: u16 = 23;
 
-/// There is one current case for the whole process.
+/// A lock that runs the comparisons one at a time, because the whole process has only one current
+/// case.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 fn compare<P: RandomProtocol>(case: &Case, states_max: usize) -> Result<Agreement, TestCaseError> {
@@ -67,7 +68,7 @@ fn compare_cases(seed: u64, cases: u32, states_max: usize) -> BTreeMap<Agreement
         panic!("seed {seed}, after {:?}: {error}", counts.borrow());
     }
 
-    // A comparison of nothing would pass too.
+    // Require both verdicts to be common, because a comparison of nothing would pass too.
     let counts = counts.into_inner();
     assert!(counts[&Agreement::Valid] > cases / 4, "{counts:?}");
     assert!(counts[&Agreement::Invalid] > cases / 10, "{counts:?}");
@@ -90,7 +91,7 @@ mod core_sweeps {
 mod long_sweeps {
     use super::*;
 
-    /// `COMPARE_MINUTES` and `COMPARE_SEED` choose another time, and another first seed.
+    /// Set `COMPARE_MINUTES` and `COMPARE_SEED` to choose another duration and another first seed.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn random_protocols_agree_with_the_plain_model_for_minutes() {

@@ -1,4 +1,5 @@
-//! The properties of a case, once for the real model and once for the plain one. Both note what they see.
+//! The properties of a case, once for the real model and once for the plain one. Both record what
+//! they see.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -15,13 +16,13 @@ use crate::models::plain::{PlainCluster, State};
 
 pub const GOAL: &str = "the random goal";
 
-/// What the properties have seen.
+/// The states and steps that the properties have seen.
 #[derive(Debug, Default)]
 pub struct Seen {
-    /// The views of states, in the order of their judgements.
+    /// The views of states, in the order in which they were checked.
     pub states: Vec<String>,
     pub steps: BTreeSet<String>,
-    /// The bounds of the real model, which a simulation draws by itself.
+    /// The bounds of the real model, which a simulation chooses by itself.
     pub bounds: Option<Bounds>,
 }
 
@@ -38,8 +39,8 @@ fn verdict(fails_every: Option<u64>, view: &str) -> Judgement {
     }
 }
 
-/// A check of some nodes reads the others too, which its documentation forbids. The verdict must still
-/// be right.
+/// Checks the invariant on some nodes. The check reads the other nodes too, which the documentation
+/// forbids. The verdict must still be right.
 fn judge_state(state: &dyn Readable, nodes: &[NodeId]) -> Judgement {
     let invariant = &case().invariant;
     let view = format!("{nodes:?}: {}", invariant.reading.view(state));
@@ -67,7 +68,8 @@ fn is_met(condition: &Option<Test>, state: &dyn Readable) -> bool {
     condition.as_ref().is_none_or(|test| test.holds_in(state))
 }
 
-/// A required path may have more timeouts than its grant, so only a forbidden one gets any.
+/// Returns the bounds for a recovery. A required path may have more timeouts than it is granted, so
+/// only a forbidden path gets any.
 fn grant(bounds: Bounds) -> Bounds {
     let timers = u8::from(!case().recovery.as_ref().unwrap().exists);
     bounds.with(Limit::Timers, timers).with(Limit::Ticks, 0)
@@ -136,7 +138,7 @@ pub fn goals<P: RandomProtocol>() -> Vec<Goal<P>> {
     vec![goal]
 }
 
-/// The same properties for the plain model.
+/// The properties of the case for the plain model.
 pub struct PlainProperties<P>(pub PlainCluster<Model<P>>);
 
 impl<P: RandomProtocol> PlainProperties<P> {

@@ -14,12 +14,13 @@ use tribunal_search::system::Clients;
 use super::case::{Case, Effect, PHASES, Response, Target, Trigger};
 use super::properties;
 
-/// The level of the messages that lead to no further message or disk write. So the states have an end.
+/// The level of the messages that lead to no further message or disk write. It keeps the number of
+/// states finite.
 const LAST_LEVEL: u8 = 1;
 
 pub const BUG: &str = "other-phase";
 
-/// The functions of a protocol take no data of ours.
+/// The current case. It is global because a protocol's functions take no extra data.
 static CASE: RwLock<Option<Arc<Case>>> = RwLock::new(None);
 
 pub fn case() -> Arc<Case> {
@@ -94,7 +95,7 @@ pub struct Memory {
     flag: bool,
     partner: Option<NodeId>,
     kept: Vec<(RequestId, RegisterCall)>,
-    /// The phase in which the last one was kept. It makes the order of inputs visible.
+    /// The phase in which the last request was kept. It makes the order of inputs visible.
     kept_in: u8,
 }
 
@@ -115,7 +116,7 @@ pub trait RandomProtocol:
 {
     fn memory(&self) -> &Memory;
 
-    /// The node without the ids of its requests, whose size means nothing.
+    /// Describes the node without the ids of its requests, whose values mean nothing.
     fn view(&self) -> String {
         let Memory {
             data,
@@ -129,12 +130,12 @@ pub trait RandomProtocol:
     }
 }
 
-/// What a handler has received.
+/// The input that a handler has received.
 #[derive(Default)]
 struct Received {
     from: Option<NodeId>,
     request: Option<(RequestId, RegisterCall)>,
-    /// The level of the messages that it sends.
+    /// The level of the messages that the handler sends.
     level: u8,
 }
 
@@ -153,7 +154,7 @@ impl Memory {
         });
 
         for effect in rule.into_iter().flat_map(|rule| &rule.effects) {
-            // Otherwise one disk write could lead to another without end.
+            // Limit saves, or one disk write could lead to another without end.
             let may_save = input.level <= LAST_LEVEL && trigger != Trigger::Saved;
             if *effect != Effect::Save || may_save {
                 self.apply(*effect, &mut input, host);
@@ -238,7 +239,7 @@ fn phase_of_setup<P: RandomProtocol>(host: &Host<'_, P>) -> u8 {
     (of_bug + of_size + host.setting("offset")) % PHASES
 }
 
-/// Declares a protocol with every item of the trait, and with the further ones that are given.
+/// Declares a protocol with every item of the trait, plus any further items that are given.
 macro_rules! random_protocol {
     ($name:ident { $($further:item)* }) => {
         random_protocol!($name, Lenient<true> { $($further)* });
@@ -336,7 +337,8 @@ macro_rules! random_protocol {
                 Some(format!("level-{}", note.level))
             }
 
-            // The rest must not change what a search finds, or the steps that a simulation takes.
+            // The remaining items must not change what a search finds, or the steps that a
+            // simulation takes.
 
             fn must_progress(_: &Cluster<Self>, _: &[NodeId]) -> bool {
                 case().must_answer

@@ -1,4 +1,4 @@
-//! A search of the real model finds what stateright finds in the plain one.
+//! Checks that a search of the real model finds what stateright finds in the plain model.
 
 use std::collections::{BTreeSet, HashSet};
 use std::ops::ControlFlow;
@@ -17,14 +17,14 @@ use super::protocol::{BUG, RandomProtocol, set_case};
 use crate::models::plain::search::{Found, search};
 use crate::models::plain::{PlainCluster, State};
 
-/// The number with which the plain model stands in for any number of duplicates or crashes.
+/// The limit that the plain model uses in place of an unlimited number of duplicates or crashes.
 const SEVERAL: u8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Agreement {
     Valid,
     Invalid,
-    /// One of the two has too many states, or the real one refuses `any`.
+    /// One of the two models has too many states, or the real one refuses `any`.
     NotCompared,
 }
 
@@ -42,7 +42,7 @@ pub fn compare<P: RandomProtocol>(
     let numbers = unlimited.fold(bounds, |all, limit| all.with(limit, SEVERAL));
     let is_exact = numbers == bounds;
 
-    // stateright would take states with the same hash for one.
+    // Hash all fields, because stateright would merge states with the same hash.
     set_case(Case {
         has_partial_hash: false,
         ..case.clone()
@@ -115,7 +115,8 @@ fn search_real<P: RandomProtocol>(
     erased::<Model<P>>().search(&options, &extras, &mut |_| ControlFlow::Continue(()))
 }
 
-/// With any number of some event, the real model may see more than the plain one.
+/// Compares the states and steps that the properties saw in both models. With an unlimited number
+/// of some event, the real model may see more.
 fn compare_views(plain: &Seen, real: &Seen, is_exact: bool) -> Result<(), TestCaseError> {
     let [of_plain, of_real] = [plain, real].map(|seen| BTreeSet::from_iter(&seen.states));
     prop_assert_eq!(
@@ -140,7 +141,7 @@ fn compare_views(plain: &Seen, real: &Seen, is_exact: bool) -> Result<(), TestCa
     Ok(())
 }
 
-/// Compares what the report says has happened.
+/// Compares the report's claims about what happened with the plain model's states.
 fn compare_claims<P: RandomProtocol>(
     case: &Case,
     cluster: &PlainCluster<Model<P>>,

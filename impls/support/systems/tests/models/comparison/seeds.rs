@@ -1,4 +1,5 @@
-//! A simulation takes only single steps of the plain model, so it has no reduction.
+//! Checks that a simulation takes only single steps of the plain model, so that it uses no
+//! reduction.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -14,14 +15,17 @@ use super::protocol::{BUG, RandomProtocol, set_case};
 use super::views::{Part, Reading};
 use crate::models::plain::PlainCluster;
 
-/// The steps of a seed that are followed. Each takes about a hundred of the plain model.
+/// The number of a seed's steps that are followed. Each takes about a hundred steps of the plain
+/// model.
 const STEPS_MAX: usize = 25;
 
-/// The states that may fit the views so far. With more, the seed is not followed any further.
+/// The maximum number of states that may fit the views so far. With more, the seed is not followed
+/// any further.
 const CANDIDATES_MAX: usize = 30;
 
 pub fn follow_seed<P: RandomProtocol>(case: &Case) -> Result<(), TestCaseError> {
-    // A simulation refills its budgets. A property that reads all the rest is asked after every step.
+    // Leave out the budgets, because a simulation refills them. A property that reads all other
+    // parts is evaluated after every step.
     let parts = Vec::from_iter(Part::ALL.into_iter().filter(|part| *part != Part::Budgets));
     let reading = Reading {
         parts,
@@ -39,7 +43,8 @@ pub fn follow_seed<P: RandomProtocol>(case: &Case) -> Result<(), TestCaseError> 
     let nobody: [NodeId; 0] = [];
     let view_of = |state: &_| format!("{nobody:?}: {}", reading.view(&properties.view(state)));
 
-    // A step may leave the view as it is. And a seed goes back to an earlier state after each recovery.
+    // A step may leave the view unchanged, and a seed goes back to an earlier state after each
+    // recovery. So keep all earlier candidates.
     let starts = cluster.starts().into_iter();
     let mut candidates: Vec<HashSet<_>> = vec![HashSet::from_iter(starts.map(|it| it.state))];
     for view in views.iter().take(STEPS_MAX) {
@@ -65,7 +70,7 @@ pub fn follow_seed<P: RandomProtocol>(case: &Case) -> Result<(), TestCaseError> 
     Ok(())
 }
 
-/// Returns the bounds that the seed has drawn, and its views in order.
+/// Runs a seed. Returns the bounds that it chose, and its views in order.
 fn run_seed<P: RandomProtocol>(
     case: &Case,
     reading: &Reading,

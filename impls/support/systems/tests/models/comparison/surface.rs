@@ -1,4 +1,5 @@
-//! A new method or hook can open a way around a reduction, so the random protocols must use each.
+//! Checks that the random protocols use every method and hook, because a new one can open a way
+//! around a reduction.
 
 const PROTOCOL: &str = include_str!("../../../../own/src/protocol.rs");
 const HOST: &str = include_str!("../../../../own/src/host.rs");
@@ -9,7 +10,8 @@ const OUR_PROTOCOL: &str = include_str!("protocol.rs");
 const OUR_PROPERTIES: &str = include_str!("properties.rs");
 const OUR_VIEWS: &str = include_str!("views.rs");
 
-/// The documented items in the blocks that begin with `head`, each by the word after one of `keywords`.
+/// Returns the names of the documented items in the blocks that begin with `head`. A name is the
+/// word after one of `keywords`.
 fn items(source: &'static str, head: &str, keywords: &[&str]) -> Vec<&'static str> {
     let mut names = Vec::new();
     for block in source.split("\n}\n").filter_map(|it| it.split_once(head)) {

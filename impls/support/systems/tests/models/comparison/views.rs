@@ -1,4 +1,4 @@
-//! What a property sees of a state, in the same words for both models.
+//! The *views* of a state: the text that a property sees, in the same form for both models.
 
 use std::fmt::Debug;
 
@@ -40,11 +40,12 @@ impl Part {
 /// The budgets that properties read.
 const BUDGETS: [Limit; 3] = [Limit::Timers, Limit::Crashes, Limit::Duplicates];
 
-/// The parts that a judgement reads, in order.
+/// The parts of a state that a property reads, in order.
 #[derive(Clone, Debug)]
 pub struct Reading {
     pub parts: Vec<Part>,
-    /// Whether it mostly ends after a part, so that a search learns only late what else it reads.
+    /// True if the reading usually stops after one part, so that a search learns only late what
+    /// else it reads.
     pub may_stop: bool,
 }
 
@@ -79,7 +80,7 @@ impl Test {
     }
 }
 
-/// True for about one of `every` texts, and for other ones in each case.
+/// Returns true for about one in `every` texts. Each case selects different texts.
 pub fn is_one_of(every: u64, text: &str) -> bool {
     (hash_of(&(case().salt, every, text)).0 >> 16).is_multiple_of(every)
 }
@@ -88,7 +89,8 @@ fn list<T: Debug>(items: impl Iterator<Item = T>) -> String {
     format!("{:?}", Vec::from_iter(items))
 }
 
-/// Only on reliable links does the number of equal messages mean something.
+/// Formats the messages in flight. Duplicates are listed only on reliable links, where their number
+/// matters.
 fn list_messages<T: Debug + Ord>(messages: impl Iterator<Item = T>) -> String {
     let mut messages = Vec::from_iter(messages);
     messages.sort();

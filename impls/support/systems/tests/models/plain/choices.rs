@@ -2,7 +2,7 @@
 
 use tribunal_machine::choices::Choices;
 
-/// The cases that the handlers of a step get, one after the other.
+/// The cases that the handlers of a step get for their choices, in order.
 #[derive(Default)]
 pub struct Cases {
     given: Vec<u8>,

@@ -1,4 +1,4 @@
-//! The operations of clients, and whether an order explains their results.
+//! The operations of clients in the plain model, and a brute-force check of linearizability.
 
 use std::collections::BTreeSet;
 
@@ -15,9 +15,9 @@ const IDS_PER_OPERATION: u64 = 64;
 pub enum Progress<R> {
     Planned,
     WaitsAt(NodeId),
-    /// Its node has crashed without a response.
+    /// The operation's node has crashed without a response.
     Forgotten,
-    /// Its node has said that the outcome is unknown.
+    /// The operation's node has reported that the outcome is unknown.
     Doubtful,
     Answered(R, NodeId),
     Failed,
@@ -38,7 +38,7 @@ pub fn place_of(id: RequestId) -> usize {
     (id.0 / IDS_PER_OPERATION) as usize
 }
 
-/// Whether an output tells the client of this operation that it has failed.
+/// Returns whether an output tells the client of this operation that it has failed.
 pub fn refuses<M: Machine>(output: &Output<M>, place: usize) -> bool {
     let Output::Answer { id, outcome, .. } = output else {
         return false;
@@ -56,7 +56,8 @@ impl<R: Clone + PartialEq> Clients<R> {
         Clients(vec![planned; count])
     }
 
-    /// A client has one operation at a time. Equal operations are numbered in the order of their requests.
+    /// Returns the operations that clients may invoke next. A client has one operation at a time.
+    /// Equal operations are numbered in the order of their requests.
     pub fn askable<O>(&self, plan: &[ClientOp<O>], asks_again: bool) -> Vec<usize> {
         let is_over = |place: usize| self.result(place).is_some() || self.has_failed(place);
         let is_next = |place: usize| {
@@ -86,7 +87,8 @@ impl<R: Clone + PartialEq> Clients<R> {
         RequestId(id)
     }
 
-    /// A client hears only the node that it has asked, and only its first response.
+    /// Records a response. A client accepts only the first response, and only from the node that it
+    /// has asked.
     pub fn hear(&mut self, place: usize, node: NodeId, outcome: Outcome<R>) {
         let progress = &mut self.0[place].progress;
         if *progress == Progress::WaitsAt(node) {
@@ -129,7 +131,8 @@ impl<R: Clone + PartialEq> Clients<R> {
     }
 }
 
-/// Tries every order. An operation without a result may be left out, and one that has failed must be.
+/// Checks linearizability by trying every order. An operation without a result may be left out, and
+/// a failed one must be.
 pub fn is_linearizable<S: ModelSystem>(system: &S, clients: &Clients<Response<S>>) -> bool {
     let may_have_effect =
         |place: &usize| clients.0[*place].requests > 0 && !clients.has_failed(*place);

@@ -1,9 +1,9 @@
 //! The definition of what a bounded cluster can do, as `docs/reference/model-checking.md` and the module
 //! `tribunal_machine::machine` state it.
 //!
-//! It has no reduction, no cache, and no code of the real model. It takes from a system only what that
-//! declares: its machine with its assumptions, its operations and its object. Clients do not retry, and no time of arrival is
-//! assumed.
+//! This *plain model* has no reduction, no cache, and no code of the real model. It takes from a
+//! system only what the system declares: its state machine with its assumptions, its operations and
+//! its object. Clients do not retry, and no time of arrival is assumed.
 
 pub mod choices;
 pub mod clients;
@@ -21,7 +21,7 @@ use self::clients::Clients;
 use self::network::{Letter, Network};
 use self::node::{Host, Node};
 
-/// Operators number their requests from here on.
+/// The first id of operators' requests.
 const OPERATOR_IDS: u64 = 1 << 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -41,17 +41,17 @@ pub enum Step<M: Machine> {
     Duplicate(Letter<M>),
     Lose(Letter<M>),
     Expire(NodeId, M::Timer),
-    /// So many of the oldest disk writes complete.
+    /// This many of the oldest disk writes complete.
     Persist(NodeId, usize),
     /// A client asks a node for the operation with this position.
     Request(NodeId, usize),
-    /// The same for a request of an operator.
+    /// An operator sends a node the administrative request with this position.
     Administer(NodeId, usize),
     /// A node learns that its session with a peer has begun or ended.
     Tell(NodeId, NodeId),
     Break(NodeId, NodeId),
     Tick(NodeId),
-    /// A node restarts, with so many of its pending disk writes.
+    /// A node restarts, and keeps this many of its pending disk writes.
     Crash(NodeId, usize),
     Damage(NodeId, usize),
     Halt(NodeId),
@@ -62,11 +62,13 @@ pub struct Taken<M: Machine> {
     pub state: State<M>,
     /// The messages and responses that have left a node.
     pub outputs: Vec<Output<M>>,
-    /// The machine before and after each start, and each handler that has changed it.
+    /// The state machine before and after each start, and before and after each handler that has
+    /// changed it.
     pub changes: Vec<(Option<M>, M)>,
-    /// Whether a message has entered the network.
+    /// True if a message has entered the network.
     pub has_sent: bool,
-    /// The messages to halted nodes. They vanish at once, but need room first.
+    /// The number of messages to halted nodes. They vanish at once, but need room in the network
+    /// first.
     pub vanished: usize,
     cases: Cases,
 }
@@ -76,7 +78,7 @@ pub struct PlainCluster<S> {
     pub system: S,
     pub bounds: Bounds,
     pub granularity: Granularity,
-    /// Whether a client may ask again after a refusal, as in a simulation.
+    /// True if a client may ask again after a refusal, as in a simulation.
     pub asks_again: bool,
 }
 
@@ -97,8 +99,8 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         all_outcomes(|cases| self.start(cases), |taken| &taken.cases)
     }
 
-    /// Every node starts, and then learns of its session with every other. Once it has made a free
-    /// choice, it learns of the rest in later steps.
+    /// Starts every node, and then reports its session with every other node. A node that has made
+    /// a free choice learns of the remaining sessions in later steps.
     fn start(&self, cases: Cases) -> Taken<M> {
         let ids = Vec::from_iter((1..=self.bounds.nodes).map(NodeId));
         let state = State {
@@ -184,7 +186,8 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         }
     }
 
-    /// No clock gains more than the drift on that of another running node.
+    /// Returns whether a node's clock may tick. No clock gains more than the drift on that of
+    /// another running node.
     fn may_tick(&self, id: NodeId, state: &State<M>) -> bool {
         let ClockUse::BoundedDrift { drift } = M::CLOCK else {
             return false;
@@ -361,9 +364,9 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         taken.cases = host.cases;
     }
 
-    /// Whether anything but a fault can still have an effect, even with larger bounds, and even if every
-    /// message that may be lost is lost. Otherwise the cluster is stuck, unless it may end here. A free
-    /// choice counts as an effect.
+    /// Returns whether anything but a fault can still have an effect, even with larger bounds, and
+    /// even if every message that may be lost is lost. Otherwise the cluster is stuck, unless it
+    /// may end here. A free choice counts as an effect.
     pub fn can_go_on(&self, state: &State<M>) -> bool {
         self.steps(state).iter().any(|step| match step {
             Step::Persist(..) | Step::Tell(..) => true,
@@ -389,7 +392,8 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         })
     }
 
-    /// The states from which a recovery can begin: all that lossy links have in flight is lost.
+    /// Returns the states from which a recovery can begin. All messages in flight on lossy links
+    /// are lost.
     pub fn after_faults(&self, state: &State<M>, repairs: bool) -> Vec<State<M>> {
         let mut start = state.clone();
         if start.network.is_lossy() {
@@ -412,7 +416,7 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
         starts
     }
 
-    /// Whether a path without losses leads to a target, within the bounds.
+    /// Returns whether a path without losses leads to a target, within the bounds.
     pub fn has_path(
         &self,
         starts: Vec<State<M>>,
@@ -440,7 +444,8 @@ impl<S: ModelSystem<Machine = M>, M: Machine> PlainCluster<S> {
     }
 }
 
-/// A node that crashes or halts ends its sessions, and forgets the requests of clients.
+/// Takes a node down after a crash or a halt: ends its sessions, and forgets the requests of its
+/// clients.
 fn go_down<M: Machine>(id: NodeId, state: &mut State<M>) {
     state.had_faults = true;
     state.network.end_sessions_of(id);

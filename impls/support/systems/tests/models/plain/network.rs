@@ -1,4 +1,5 @@
-//! The messages in flight: in any order or in order, on links that are lossy, reliable, or have sessions.
+//! The network of the plain model: the messages in flight, ordered or unordered, on links that are
+//! lossy, reliable, or have sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,11 +25,13 @@ enum End {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Network<M: Machine> {
-    /// Sorted, so that equal networks are equal. Those of a session stay in the order of sending.
+    /// The messages in flight, sorted so that equal networks compare equal. The messages of a
+    /// session stay in the order of sending.
     pub letters: Vec<Letter<M>>,
-    /// By a node and its peer. Empty without sessions.
+    /// Each node's end of its session with each peer. Empty without sessions.
     ends: BTreeMap<(NodeId, NodeId), End>,
-    /// The nodes that have ever gone down, and those that have come back. Empty unless links are reliable.
+    /// The nodes that have ever gone down; `restarted` has those that came back. Both are empty
+    /// unless links are reliable.
     faulty: BTreeSet<NodeId>,
     restarted: BTreeSet<NodeId>,
 }
@@ -61,17 +64,19 @@ impl<M: Machine> Network<M> {
         }
     }
 
-    /// Whether any message can be lost or duplicated.
+    /// Returns whether any message can be lost or duplicated.
     pub fn is_lossy(&self) -> bool {
         M::CHANNEL == Channel::Unordered && !is_reliable::<M>()
     }
 
-    /// Reliable links promise nothing to a node that has gone down.
+    /// Returns whether this message may be lost. Reliable links promise nothing to a node that has
+    /// gone down.
     pub fn may_lose(&self, letter: &Letter<M>) -> bool {
         self.is_lossy() || self.faulty.contains(&letter.from) || self.faulty.contains(&letter.to)
     }
 
-    /// A node needs no session with itself, nor with anybody on other links.
+    /// Returns a node's end of its session with a peer. It is always up towards the node itself,
+    /// and on links without sessions.
     fn end(&self, node: NodeId, peer: NodeId) -> End {
         self.ends.get(&(node, peer)).copied().unwrap_or(End::Up)
     }
@@ -84,7 +89,7 @@ impl<M: Machine> Network<M> {
         self.end(node, peer) == End::Rising
     }
 
-    /// Returns false if the message is lost, because its sender has no session.
+    /// Sends a message. Returns false if it is lost, because its sender has no session.
     pub fn send(&mut self, letter: Letter<M>) -> bool {
         if self.end(letter.from, letter.to) != End::Up || !self.is_alive(letter.to, letter.from) {
             return false;
@@ -96,7 +101,8 @@ impl<M: Machine> Network<M> {
         true
     }
 
-    /// A session delivers its oldest message, for as long as the receiver believes in it.
+    /// Returns the messages that can arrive next. A session delivers its oldest message, as long as
+    /// the receiver believes that the session is up.
     pub fn deliverable(&self) -> Vec<Letter<M>> {
         let mut letters = self.letters.clone();
         if keeps_order::<M>() {
@@ -112,7 +118,8 @@ impl<M: Machine> Network<M> {
         self.letters.remove(place.unwrap());
     }
 
-    /// Only a restart leaves a gap in an ordered link.
+    /// Loses a message. Only a restart leaves a gap in an ordered link, so without one, all
+    /// messages of that link are lost.
     pub fn lose(&mut self, letter: &Letter<M>) {
         let link = (letter.from, letter.to);
         let has_restart = self.restarted.contains(&link.0) || self.restarted.contains(&link.1);
@@ -128,14 +135,15 @@ impl<M: Machine> Network<M> {
         }
     }
 
-    /// The nodes that have yet to learn something about their session with a peer.
+    /// Returns the pairs of a node and a peer whose session has changed without the node knowing
+    /// yet.
     pub fn news(&self) -> Vec<(NodeId, NodeId)> {
         let ends = self.ends.iter();
         let unknown = ends.filter(|(_, end)| matches!(end, End::Rising | End::Broken));
         unknown.map(|(pair, _)| *pair).collect()
     }
 
-    /// Returns whether the news is that the session is up.
+    /// Informs a node of the change in its session with a peer. Returns whether the session is up.
     pub fn tell(&mut self, node: NodeId, peer: NodeId) -> bool {
         if self.is_rising(node, peer) {
             self.ends.insert((node, peer), End::Up);
@@ -174,7 +182,8 @@ impl<M: Machine> Network<M> {
         }
     }
 
-    /// The session ends behind the node's back. If it never knew of the session, it need not be told.
+    /// Ends a session without informing the node. If the node never knew of the session, it need
+    /// not be informed at all.
     fn cut(&mut self, node: NodeId, peer: NodeId) {
         match self.end(node, peer) {
             End::Up => _ = self.ends.insert((node, peer), End::Broken),
@@ -183,13 +192,13 @@ impl<M: Machine> Network<M> {
         }
     }
 
-    /// The node has no session any more, and what it has not received is lost.
+    /// Closes a node's end of a session. The messages that it has not received are lost.
     fn close(&mut self, node: NodeId, peer: NodeId) {
         self.ends.insert((node, peer), End::Down);
         self.letters.retain(|it| (it.from, it.to) != (peer, node));
     }
 
-    /// A new session begins once both ends know that the old one is over.
+    /// Begins a new session, once both ends know that the old one is over.
     fn reconnect(&mut self, one: NodeId, other: NodeId) {
         if (self.end(one, other), self.end(other, one)) == (End::Down, End::Down) {
             self.ends.insert((one, other), End::Rising);

@@ -1,4 +1,4 @@
-//! A node, and the promises of its host.
+//! A node of the plain model, and the guarantees of its host.
 
 use std::collections::BTreeSet;
 
@@ -20,12 +20,12 @@ pub struct Node<M: Machine> {
 }
 
 impl<M: Machine> Node<M> {
-    /// Properties do not see a node while its outputs wait for the disk.
+    /// Returns the state machine as properties see it; `None` while its outputs wait for the disk.
     pub fn shown(&self) -> Option<&M> {
         self.waiting.is_empty().then_some(&self.machine)
     }
 
-    /// The disk with so many of the pending writes.
+    /// Returns the disk with the oldest `count` pending writes applied.
     pub fn disk_with(&self, count: usize) -> M::Durable {
         let mut disk = self.disk.clone();
         for record in self.pending[..count].iter().flatten() {
@@ -38,7 +38,7 @@ impl<M: Machine> Node<M> {
 /// The host of one node for one step.
 pub struct Host<M: Machine> {
     config: M::Config,
-    /// Whether each disk write completes in the step that requests it.
+    /// True if each disk write completes in the step that requests it.
     is_atomic: bool,
     /// The messages and responses that have left, in order.
     pub left: Vec<Output<M>>,
@@ -57,7 +57,7 @@ impl<M: Machine> Host<M> {
         }
     }
 
-    /// A node that knows only what is on its disk.
+    /// Starts a node from only the data on its disk.
     pub fn start(&mut self, disk: M::Durable, clock: Clock) -> Node<M> {
         let mut outputs = Outputs::new();
         let config = &self.config;
@@ -91,7 +91,8 @@ impl<M: Machine> Host<M> {
         self.carry_out(node, outputs);
     }
 
-    /// The oldest writes complete. What has waited for them leaves, and then the machine is told.
+    /// Completes the oldest `count` writes. The outputs that waited for them leave, and then the
+    /// state machine is notified.
     pub fn complete(&mut self, node: &mut Node<M>, count: usize) {
         node.disk = node.disk_with(count);
         node.pending.drain(..count);

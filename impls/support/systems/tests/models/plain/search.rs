@@ -14,10 +14,11 @@ use super::{PlainCluster, State, Step, Taken};
 pub trait Properties<M: Machine>: Send + Sync + 'static {
     fn hold_in(&self, state: &State<M>) -> bool;
 
-    /// Judges a start, or a handler that changes a machine, in a step that begins in this state.
+    /// Checks a start, or a handler that changes a state machine, in a step that begins in this
+    /// state.
     fn allow(&self, state: &State<M>, before: Option<&M>, after: &M) -> bool;
 
-    /// Whether the cluster may stay in this state for ever.
+    /// Returns whether the cluster may stay in this state forever.
     fn may_end(&self, state: &State<M>) -> bool;
 }
 
@@ -58,9 +59,9 @@ pub fn search<S: ModelSystem>(
 }
 
 impl<S: ModelSystem<Machine = M>, M: Machine, P: Properties<M>> Model for Search<S, P> {
-    /// With whether the step to it was allowed.
+    /// A state, and whether the step to it was allowed.
     type State = (State<M>, bool);
-    /// With the number of its outcome.
+    /// A step, and the index of its outcome.
     type Action = (Step<M>, usize);
 
     fn init_states(&self) -> Vec<Self::State> {
@@ -113,7 +114,8 @@ impl<S: ModelSystem<Machine = M>, M: Machine, P: Properties<M>> Search<S, P> {
         if is_valid {
             seen.insert(state.clone());
         } else {
-            // stateright takes the steps again for its path, so they must not be cut off.
+            // stateright repeats the steps to build its counterexample, so they must not be cut
+            // off.
             seen.clear();
         }
         is_valid
