@@ -1,4 +1,4 @@
-//! Nodes with machines that only tests have.
+//! Tests of real nodes, with state machines that exist only for these tests.
 
 mod panics;
 mod sessions;

@@ -1,5 +1,5 @@
-//! A node whose machine panics ends at once, with a code of its own; it must
-//! not stay behind and look alive.
+//! A node whose state machine panics must exit at once, with a code of its own. It must not keep
+//! running and look alive.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
@@ -12,7 +12,7 @@ use tribunal_runtime::runtime::{
 };
 use tribunal_runtime::service::{Body, Refusal, Service};
 
-/// Panics when its first timer expires.
+/// A state machine that panics when its first timer expires.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Doomed;
 
@@ -58,7 +58,8 @@ impl Service for Doomed {
     }
 }
 
-/// Set in the process that plays the node: its data folder.
+/// The environment variable with the node's data folder. It is set only in the child process that
+/// runs the node.
 const DATA: &str = "DOOMED_NODE_DATA";
 
 #[test]
@@ -67,7 +68,7 @@ fn a_machine_that_panics_ends_its_process() {
         std::process::exit(play(data.into()).into());
     }
     let folder = tempfile::tempdir().unwrap();
-    // This very test, in a process of its own.
+    // Run this same test in a child process.
     let output = Command::new(std::env::current_exe().unwrap())
         .args([
             "--exact",

@@ -20,11 +20,11 @@ use tribunal_runtime::runtime::{
 };
 use tribunal_runtime::service::{Body, Refusal, Service};
 
-/// How many messages each end sends in a session.
+/// The number of messages that each end sends in a session.
 const SENT: u64 = 200;
 
-/// Sends numbers in order as soon as a session begins, half of them behind a
-/// persist, and insists on getting the other end's in order.
+/// A state machine that sends numbers in order as soon as a session begins, half of them after a
+/// persist. It asserts that the other end's numbers arrive in order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Counting {
     up: bool,
@@ -106,7 +106,7 @@ impl Service for Counting {
     }
 }
 
-/// Passes connections on; each change of `breaks` ends all of them.
+/// Forwards connections. Each change of `breaks` closes all of them.
 async fn proxy(listener: TcpListener, to: SocketAddr, breaks: watch::Receiver<u64>) {
     let mut connections = JoinSet::new();
     while let Ok((mut near, _)) = listener.accept().await {
@@ -150,8 +150,8 @@ async fn start(node: u8, peer: SocketAddr, data: &std::path::Path) -> Node {
         spans: TimerConfig::default(),
         seed: 1,
         checkpoint_bytes: CHECKPOINT_BYTES,
-        // Longer than a link needs to come back: what waits for the disk when a
-        // session breaks is let out during the next one.
+        // The delay is longer than a link needs to reconnect. Messages that wait for the disk when
+        // a session breaks are thus released during the next session.
         disk: SlowDisk {
             delay: Duration::from_millis(if node == 2 { 40 } else { 0 }),
             jitter: Duration::ZERO,
@@ -182,7 +182,7 @@ async fn start(node: u8, peer: SocketAddr, data: &std::path::Path) -> Node {
     }
 }
 
-/// How many sessions the node has seen, and how many of them whole.
+/// Returns the number of sessions that the node has seen, and the number that carried all messages.
 async fn seen(node: &Node, number: u8) -> (u64, u64) {
     let Ok(mut connection) = Connection::open(node.clients).await else {
         return (0, 0);
@@ -197,7 +197,7 @@ async fn seen(node: &Node, number: u8) -> (u64, u64) {
     }
 }
 
-/// So long the sessions may take on the slowest machine; they take seconds.
+/// The time limit for the slowest host. The sessions usually take seconds.
 const LIMIT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -218,8 +218,8 @@ async fn sessions_that_break() {
     proxies.spawn(proxy(to_one, one.peers, breaking_one));
     proxies.spawn(proxy(to_two, two.peers, breaking_two));
 
-    // Break the one or the other direction, sooner or later after a session
-    // began, until many were seen by both.
+    // Break either direction, at varying times after a session began, until both nodes have seen
+    // many sessions.
     let mut before = 0;
     for round in 0..60_u64 {
         while seen(&one, 1).await.0 == before {
@@ -229,7 +229,7 @@ async fn sessions_that_break() {
             );
             tokio::task::yield_now().await;
         }
-        // Counted before the break, because the next session can begin at once after it.
+        // Count before the break, because the next session can begin right after it.
         before = seen(&one, 1).await.0;
         tokio::time::sleep(Duration::from_micros(150 * (round % 13))).await;
         let breaks = if round % 2 == 0 {
@@ -239,7 +239,7 @@ async fn sessions_that_break() {
         };
         breaks.send_modify(|count| *count += 1);
     }
-    // The session after the last break is left alone, and carries everything.
+    // The session after the last break is not disturbed, and carries all messages.
     let whole = (seen(&one, 1).await.1, seen(&two, 2).await.1);
     breaks_one.send_modify(|count| *count += 1);
     while seen(&one, 1).await.1 <= whole.0 || seen(&two, 2).await.1 <= whole.1 {

@@ -1,4 +1,4 @@
-//! What a journal survives, and what it refuses.
+//! Tests the crashes that a journal survives, and the damage that it refuses.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -33,7 +33,7 @@ fn append(journal: &mut Journal<Lists>, persists: &[Vec<u64>]) {
     journal.append(&persists).unwrap();
 }
 
-/// A folder in which each of `frames` was written by itself.
+/// Returns a folder in which each of `frames` was written separately.
 fn written(frames: &[&[u64]]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let mut journal = open(&folder).unwrap();
@@ -47,7 +47,7 @@ fn numbers(folder: &TempDir) -> Vec<u64> {
     open(folder).unwrap().durable().0.clone()
 }
 
-/// Every file of a folder, so that a change shows.
+/// Returns every file of a folder, so that any change can be detected.
 fn contents(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(folder).unwrap().map(Result::unwrap);
     let named = entries.map(|entry| entry.file_name().into_string().unwrap());
@@ -64,7 +64,7 @@ fn write_contents(files: &BTreeMap<String, Vec<u8>>) -> TempDir {
     folder
 }
 
-/// Refused, with a reason, and nothing in the folder changed.
+/// Asserts that opening the folder fails with `reason`, and changes nothing in it.
 fn refuses(folder: &TempDir, identity: &Identity, reason: &str) {
     let before = contents(folder.path());
     let error = open_with(folder, identity, 1 << 20).err().unwrap();
