@@ -1,5 +1,5 @@
-//! How fast texts are cut into pieces and put together again, beside what the library alone
-//! takes for the same pieces: `cargo bench -p tribunal-erasure`.
+//! Measures how fast texts are split into pieces and restored, compared with the bare library on
+//! the same pieces: `cargo bench -p tribunal-erasure`.
 //!
 //! The first row has the pieces of the library's own benchmark, 32 and 32 of 1 KiB.
 //!
@@ -36,10 +36,10 @@ fn main() {
         (2, 1, 64),
     ] {
         let code = Code { data, parity };
-        // Behind the 8 bytes that say how long it is.
+        // Leave room for the 8 bytes that hold the text's length.
         let text = "x".repeat(length - 8);
         let pieces = code.split(&text);
-        // Of the text itself the first pieces are lost.
+        // Lose the first pieces, which hold the text itself.
         let left: BTreeMap<usize, Piece> = pieces
             .iter()
             .cloned()
@@ -72,7 +72,7 @@ fn main() {
     }
 }
 
-/// The least time that it takes, of as many times as fit into half a second.
+/// Returns the shortest time of as many repetitions as fit into half a second.
 fn best(work: impl Fn()) -> Duration {
     let begun = Instant::now();
     let mut best = Duration::MAX;
