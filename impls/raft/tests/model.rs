@@ -1,4 +1,4 @@
-//! Raft, exhaustively: the shipped bounds and every wrong version.
+//! Exhaustive checks of Raft: the shipped bounds and every seeded bug.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -15,8 +15,7 @@ fn checked(options: &CheckOptions) -> Report {
     catalogue::checked::<RaftSystem>(options)
 }
 
-/// Whether a wrong version breaks a property, within other bounds than the
-/// catalogue's.
+/// Returns whether a seeded bug breaks a property, within bounds other than the catalogue's.
 fn breaks(bug: &str, property: &str, options: CheckOptions) -> bool {
     let report = checked(&CheckOptions {
         bug: Some(bug.to_owned()),
@@ -99,7 +98,7 @@ fn a_false_belief_shows_before_any_harm() {
     ));
 }
 
-/// One of two disks overlaps with every majority, but is none itself.
+/// With two nodes, one disk overlaps with every majority, but is not a majority itself.
 #[test]
 fn a_commit_needs_a_majority_also_where_the_members_may_change() {
     let pair = Bounds::of(2)
@@ -161,7 +160,7 @@ fn another_salt_gives_every_state_another_fingerprint() {
     assert!(one.is_disjoint(&other));
 }
 
-/// What takes too long for every day.
+/// The slowest tests, which do not run by default.
 mod long_sweeps {
     use super::*;
 
@@ -190,7 +189,7 @@ mod long_sweeps {
         assert_eq!(counts, [372_649, 90_725, 15_029]);
     }
 
-    /// Without the crashes that are shipped, for the sake of time.
+    /// The shipped bounds without their crashes, to save time.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_but_for_crashes_have_this_many_states() {
@@ -225,7 +224,7 @@ mod long_sweeps {
         }
     }
 
-    /// Reads, sessions, copies that arrive late.
+    /// Covers reads, sessions, and duplicates that arrive late.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn reads_retries_and_copies_have_this_many_states() {
@@ -269,8 +268,8 @@ mod sweeps {
         catalogue::every_wrong_version_breaks_its_property::<RaftSystem>();
     }
 
-    /// Logs that nodes compact by themselves, and that begin where the snapshot
-    /// ends or an entry before it.
+    /// Covers logs that nodes compact by themselves, and that begin where the snapshot ends or one
+    /// entry before it.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn logs_that_begin_before_their_snapshots_end_have_this_many_states() {
@@ -293,7 +292,7 @@ mod sweeps {
 mod core_sweeps {
     use super::*;
 
-    /// The fourth node is no member, so it need not catch up.
+    /// The fourth node is not a member, so it need not catch up.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_spare_node_keeps_no_client_waiting() {
@@ -309,7 +308,7 @@ mod core_sweeps {
         assert_eq!(report.verdict, Verdict::Valid);
     }
 
-    /// What the shipped bounds leave out: a server's settings.
+    /// Covers a server's settings, which the shipped bounds leave out.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn pre_votes_and_quorum_checks_have_this_many_states() {
@@ -339,7 +338,7 @@ mod core_sweeps {
     }
 }
 
-/// A search for a recovery has other bounds, and must get the same nodes.
+/// A search for a recovery has other bounds, but its nodes must have the same configuration.
 #[test]
 fn many_heartbeats_do_not_change_the_configuration() {
     let bounds = Bounds::of(1)

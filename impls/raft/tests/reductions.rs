@@ -1,8 +1,8 @@
-//! Reductions leave of Raft everything that can be durable and be told, and
-//! every verdict.
+//! Tests that the search's reductions preserve every verdict for Raft, and every combination of
+//! durable state and responses to clients.
 //!
-//! Where nodes differ in name only, which of them does what first is left
-//! out; so projections are compared whichever node is which.
+//! If nodes differ only in their names, a reduction leaves out which of them acts first.
+//! Projections are therefore compared up to a renaming of the nodes.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use tribunal_search::{Bounds, CheckOptions, Cluster, Granularity, Limit, ModelSy
 
 const BOTH: [Granularity; 2] = [Granularity::Atomic, Granularity::Staged];
 
-/// What is durable on a node.
+/// The durable state of a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Disk {
     term: u64,
@@ -27,12 +27,12 @@ struct Disk {
     log: Vec<Entry>,
 }
 
-/// An operation that was answered: what was complete when it was invoked, as
-/// bits, and what it returned.
+/// An answered operation: the bit set of the operations that were complete when it was invoked, and
+/// its result.
 type Told = Option<(u32, Answer)>;
 
-/// What the reductions must not change: what can be durable together on all
-/// nodes, terms, votes and logs, while clients know what they were told.
+/// The part of a state that the reductions must preserve: the terms, votes and logs on all disks,
+/// together with the responses that clients have received.
 type Projection = (Vec<Disk>, Vec<Told>);
 
 fn projection(cluster: &Cluster<RaftSystem>) -> Projection {
@@ -52,7 +52,7 @@ fn projection(cluster: &Cluster<RaftSystem>) -> Projection {
     (whichever_is_which(&disks), told.collect())
 }
 
-/// The least of what the disks are under all exchanges of the nodes' names.
+/// Returns a canonical form of the disks: the least under all renamings of the nodes.
 fn whichever_is_which(disks: &[Disk]) -> Vec<Disk> {
     let exchanged = |names: Vec<usize>| {
         let mut renamed = disks.to_vec();
@@ -110,8 +110,7 @@ fn nothing_changes(bounds: Bounds, fewer: &[(&'static str, Reductions)]) {
     }
 }
 
-/// The correct machine is valid, the wrong versions are not, whatever is left
-/// out.
+/// Asserts that the correct protocol is valid and the seeded bugs are found, with any reductions.
 fn stays(from: Option<&str>, limits: &[(Limit, u8)], wrong: &[&str]) {
     let raft = named("raft");
     let right = CheckOptions {
@@ -128,7 +127,7 @@ fn stays(from: Option<&str>, limits: &[(Limit, u8)], wrong: &[&str]) {
     }
 }
 
-/// What takes too long for every day.
+/// The slowest tests, which do not run by default.
 mod long_sweeps {
     use super::*;
 
@@ -194,8 +193,8 @@ mod long_sweeps {
         nothing_changes(bounds(3, &[(Limit::Elections, 2)]), &each);
     }
 
-    /// A persist that completes at once lets its messages leave at once, for which
-    /// a full network has no room; so that reduction stays.
+    /// A persist that completes at once lets its messages leave at once, and a full network has no
+    /// room for them. That reduction is therefore on in every variant.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn three_nodes_reach_the_same_through_a_full_network() {

@@ -1,4 +1,4 @@
-//! What scripts of Raft say beside the commands that all have.
+//! The script commands that are specific to Raft, in addition to those common to all systems.
 //!
 //! | command | |
 //! |---|---|
