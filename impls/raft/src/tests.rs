@@ -99,7 +99,7 @@ fn durable(term: u64, vote: Option<NodeId>, terms: &[u64]) -> Durable {
     }
 }
 
-/// What makes A the leader of term 1.
+/// Returns the inputs that make A the leader of term 1.
 fn elected() -> Vec<Input<Raft>> {
     let granted = Message::VoteReply {
         term: 1,
@@ -342,7 +342,7 @@ fn a_read_waits_for_a_round_and_for_an_entry_of_the_leaders_own_term() {
     let mut inputs = elected();
     inputs.extend([
         ask(1, Request::Read { key: 4 }),
-        // Shares the next round, since one is being asked.
+        // This read joins the next round, because one round is already in progress.
         ask(2, Request::Read { key: 4 }),
         answer(1),
         Input::Persisted(1),
