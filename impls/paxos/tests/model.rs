@@ -1,4 +1,4 @@
-//! Multi-Paxos, exhaustively: the shipped bounds and every wrong version.
+//! Exhaustive checks of Multi-Paxos: the shipped bounds and every seeded bug.
 
 use crate::models::catalogue::{self, checked, counts, with};
 use tribunal_paxos::model::PaxosSystem;
@@ -77,7 +77,7 @@ fn the_lease_of_a_stopped_leader_ends_for_the_others() {
 mod long_sweeps {
     use super::*;
 
-    /// With one operation less than is shipped, for the sake of time.
+    /// The shipped bounds with one operation fewer, to save time.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_but_for_an_operation_have_this_many_states() {
@@ -94,8 +94,8 @@ mod long_sweeps {
         catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<PaxosSystem>();
     }
 
-    /// A read by a lease is right while no clock gets further ahead of another than
-    /// the machine says that it stands, and wrong one unit beyond.
+    /// A read under a lease is correct while no clock drifts further than the state machine
+    /// declares, and wrong one unit beyond that.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn leases_hold_within_the_declared_drift_and_break_one_unit_beyond() {
@@ -109,7 +109,8 @@ mod long_sweeps {
             let mut bounds = with::<PaxosSystem>(bounds, "skew", skew);
             bounds.drift = drift;
             checked::<PaxosSystem>(&CheckOptions {
-                // Beyond the drift, a false belief would end the search before its harm.
+                // Beyond the drift, a property about false beliefs would end the search before the
+                // real harm.
                 property: drift.map(|_| "One Lease at a Time".to_owned()),
                 from: Some("leased".to_owned()),
                 ..CheckOptions::new(bounds)
@@ -120,14 +121,14 @@ mod long_sweeps {
         let beyond = leased(Some(tribunal_paxos::DRIFT + 1), 0);
         let broken: Vec<_> = beyond.violated().map(|property| property.name).collect();
         assert!(broken.contains(&"One Lease at a Time"), "{broken:?}");
-        // What the clocks show makes no difference at all.
+        // The absolute values of the clocks make no difference at all.
         let apart = leased(None, 60);
         assert_eq!(apart.verdict, Verdict::Valid);
         assert_eq!(apart.states_unique, within.states_unique);
     }
 
-    /// What a node drops in the very step that applies it is never in its log
-    /// when it is looked at.
+    /// An entry that a node compacts in the very step that applies it is never in its log when
+    /// properties are checked.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn what_is_applied_and_compacted_at_once_is_judged_too() {
@@ -163,7 +164,7 @@ mod long_sweeps {
         }
     }
 
-    /// What the right version says just as early is not to blame.
+    /// The hint must not blame a message that the correct version sends just as early.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn only_what_is_said_too_early_is_pointed_at() {

@@ -1,4 +1,5 @@
-//! What scripts of Multi-Paxos say beside the commands that all have.
+//! The script commands that are specific to Multi-Paxos, in addition to those common to all
+//! systems.
 //!
 //! | command | |
 //! |---|---|
@@ -6,9 +7,8 @@
 //! | `timeout` | `election`, `heartbeat`, `quorum` |
 //! | `request` | `register`, `read KEY`, `write KEY VALUE`, `cas KEY OLD NEW`; as an operator does, `compact` |
 //!
-//! `show` gives a node's promise, what it has accepted in each slot and in
-//! which ballot, how far its disk is, how far it knows decisions, and what the
-//! object holds.
+//! `show` prints a node's promise, the value and ballot that it has accepted in each slot, how much
+//! of that is on disk, how many decisions it knows, and the state of the object.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::object::{Call, Operation, Ticket};
@@ -73,7 +73,7 @@ impl Scripted for Paxos {
     }
 }
 
-/// Such as `behind 1 [2: noop in 3.n1]`.
+/// Formats a log, such as `behind 1 [2: noop in 3.n1]`.
 fn shown_log(log: &Log) -> String {
     let base = match log.base() {
         0 => String::new(),
