@@ -86,7 +86,7 @@ fn accepted(by: NodeId, ballot: Ballot, first: Slot, count: u64) -> Input<Paxos>
     from(by, message)
 }
 
-/// What a node has on its disk that promised a ballot and accepted values.
+/// Returns the disk of a node that has promised a ballot and accepted values.
 fn durable(promised: Ballot, accepted: &[(Slot, Ballot, Command)]) -> Durable {
     let mut durable = Durable {
         promised,
@@ -99,7 +99,7 @@ fn durable(promised: Ballot, accepted: &[(Slot, Ballot, Command)]) -> Durable {
     durable
 }
 
-/// What makes A the leader of 1.n1.
+/// Returns the inputs that make A the leader of ballot 1.n1.
 fn elected() -> Vec<Input<Paxos>> {
     vec![
         Input::Timer(Timer::Election),
@@ -610,8 +610,8 @@ fn the_only_member_leads_alone() {
     );
 }
 
-/// Every kind of step that writes, and those that write several facts: each
-/// asks for one persist, before anything else that waits for it.
+/// Covers every kind of step that writes, including those that write several records. Each asks for
+/// one persist, before any output that waits for it.
 #[test]
 fn a_step_asks_for_at_most_one_persist_and_asks_for_it_first() {
     let config = Config {
@@ -632,11 +632,11 @@ fn a_step_asks_for_at_most_one_persist_and_asks_for_it_first() {
         ask(1, 1),
         ask(2, 2),
         Input::Persisted(1),
-        // Decides a slot, drops it, and proposes in the next.
+        // The leader decides a slot, compacts it away, and proposes in the next.
         accepted(B, own, 1, 1),
         Input::Persisted(1),
         accepted(B, own, 2, 1),
-        // Promises, accepts, learns and drops what it learnt.
+        // The node promises, accepts, learns, and compacts what it has learnt.
         accept(ballot(2, C), 3, vec![write(3)], 3),
         accept(ballot(2, C), 4, vec![write(4)], 4),
         from(C, Message::Install { chunk }),
@@ -709,7 +709,7 @@ struct LeaseHolder {
 }
 
 impl LeaseHolder {
-    /// In a cluster of four, in which only B has granted the lease.
+    /// Creates the leader in a cluster of four, in which only B has granted the lease.
     fn new(bug: Option<LaterBug>) -> Self {
         let config = Config {
             lease: Some(9),
