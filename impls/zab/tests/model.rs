@@ -1,5 +1,5 @@
-//! Zab, exhaustively: the shipped bounds, two nodes that lose and find each
-//! other, and every wrong version.
+//! Exhaustive checks of Zab: the shipped bounds, two nodes that lose and find each other, and every
+//! seeded bug.
 
 use crate::models::catalogue::{self, HOSTS, checked, counts, with};
 use tribunal_search::report::Verdict;
@@ -33,7 +33,7 @@ fn each_property_is_broken_by_a_wrong_version() {
     ]);
 }
 
-/// What takes too long for every day.
+/// The slowest tests, which do not run by default.
 mod long_sweeps {
     use super::*;
 
@@ -79,9 +79,8 @@ mod sweeps {
         );
     }
 
-    /// What the shipped bounds leave out: sessions that break, observers, epochs
-    /// that end with their counter, elections and quorums as a server has them,
-    /// local reads, compaction.
+    /// Covers what the shipped bounds leave out: sessions that break, observers, epochs that
+    /// exhaust their counter, a server's elections and quorum checks, local reads, and compaction.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn what_the_shipped_bounds_leave_out_has_this_many_states() {

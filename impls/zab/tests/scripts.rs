@@ -1,4 +1,4 @@
-//! What scripts of Zab say beside the commands that all have.
+//! The script commands that are specific to Zab, in addition to those common to all systems.
 //!
 //! | command | |
 //! |---|---|
@@ -6,9 +6,9 @@
 //! | `timeout` | `election`, `settle`, `heartbeat`, `quorum` |
 //! | `request` | `register`, `write KEY VALUE`, `cas KEY OLD NEW`, `read KEY` by a transaction; `local KEY [EPOCH.COUNTER]` reads what the node has, if that is not before what the client has seen; as an operator does, `compact` |
 //!
-//! `show` gives a node's role, its epoch and the one that it has promised to
-//! whom, its history and how far that is on disk, what it knows to be
-//! committed, and what the object holds.
+//! `show` prints a node's role, its epoch, the epoch that it has promised and to whom, its history
+//! and how much of that is on disk, the transactions that it knows to be committed, and the state
+//! of the object.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::object::{Call, Ticket};

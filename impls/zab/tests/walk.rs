@@ -1,4 +1,4 @@
-//! Random walks of Zab.
+//! Random walks of Zab: random script commands on a cluster, with consistency checks along the way.
 
 use std::collections::BTreeMap;
 
@@ -11,21 +11,21 @@ use crate::scripts::cluster::Cluster;
 const SEEDS: u64 = 60;
 const COMMANDS: usize = 900;
 
-/// What a walk has seen so far.
+/// The observations of a walk so far.
 #[derive(Default)]
 struct Seen {
     /// Every transaction that some node knew to be committed, in order.
     order: Vec<Zxid>,
-    /// The object at a position.
+    /// The digest of the object at each position.
     digests: BTreeMap<Zxid, u64>,
-    /// Who was established in an epoch.
+    /// The established leader of each epoch.
     leaders: BTreeMap<u32, NodeId>,
-    /// How many elections came that far.
+    /// The number of elections that ended with an established leader.
     established: usize,
 }
 
 impl Seen {
-    /// Looks at every node; what is wrong, if anything is.
+    /// Checks every node against the earlier observations.
     fn look(&mut self, cluster: &Cluster<Zab>) -> Result<(), String> {
         for (id, node, _) in cluster.nodes() {
             self.look_at(id, node)?;
@@ -64,7 +64,7 @@ impl Seen {
         Ok(())
     }
 
-    /// Whether a leader that was just established has all that is committed.
+    /// Checks that a newly established leader has every committed transaction.
     fn look_at_leader(&self, node: &Zab) -> Result<(), String> {
         let has_all = self.order.last().is_none_or(|last| {
             let floor = node.history().floor(*last);
@@ -76,7 +76,7 @@ impl Seen {
     }
 }
 
-/// The next command: mostly deliveries and writes to disk.
+/// Chooses the next command at random, mostly deliveries and writes to disk.
 fn next(cluster: &Cluster<Zab>, nodes: u8, value: &mut u64, draw: &mut Draw) -> String {
     let id = |number: usize| format!("n{}", number + 1);
     let any = id(draw.below(usize::from(nodes)));
@@ -115,8 +115,7 @@ fn next(cluster: &Cluster<Zab>, nodes: u8, value: &mut u64, draw: &mut Draw) -> 
     }
 }
 
-/// Brings all together and lets timers expire until one leads and everybody
-/// follows it.
+/// Reconnects all nodes, and lets timers expire until one node leads and all others follow it.
 fn calm_down(
     cluster: &mut Cluster<Zab>,
     nodes: u8,
@@ -147,7 +146,7 @@ fn calm_down(
     Err("no leader that all follow".into())
 }
 
-/// What is wrong at the end of a walk, and how far it came.
+/// Runs one walk. Returns its observations or its first error, and the commands that it ran.
 fn walk(seed: u64, start: &str) -> (Result<Seen, String>, Vec<String>) {
     let mut draw = Draw(seed);
     let mut cluster = Cluster::<Zab>::default();
@@ -177,8 +176,8 @@ fn walk(seed: u64, start: &str) -> (Result<Seen, String>, Vec<String>) {
     (calm.map(|()| seen), commands)
 }
 
-/// No node compacts by itself, in the step that commits: each transaction is
-/// seen in somebody's history first.
+/// The first commands of walks. None enables automatic compaction, which could happen in the step
+/// that commits. Each transaction is thus first seen in some node's history.
 const STARTS: [&str; 3] = [
     "cluster 3 chunk 1 batch 1",
     "cluster 3 counter-max 3 chunk 2 settles-late check-quorum",
@@ -203,7 +202,7 @@ mod sweeps {
                     Err(wrong) => panic!("seed {seed}: {wrong}\n{}", commands.join("\n")),
                 }
             }
-            // A walk in which nothing happens shows nothing.
+            // A walk in which nothing happens proves nothing.
             assert!(
                 established > SEEDS as usize,
                 "{start}: {established} established"
