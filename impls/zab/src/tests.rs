@@ -67,7 +67,8 @@ fn link(peer: NodeId, up: bool) -> Input<Zab> {
     Input::Link { peer, up }
 }
 
-/// `from` votes for `leader`, with what wins against everybody here.
+/// Returns a vote of `from_node` for `leader`, with an epoch and a zxid that beat all others in
+/// these tests.
 fn votes(from_node: NodeId, leader: NodeId) -> Input<Zab> {
     let vote = Vote {
         epoch: 9,
@@ -83,12 +84,12 @@ fn votes(from_node: NodeId, leader: NodeId) -> Input<Zab> {
     from(from_node, Message::Election(told))
 }
 
-/// What makes a node follow C.
+/// Returns the inputs that make a node follow C.
 fn following() -> Vec<Input<Zab>> {
     vec![link(A, true), link(B, true), link(C, true), votes(C, C)]
 }
 
-/// What makes C lead, whom B follows, with nothing in its history.
+/// Returns the inputs that make C lead with an empty history, followed by B.
 fn leading() -> Vec<Input<Zab>> {
     let vote = Vote {
         epoch: 0,
@@ -124,7 +125,7 @@ fn promise(counts: bool, current: Epoch, last: Zxid) -> Input<Zab> {
     from(B, message)
 }
 
-/// What makes that C an established leader.
+/// Returns the inputs that make C an established leader.
 fn established() -> Vec<Input<Zab>> {
     let mut inputs = leading();
     inputs.extend([
@@ -136,7 +137,7 @@ fn established() -> Vec<Input<Zab>> {
     inputs
 }
 
-/// What makes a follower of C one that is up to date.
+/// Returns the inputs that make a node an up-to-date follower of C.
 fn up_to_date(epoch: Epoch) -> Vec<Input<Zab>> {
     let committed = Zxid::default();
     let mut inputs = following();
@@ -357,7 +358,7 @@ fn a_leader_makes_way_if_a_later_epoch_was_promised() {
 #[test]
 fn what_answers_an_earlier_attempt_to_follow_is_not_heard() {
     let mut before = following();
-    // It looks again, without a break, and finds the same leader.
+    // The node starts another election without a broken session, and finds the same leader.
     before.push(Input::Timer(Timer::Election));
     before.push(votes(C, C));
     let Some(Input::Message {
@@ -617,10 +618,10 @@ fn a_step_asks_for_at_most_one_persist_and_asks_for_it_first() {
     inputs.extend([
         ask(1, write(1)),
         ask(2, write(2)),
-        // Commits both, and drops them.
+        // The leader commits both transactions, and compacts them away.
         Input::Persisted(2),
         from(B, Message::Ack { zxid: zxid(1, 2) }),
-        // Gives up, follows, promises, and takes another history over.
+        // The node steps down, follows, promises, and adopts another history.
         link(B, false),
         link(B, true),
         votes(B, B),

@@ -4,7 +4,8 @@ use super::*;
 use tribunal_machine::object::Part;
 use tribunal_runtime::systems::ServerMachine;
 
-/// With four parts in a chunk and four chunks in flight, these take ten round trips.
+/// The number of keys in the snapshot. With four parts in a chunk and four chunks in flight, they
+/// take ten round trips.
 const KEYS: u64 = 160;
 
 const WINDOW_WITH_PING: usize = 3;
@@ -48,7 +49,7 @@ impl Node {
         }
     }
 
-    /// Returns the number of messages.
+    /// Delivers this node's messages for `other`, and returns their number.
     fn deliver_to(&mut self, other: &mut Node) -> usize {
         let id = other.config.id;
         let mut count = 0;
@@ -147,7 +148,7 @@ fn two_windows_are_in_flight_while_writes_and_heartbeats_go_on() {
 
 #[test]
 fn a_silent_follower_delays_compaction_only_so_long_and_then_gets_the_new_snapshot() {
-    // It falls silent within the snapshot, or within the transactions after it.
+    // The follower falls silent during the snapshot, or during the transactions after it.
     for trips in [2, 11] {
         let [mut leader, mut follower, mut late] = joining();
         leader.commit(64, &mut follower);
