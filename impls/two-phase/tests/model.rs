@@ -1,5 +1,5 @@
-//! Two-phase commit, exhaustively: the shipped bounds, where it blocks, and
-//! every wrong version.
+//! Exhaustive checks of two-phase commit: the shipped bounds, the cases in which it blocks, and
+//! every seeded bug.
 
 use crate::models::catalogue::{self, checked, counts, with};
 use tribunal_search::report::{PropertyResult, Report, Verdict};
@@ -31,7 +31,7 @@ fn result(report: &Report, name: &str) -> PropertyResult {
     found.expect("the property").result
 }
 
-/// What takes too long for every day.
+/// The slowest tests, which do not run by default.
 mod long_sweeps {
     use super::*;
 
@@ -65,8 +65,8 @@ mod long_sweeps {
         assert_eq!(shipped, [(2_346_014, 501_676), (6_848_763, 1_471_680)]);
     }
 
-    /// Two transactions that write the same keys, that each read what the other
-    /// writes, and one that reads what the other writes.
+    /// Covers three cases: two transactions write the same keys; each reads what the other writes;
+    /// only one reads what the other writes.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn transactions_that_meet_have_this_many_states() {

@@ -1,4 +1,5 @@
-//! What scripts of two-phase commit say beside the commands that all have.
+//! The script commands that are specific to two-phase commit, in addition to those common to all
+//! systems.
 //!
 //! | command | |
 //! |---|---|
@@ -6,12 +7,11 @@
 //! | `timeout` | `votes`, `acks`, `held`, `doubt`, `remembered`, each of a transaction: `votes(STAMP.NODE.INCARNATION)` |
 //! | `request` | one or more of `read KEY`, `write KEY VALUE`, `append KEY VALUE`, `add KEY AMOUNT [LEAST]`, with commas between them |
 //!
-//! A key belongs to the node whose number is one more than what is left when
-//! the key is divided by the number of nodes.
+//! A key belongs to the node with the number `key % nodes + 1`.
 //!
-//! `show` gives what a node's keys hold, which locks are held, how far each
-//! transaction is that it takes part in or coordinates, and which commits it
-//! remembers; then what is on disk of that.
+//! `show` prints the values of a node's keys, its locks, the progress of each transaction that it
+//! takes part in or coordinates, and the commits that it remembers. It then prints the part of that
+//! which is on disk.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::object::Ticket;

@@ -1,11 +1,10 @@
 //! Random walks of two-phase commit.
 //!
-//! Messages are lost, repeated and reordered, nodes crash with any part of
-//! what they were writing. Behind each command all that is durable must agree,
-//! and locks must be held as they may be. At the end nothing is lost any more
-//! and every timer expires: then nothing may be left under way, and what
-//! clients were told and what the keys hold must come from one order of whole
-//! transactions, in which none is before one that ended before it began.
+//! Messages are lost, repeated and reordered, and nodes crash with any part of their pending
+//! writes. After each command, all durable data must agree, and the locks must be held legally. At
+//! the end, no more messages are lost and every timer expires. Nothing may then be left in
+//! progress. The responses to clients and the values of the keys must be strictly serializable:
+//! they come from one order of whole transactions that respects real time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,22 +16,23 @@ use crate::scripts::cluster::{Cluster, Event};
 
 const SEEDS: u64 = 150;
 const COMMANDS: usize = 500;
-/// After so many rounds nobody waits any longer for all to come to an end.
+/// The number of rounds after which a walk stops waiting for all transactions to end.
 const ROUNDS_MAX: usize = 40;
-/// Keys below are lists, to which every transaction appends its own number.
+/// The first key of an account. Lower keys are lists, to which every transaction appends its own
+/// number.
 const ACCOUNTS: u64 = 100;
-/// No account holds less.
+/// The lowest balance of an account.
 const LEAST: i64 = -3;
 
-/// What a client asked for.
+/// A client's transaction, and its outcome.
 #[derive(Debug)]
 struct Asked {
-    /// The lists that it read, before everything else, in order.
+    /// The lists that the transaction read before everything else, in order.
     reads: Vec<u64>,
-    /// The lists that it appended its number to.
+    /// The lists to which the transaction appended its number.
     appends: BTreeSet<u64>,
     began: usize,
-    /// When it was answered, and how.
+    /// The time and the outcome of the response.
     ended: Option<(usize, Outcome<Committed>)>,
 }
 
@@ -42,20 +42,20 @@ impl Asked {
     }
 }
 
-/// What a walk has seen so far.
+/// The observations of a walk so far.
 #[derive(Default)]
 struct OpResult {
     now: usize,
     asked: BTreeMap<u64, Asked>,
     decisions: BTreeMap<TxnId, bool>,
-    /// Who had prepared a transaction on disk.
+    /// The nodes that have prepared each transaction on disk.
     prepared: BTreeSet<(TxnId, NodeId)>,
-    /// How many were decided to commit.
+    /// The number of transactions that were decided to commit.
     committed: usize,
 }
 
 impl OpResult {
-    /// Looks at every node, and at what happened; what is wrong, if anything.
+    /// Checks every node, and the events since the last call.
     fn look(&mut self, cluster: &mut Cluster<TwoPhase>) -> Result<(), String> {
         self.now += 1;
         for event in cluster.take_events() {
@@ -101,8 +101,8 @@ impl OpResult {
             .ok_or(format!("{txn} both commits and aborts"))
     }
 
-    /// Whether what clients were told and what the keys hold at the end comes
-    /// from one order of whole transactions.
+    /// Checks that the responses to clients and the final values come from one order of whole
+    /// transactions.
     fn judge(&self, cluster: &Cluster<TwoPhase>) -> Result<(), String> {
         let (lists, total) = contents(cluster);
         if total != 0 {
@@ -137,7 +137,7 @@ impl OpResult {
         sorted(took_effect, order)
     }
 
-    /// Who must be before whom, by what the lists hold and what was read.
+    /// Returns the pairs of transactions that must be ordered, given the final lists and the reads.
     fn order_of_effects(
         &self,
         lists: &BTreeMap<u64, Vec<i64>>,
@@ -171,7 +171,7 @@ impl OpResult {
     }
 }
 
-/// Whether there is an order of all with each pair in it.
+/// Checks that `all` has an order that respects every pair.
 fn sorted(mut all: BTreeSet<u64>, mut pairs: BTreeSet<(u64, u64)>) -> Result<(), String> {
     loop {
         let is_first = |id: &u64| !pairs.iter().any(|(_, later)| later == id);
@@ -205,8 +205,8 @@ fn contents(cluster: &Cluster<TwoPhase>) -> (BTreeMap<u64, Vec<i64>>, i64) {
     (lists, total)
 }
 
-/// An exclusive lock has one holder and no other beside it, and whoever waits
-/// is older than whom it waits for.
+/// Checks that an exclusive lock has no second holder, and that a waiting transaction is older than
+/// the one it waits for.
 fn look_at_locks(id: NodeId, node: &TwoPhase) -> Result<(), String> {
     for (key, holders) in node.locks() {
         if holders.len() > 1 && holders.values().any(|mode| *mode == Mode::Exclusive) {
@@ -219,7 +219,7 @@ fn look_at_locks(id: NodeId, node: &TwoPhase) -> Result<(), String> {
     }
 }
 
-/// Whether a node has nothing under way, in memory or on disk.
+/// Returns whether a node has nothing in progress, in memory or on disk.
 fn is_at_rest(node: &TwoPhase, durable: &<TwoPhase as tribunal_machine::Machine>::Durable) -> bool {
     node.participations().is_empty()
         && node.remembered().is_empty()
@@ -231,7 +231,7 @@ fn is_at_rest(node: &TwoPhase, durable: &<TwoPhase as tribunal_machine::Machine>
         && durable.store == *node.store()
 }
 
-/// A transaction of some reads and appends, or a transfer.
+/// Generates a request: a transaction of some reads and appends, or a transfer.
 fn request(at: &str, seen: &mut OpResult, draw: &mut Draw) -> String {
     let id = seen.asked.len() as u64 + 1;
     let mut asked = Asked {
@@ -257,7 +257,7 @@ fn request(at: &str, seen: &mut OpResult, draw: &mut Draw) -> String {
     format!("request {at} {id} {}", operations.join(" , "))
 }
 
-/// The next command: mostly deliveries and writes to disk.
+/// Chooses the next command at random, mostly deliveries and writes to disk.
 fn next(cluster: &Cluster<TwoPhase>, nodes: usize, seen: &mut OpResult, draw: &mut Draw) -> String {
     let any = format!("n{}", draw.below(nodes) + 1);
     let at = NodeId::named(&any).expect("a node");
@@ -287,7 +287,7 @@ fn next(cluster: &Cluster<TwoPhase>, nodes: usize, seen: &mut OpResult, draw: &m
     }
 }
 
-/// Lets everything come to its end.
+/// Runs the cluster without faults until every transaction has ended.
 fn come_to_rest(
     cluster: &mut Cluster<TwoPhase>,
     seen: &mut OpResult,
@@ -316,7 +316,7 @@ fn come_to_rest(
     Err("something never ends".into())
 }
 
-/// What is wrong at the end of a walk, and how far it came.
+/// Runs one walk. Returns its observations or its first error, and the commands that it ran.
 fn walk(seed: u64, start: &str) -> (Result<OpResult, String>, Vec<String>) {
     let mut draw = Draw(seed);
     let mut cluster = Cluster::<TwoPhase>::default();
@@ -332,25 +332,24 @@ fn walk(seed: u64, start: &str) -> (Result<OpResult, String>, Vec<String>) {
         }
         commands.push(next(&cluster, nodes, &mut seen, &mut draw));
     }
-    // What was drawn last is not done.
+    // The last command was generated, but not executed.
     commands.pop();
     seen.asked.retain(|_, asked| asked.began < seen.now);
     let rest = come_to_rest(&mut cluster, &mut seen, &mut commands);
     (rest.map(|()| seen), commands)
 }
 
-/// What walks do not come upon. For the second, two messages to execute one
-/// transaction have to reach a participant, and the whole of another one in
-/// between; a script shows it. The others are no matter of walks: here no node
-/// stops for good, and whether an abort has a reason is not asked.
+/// The seeded bugs that walks do not find. The second needs two messages to execute one transaction
+/// to reach a participant, with the whole of another transaction in between; a script shows it. The
+/// others are out of scope: in a walk, no node stops permanently, and nothing checks that an abort
+/// has a reason.
 const NOT_FOUND: &[&str] = &[
     "only-the-coordinator-is-asked",
     "prepare-trusts-any-execution",
     "read-only-vote-counted-as-no",
 ];
 
-/// The wrong versions that no walk comes upon, of those whose names are asked
-/// for.
+/// Returns the seeded bugs that no walk finds, among those that `is_asked` selects.
 fn missed(is_asked: impl Fn(&str) -> bool) -> Vec<&'static str> {
     let bugs = BUGS.iter().map(|bug| (bug.name, bug.about));
     let can_be_broken = bugs.filter(|(_, about)| !about.contains("; not shown: "));
@@ -390,7 +389,7 @@ mod long_sweeps {
                     Err(wrong) => panic!("seed {seed}: {wrong}\n{}", commands.join("\n")),
                 }
             }
-            // A walk in which nothing happens shows nothing.
+            // A walk in which nothing happens proves nothing.
             assert!(
                 committed > 3 * SEEDS as usize,
                 "{start}: {committed} committed"
