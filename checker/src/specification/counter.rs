@@ -13,7 +13,7 @@
 //! `add` never returns the new value, because recorders such as Jepsen's `counter` repeat the
 //! argument there, and a 1 would be ambiguous. `add-and-get` and `get-and-add` are those of
 //! Hazelcast's CP `IAtomicLong` and Java's `AtomicLong`. Jepsen's checker only compares each read
-//! with bounds. This one requires a single order of all operations, which is stricter.
+//! with bounds. This specification requires a single order of all operations, which is stricter.
 
 use tribunal_histories::{Value, objects};
 
@@ -33,7 +33,7 @@ pub enum CounterCall {
     Read,
     /// Adds a number.
     Add {
-        /// The number.
+        /// The number to add, of either sign.
         delta: i64,
         /// The value that the call returns.
         tells: AddResult,
@@ -51,7 +51,7 @@ pub enum AddResult {
     Before,
 }
 
-/// The answer of a counter.
+/// The response of a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterReturn {
     /// The call took effect.
@@ -154,6 +154,7 @@ impl Recorded for Counter {
                 }
                 (_, Value::Null | Value::Bool(true)) => CounterReturn::Done,
                 (AddResult::After, _) => CounterReturn::Value(seen()?),
+                // Convert the old value to the new one, so that all responses mean the same.
                 (AddResult::Before, _) => CounterReturn::Value(seen()? + i128::from(delta)),
             },
         }))

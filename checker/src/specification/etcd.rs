@@ -17,8 +17,8 @@
 //! | step | one of `range`; `put` with `key`, `value` and `lease`; `delete` with `key` |
 //! | result | `found`: entries with `key`, `value`, `modified` and `version`; `count`; `deleted` |
 //!
-//! Each answer may have the `revision` of the store after it. `refused` is `compacted` or `future`.
-//! An operation with `may-make` changes the store only if that list has the new revision.
+//! Each response may have the `revision` of the store after it. `refused` is `compacted` or
+//! `future`. An operation with `may-make` changes the store only if that list has the new revision.
 
 mod calls;
 
@@ -39,7 +39,7 @@ pub(crate) struct Etcd;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Store {
     revision: i64,
-    /// Older revisions cannot be read.
+    /// The revision of the last compaction. Older revisions cannot be read.
     compacted: i64,
     entries: BTreeMap<String, Entry>,
     leases: BTreeSet<i64>,
@@ -48,7 +48,7 @@ pub(crate) struct Store {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Entry {
     value: String,
-    /// The revision of its last put.
+    /// The revision of the key's last put.
     modified: i64,
     /// The number of puts since the key was created.
     version: i64,
@@ -56,7 +56,7 @@ struct Entry {
 }
 
 impl Store {
-    /// Performs a call, and returns whether it can have this answer.
+    /// Performs a call, and returns whether it can have this response.
     fn perform(&mut self, call: &EtcdCall, answer: Option<&Answer>) -> bool {
         let refusal = match call {
             EtcdCall::Range(range) => self.refusal_of_read(range.at),
@@ -65,13 +65,14 @@ impl Store {
         };
 
         let is_possible = match call {
+            // The store keeps no old revisions, so the result of such a read is not checked.
             EtcdCall::Range(range) if range.at > 0 => true,
             EtcdCall::Range(range) => answer.is_none_or(|it| self.has_result(range, &it.result)),
             EtcdCall::Snapshot(range) => answer
                 .is_none_or(|it| range.at == self.revision && self.has_result(range, &it.result)),
             EtcdCall::Txn(txn) => self.transact(txn, answer),
             EtcdCall::Grant(grant) => {
-                // A client that got no answer has no id, and cannot use its lease.
+                // A client that got no response has no lease id, and cannot use its lease.
                 self.leases
                     .extend(Some(grant.lease).filter(|lease| *lease != 0));
                 true
@@ -113,11 +114,12 @@ impl Store {
         let before = self.entries.len();
         self.entries.retain(|_, entry| entry.lease != Some(lease));
         self.leases.remove(&lease);
+        // The revision grows only if the lease had keys to delete.
         self.revision += i64::from(self.entries.len() < before);
     }
 
-    /// Performs one branch, whose changes share one new revision. Returns whether it can have this
-    /// answer.
+    /// Performs one branch of a transaction, whose changes share one new revision. Returns whether
+    /// the transaction can have this response.
     fn transact(&mut self, txn: &Txn, answer: Option<&Answer>) -> bool {
         let succeeded = txn.conditions.iter().all(|it| self.meets(it));
         let steps = if succeeded {
@@ -163,7 +165,7 @@ impl Store {
         }
     }
 
-    /// Returns false if the lease does not exist, so that nothing is stored.
+    /// Stores a value. Returns false, and stores nothing, if the lease does not exist.
     fn put(&mut self, key: &str, value: &str, lease: Option<i64>) -> bool {
         if lease.is_some_and(|lease| !self.leases.contains(&lease)) {
             return false;
@@ -178,7 +180,7 @@ impl Store {
         true
     }
 
-    /// Whether a read of this range has this result. The count ignores the limit.
+    /// Returns whether a read of this range has this result. The count ignores the limit.
     fn has_result(&self, range: &Range, result: &StepResult) -> bool {
         let from_start = self.entries.range(range.key.clone()..);
         let all = from_start.take_while(|(key, _)| range.reaches(key));
@@ -227,6 +229,8 @@ impl Specification for Etcd {
         if !after.perform(call, answer) {
             return None;
         }
+        // A call that may not make this revision is impossible here, or has no effect if its
+        // response is unknown.
         if after.revision > store.revision && !call.may_make(after.revision) {
             return answer.is_none().then(|| store.clone());
         }

@@ -33,23 +33,23 @@ pub struct FencedLock {
 pub struct FencedState {
     /// The last known token.
     pub token: i128,
-    /// The process that holds it.
+    /// The process that holds the lock.
     pub holder: Option<u64>,
 }
 
 /// A call to a lock with tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FencedCall {
-    /// Acquires it for this process.
+    /// Acquires the lock for this process.
     Acquire(u64),
-    /// Releases it for this process.
+    /// Releases the lock for this process.
     Release(u64),
 }
 
-/// The answer of a lock with tokens.
+/// The response of a lock with tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FencedReturn {
-    /// The process holds it, with this token.
+    /// The process holds the lock, with this token.
     Token(i64),
     /// The lock is free.
     Done,
@@ -74,6 +74,7 @@ impl Specification for FencedLock {
     ) -> Option<FencedState> {
         use FencedCall::{Acquire, Release};
         use FencedReturn::{Done, Refused, Token};
+        // `after` is the state if the call succeeds, or `None` if the lock would refuse it.
         let after = match *call {
             Acquire(process) => state.holder.is_none().then_some(FencedState {
                 token: match returned {

@@ -16,7 +16,7 @@ use tribunal_histories::{Event, FailedCas, Header, History, Kind, Outcome, Proce
 use super::{Effect, RawCall, Recorded, TimedCall};
 use crate::small::is_linearizable_small;
 
-/// A sample call: process, name, argument, and a list of answers.
+/// A sample call: its process, name, argument, and a list of responses.
 pub(super) type SampleText<'a> = (u64, &'a str, &'a str, &'a str);
 
 const STATES_MAX: usize = 400;
@@ -30,13 +30,13 @@ pub(super) fn with_initial<S: Recorded>(initial: &str) -> Result<S, String> {
     S::holding(&value(initial))
 }
 
-/// The error for an impossible initial value.
+/// Returns the error for an initial value that the specification must refuse.
 pub(super) fn cannot_hold<S: Recorded>(initial: &str) -> String {
     let refused = with_initial::<S>(initial).map(|_| ());
     refused.expect_err("it cannot be held")
 }
 
-/// A sample call, with its possible answers.
+/// A sample call, with its possible responses.
 struct SampleCall<S: Recorded> {
     process: u64,
     call: S::Call,
@@ -74,20 +74,21 @@ fn calls<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) -> Vec<Samp
 }
 
 impl<S: Recorded> SampleCall<S> {
-    /// One of the sample answers, or an unknown one.
+    /// Returns each sample response, and `None` for an unknown one.
     fn known(&self) -> impl Iterator<Item = Option<&S::Return>> {
         self.returns.iter().map(Some).chain([None])
     }
 }
 
-/// Tests all laws for a specification whose calls have the same effect whatever they answer.
+/// Tests all laws for a specification whose calls have the same effect whatever their response.
 pub(super) fn check<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>]) {
     check_laws::<S>(initials, samples, 0);
 }
 
-/// Tests all laws for other specifications. After a call of unknown outcome, other processes must
-/// be able to do everything that is possible after any of its answers, as far as `depth` calls
-/// show. A call that leaves the state unchanged may be omitted.
+/// Tests all laws for a specification whose calls' effects depend on their responses. After a call
+/// of unknown outcome, other processes must be able to do everything that is possible after any of
+/// its responses, as far as `depth` calls show. A call that leaves the state unchanged may be
+/// omitted.
 pub(super) fn check_covering<S: Recorded>(
     initials: &[&str],
     samples: &[SampleText<'_>],
@@ -128,11 +129,12 @@ fn check_laws<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>], depth:
     }
 }
 
-/// The states that a few calls reach, nearest first, and some that many calls reach.
+/// Returns the states that a few calls reach, nearest first, and some that many calls reach.
 fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> Vec<S::State> {
     let mut seen = FxHashSet::from_iter([specification.initial()]);
     let mut states = vec![specification.initial()];
     let mut next = VecDeque::from([specification.initial()]);
+    // Fill half of the list by a breadth-first search.
     while let Some(state) = next.pop_front()
         && states.len() < STATES_MAX / 2
     {
@@ -148,6 +150,7 @@ fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> 
             }
         }
     }
+    // Add more distant states from random walks.
     let mut runner = TestRunner::deterministic();
     let walks = prop::collection::vec(any::<(prop::sample::Index, prop::sample::Index)>(), 1..60);
     for _ in 0..20 {
@@ -168,7 +171,7 @@ fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> 
     states
 }
 
-/// An unknown answer allows everything, and the call still takes effect.
+/// Asserts that an unknown response forbids nothing, and that the call still takes effect.
 fn unknown_outcomes<S: Recorded>(
     specification: &S,
     calls: &[SampleCall<S>],
@@ -199,8 +202,8 @@ fn unknown_outcomes<S: Recorded>(
     }
 }
 
-/// Whether `depth` of these calls can do everything after `wider` that they can do after `state`. A
-/// process with an open call makes no other.
+/// Returns whether `depth` of these calls can do everything after `wider` that they can do after
+/// `state`. A process with an open call makes no further call.
 fn covers<S: Recorded>(
     specification: &S,
     calls: &[&SampleCall<S>],
@@ -240,7 +243,7 @@ fn refusals_change_nothing<S: Recorded>(
     }
 }
 
-/// Calls on different parts commute.
+/// Asserts that calls on different parts commute.
 fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>], state: &S::State) {
     for one in calls {
         for other in calls {
@@ -270,7 +273,8 @@ fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>],
     }
 }
 
-/// A part by itself allows the same calls as the whole object, and its effects are correct.
+/// Asserts that a part by itself allows the same calls as the whole object, and that its effects
+/// are correct.
 fn check_parts<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) {
     let parts = calls(specification, samples);
     let parts: FxHashSet<Value> = parts
@@ -308,7 +312,8 @@ fn check_parts<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) {
     }
 }
 
-/// An effect describes exactly what the steps do, and is as precise as possible for all states.
+/// Asserts that each effect describes exactly what the steps do, and is as precise as possible for
+/// all states.
 fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states: &[S::State]) {
     for call in calls {
         for returned in call.known() {
@@ -318,6 +323,7 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
                 let step = |state| specification.step(state, &call.call, returned);
                 states.iter().map(move |state| (state, step(state)))
             };
+            // The effect must predict the result of the step in every state.
             for (state, after) in steps() {
                 let here = match &effect {
                     Effect::Observe(Some(from)) => (from == state).then(|| state.clone()),
@@ -338,6 +344,7 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
                 let after = specification.step(from, &call.call, returned);
                 assert_eq!(after.as_ref(), Some(from), "{what}");
             }
+            // The effect must also be the most precise one that fits.
             let changes_nothing = steps().all(|(state, after)| after.is_none_or(|it| it == *state));
             let mut possible = steps().filter(|(_, after)| after.is_some());
             if let (Some((only, _)), None) = (possible.next(), possible.next())
@@ -347,7 +354,7 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
                 assert_eq!(effect, named, "{what} is possible in one state");
             }
             let happens = steps().any(|(_, after)| after.is_some());
-            // If the call leads to another state, none of these is its beginning.
+            // A `Change` to another state is no read, even if its `from` is not among these states.
             let moves = matches!(&effect, Effect::Change { from, to } if from != to);
             if changes_nothing && happens && !moves {
                 assert!(effect.is_read_only(), "{what} only reads: {effect:?}");
@@ -358,7 +365,7 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
     }
 }
 
-/// Every sample call is possible in some state. Otherwise its tests could not fail.
+/// Asserts that every sample call is possible in some state. Otherwise its tests could not fail.
 fn assert_possible<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states: &[S::State]) {
     for call in calls {
         let possible = call.returns.iter().any(|returned| {
@@ -369,8 +376,8 @@ fn assert_possible<S: Recorded>(specification: &S, calls: &[SampleCall<S>], stat
     }
 }
 
-/// The events of lines `process invoke|ok|fail|info f value`, or `process f argument -> answer`.
-/// Values are JSON.
+/// Parses events from lines of the form `process invoke|ok|fail|info f value`, or
+/// `process f argument -> answer`. Values are JSON.
 pub(crate) fn events(text: &str, key: Option<&Value>) -> Vec<Event> {
     let mut events = Vec::new();
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -405,7 +412,8 @@ pub(crate) fn events(text: &str, key: Option<&Value>) -> Vec<Event> {
     events
 }
 
-/// Whether a recorded history is valid. A failed call was refused, if it can be.
+/// Returns whether a recorded history is valid. A failed call counts as a refusal, if the
+/// specification has one for it.
 pub(super) fn is_valid<S: Recorded>(initial: &str, text: &str) -> bool {
     let mut header = Header::new("test");
     header.failed_cas = FailedCas::Observed;
@@ -437,7 +445,7 @@ pub(super) fn is_valid<S: Recorded>(initial: &str, text: &str) -> bool {
     is_linearizable_small(&specification, &timed)
 }
 
-/// Checks the errors for calls `f argument` and answers `f argument -> answer`.
+/// Checks the errors for calls `f argument` and responses `f argument -> answer`.
 pub(super) fn assert_errors<S: Recorded>(refused: &[&str], expected: &str) {
     let specification = S::holding(&Value::Null)
         .or_else(|_| with_initial("2"))

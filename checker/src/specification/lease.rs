@@ -12,23 +12,23 @@
 //! A lease expires by itself, which no operation shows. So only these rules are checked:
 //!
 //! - An acquire is always possible. It ends any earlier lease, and its term is larger.
-//! - `renew`, `guarded` and `release` fail with an old term, or in another process than the holder.
+//! - `renew`, `guarded` and `release` fail with an old term, or in a process other than the holder.
 //! - After one of them has failed, none succeeds with the same term.
 //!
 //! The holder is a process. A client that continues as another process, as it must after an `info`,
 //! holds nothing until it acquires the lease again.
 //!
 //! See Gray and Cheriton, "Leases" (SOSP 1989). Terms are like etcd's epochs and Chubby's
-//! sequencers (Burrows, OSDI 2006, section 2.4). When a lease expires depends on clocks, which a
-//! history of answers cannot show. So an early expiry is no violation, and neither is a late one
-//! without consequences.
+//! sequencers (Burrows, OSDI 2006, section 2.4). The time at which a lease expires depends on
+//! clocks, which a history of responses cannot show. So an early expiry is no violation, and
+//! neither is a late one without consequences.
 //!
 //! # Calls of unknown outcome
 //!
 //! As in [`super::fenced_lock`], an acquire is assumed to have received the smallest possible term.
 //! If it failed, leaving it out has the same effect. A `renew` or a `guarded` is assumed to have
 //! changed nothing, because a failure would end the lease and allow less. In all cases, other
-//! processes can see everything that is possible after any answer, and the process itself does
+//! processes can see everything that is possible after any response, and the process itself does
 //! nothing more.
 
 use tribunal_histories::{Value, objects};
@@ -48,27 +48,27 @@ pub struct Lease {
 pub struct Term {
     /// The last term, or the smallest that it can be.
     pub term: i128,
-    /// The process that holds it, as far as operations show.
+    /// The process that holds the lease, as far as operations show.
     pub holder: Option<u64>,
 }
 
 /// A call to a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LeaseCall {
-    /// Acquires it for this process.
+    /// Acquires the lease for this process.
     Acquire(u64),
-    /// Checks that this process still holds it, under this term.
+    /// Checks that this process still holds the lease, under this term.
     Renew(u64, i64),
-    /// Releases it, for this process and term.
+    /// Releases the lease, for this process and term.
     Release(u64, i64),
 }
 
-/// The answer of a lease.
+/// The response of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LeaseReturn {
-    /// The process holds it, under this term.
+    /// The process holds the lease, under this term.
     Term(i64),
-    /// The process held it, and the operation took effect.
+    /// The process held the lease, and the operation took effect.
     Done,
     /// An acquire found another holder, or any other call came too late.
     Refused,
@@ -102,6 +102,8 @@ impl Specification for Lease {
             (Renew(..), None) => Some(*state),
             (Renew(process, term), Some(Done)) => (*state == held(process, term)).then_some(*state),
             (Release(process, term), Some(Done)) => (*state == held(process, term)).then_some(over),
+            // A refusal to the holder shows that the lease has expired, so it ends like a released
+            // one.
             (Release(process, term), None)
             | (Renew(process, term) | Release(process, term), Some(Refused)) => {
                 let is_held = *state == held(process, term);
@@ -172,7 +174,7 @@ impl Recorded for Lease {
         }))
     }
 
-    /// Only a failed acquire changes nothing.
+    /// Only a failed acquire counts as a refusal, because only that changes nothing.
     fn refused(&self, call: &LeaseCall) -> Option<LeaseReturn> {
         matches!(call, LeaseCall::Acquire(_)).then_some(LeaseReturn::Refused)
     }

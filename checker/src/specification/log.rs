@@ -30,7 +30,7 @@ pub enum LogCall {
     Read,
 }
 
-/// The answer of a log.
+/// The response of a log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LogReturn {
     /// The entry was appended.
@@ -83,6 +83,7 @@ impl Specification for Log {
         use LogReturn::{All, At, Done};
         match (call, returned) {
             (Append(_), None | Some(Done)) => Effect::Total,
+            // An append at index 0 needs the empty log, so both of its states are known.
             (Append(entry), Some(At(0))) => Effect::change(Vec::new(), vec![entry.clone()]),
             (Read, Some(All(all))) => Effect::Observe(Some(all.clone())),
             (Read, _) => Effect::Observe(None),

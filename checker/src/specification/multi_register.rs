@@ -28,13 +28,13 @@ use crate::heap_size;
 pub struct MultiRegister {
     /// The initial values of some registers.
     initial: Registers,
-    /// The initial value of all others.
+    /// The initial value of all other registers.
     others: Value,
-    /// Whether all transactions use the same single register.
+    /// True if all transactions use the same single register.
     is_single: bool,
 }
 
-/// The registers that differ from the initial value of all others.
+/// The state of all registers: those that differ from the common initial value, with their values.
 pub type Registers = BTreeMap<Value, Value>;
 
 /// A transaction.
@@ -55,7 +55,7 @@ pub enum TxnStep {
 pub struct ReadResults(Vec<Option<Value>>);
 
 impl MultiRegister {
-    /// Null stands for the initial value of a register.
+    /// Returns `value`, or the register's initial value if `value` is null.
     fn or_initial(&self, key: &Value, value: &Value) -> Value {
         match value {
             Value::Null => self.initial.get(key).unwrap_or(&self.others).clone(),
@@ -77,7 +77,8 @@ impl MultiRegister {
         Ok((step, value))
     }
 
-    /// Parses the results of a transaction's reads. Null is the initial value, or unknown.
+    /// Parses the results of a transaction's reads. Null is the initial value if `is_null_known` is
+    /// true, and otherwise unknown.
     fn parse_reads(
         &self,
         call: &Transaction,
@@ -107,7 +108,7 @@ impl MultiRegister {
         Ok(Some(ReadResults(found)))
     }
 
-    /// The effect of a transaction on the only register; `None` for the default.
+    /// Returns the effect of a transaction on the only register, or `None` for the default effect.
     fn single_effect(
         &self,
         call: &Transaction,
@@ -120,6 +121,7 @@ impl MultiRegister {
                 singleton(key, value)
             }
         };
+        // `from` is the state that the transaction needs, or `None` if any state will do.
         let from = match (call.0.first()?, returned) {
             (TxnStep::Write(..), _) => None,
             (TxnStep::Read(key), Some(ReadResults(found))) => {
@@ -145,7 +147,8 @@ impl TxnStep {
 }
 
 impl Transaction {
-    /// Whether the answer depends on more than the transaction itself.
+    /// Returns whether the response depends on the state: some read is not preceded by the
+    /// transaction's own write.
     fn reads_state(&self) -> bool {
         self.0.iter().enumerate().any(|(place, micro)| match micro {
             TxnStep::Write(..) => false,
@@ -156,7 +159,7 @@ impl Transaction {
         })
     }
 
-    /// Whether the transaction changes the state in which its reads have these results.
+    /// Returns whether the transaction changes the state in which its reads have these results.
     fn changes(&self, found: Option<&ReadResults>) -> bool {
         let mut found = found.map(|ReadResults(found)| found.iter());
         let mut before: Vec<(&Value, Option<&Value>)> = Vec::new();
@@ -176,6 +179,7 @@ impl Transaction {
                 }
             }
         }
+        // A write changes nothing if the transaction had read the same value from that register.
         let same = |(key, value): &(&Value, &Value)| {
             let last = before.iter().rev().find(|(of, _)| of == key);
             last.is_some_and(|(_, before)| *before == Some(*value))
@@ -211,6 +215,7 @@ impl Specification for MultiRegister {
                         return None;
                     }
                 }
+                // Store no default values, so that equal states have equal maps.
                 TxnStep::Write(key, value) if *value == self.others => {
                     after.remove(key);
                 }

@@ -9,7 +9,7 @@
 //! | `read` | null | a list of all copies in any order; null for none |
 //! | `size` | null | the number of all copies |
 //!
-//! The initial value is null or a list of elements. An add that answers false is always wrong.
+//! The initial value is null or a list of elements. An add that returns false is always wrong.
 //! Without `read` and `size`, each element is checked separately.
 //!
 //! Abdulla, Grahn, Jonsson, Krishna and Mishra (PLDI 2025) use add, remove and contains.

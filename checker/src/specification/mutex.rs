@@ -35,13 +35,13 @@ pub struct OwnedMutex {
 /// A call to a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MutexCall {
-    /// Acquires it for this process.
+    /// Acquires the lock for this process.
     Acquire(u64),
-    /// Releases it for this process.
+    /// Releases the lock for this process.
     Release(u64),
 }
 
-/// The answer of a lock.
+/// The response of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MutexReturn {
     /// The call took effect.
@@ -50,7 +50,8 @@ pub enum MutexReturn {
     Refused,
 }
 
-/// The effect of a call that changes the lock from `from` to `to`.
+/// Returns the state after a call that changes the lock from `from` to `to`, or `None` if its
+/// response is impossible.
 fn change<T: Copy + PartialEq>(
     (from, to): (T, T),
     state: T,
@@ -64,7 +65,7 @@ fn change<T: Copy + PartialEq>(
 }
 
 impl MutexCall {
-    /// The state before the call, and after it.
+    /// Returns whether the lock is held before the call, and after it.
     fn transition(self) -> (bool, bool) {
         match self {
             MutexCall::Acquire(_) => (false, true),
@@ -72,7 +73,7 @@ impl MutexCall {
         }
     }
 
-    /// The holder before the call, and after it.
+    /// Returns the holder before the call, and after it.
     fn owner_change(self) -> (Option<u64>, Option<u64>) {
         match self {
             MutexCall::Acquire(process) => (None, Some(process)),
@@ -110,7 +111,7 @@ impl Specification for Mutex {
         let (from, to) = call.transition();
         match returned {
             None | Some(MutexReturn::Done) => Effect::Change { from, to },
-            // It fails exactly if the lock is already in the state `to`.
+            // The call fails exactly if the lock is already in the state `to`.
             Some(MutexReturn::Refused) => Effect::Observe(Some(to)),
         }
     }

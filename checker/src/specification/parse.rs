@@ -1,10 +1,12 @@
-//! Parses recorded values for several specifications. Errors are texts to follow `expected`.
+//! Parses recorded values for several specifications. Each error is a string that continues a
+//! message after the word `expected`.
 
 use tribunal_histories::Value;
 
 use super::RawCall;
 
-/// What a recorded answer says that a call returned: `None` if it says nothing.
+/// The result of parsing a recorded response: the value that the call returned, or `None` if the
+/// response reveals nothing.
 pub(super) type Parsed<R> = Result<Option<R>, String>;
 
 pub(super) fn unknown_op(asked: RawCall<'_>, functions: &[&str]) -> String {
@@ -12,7 +14,8 @@ pub(super) fn unknown_op(asked: RawCall<'_>, functions: &[&str]) -> String {
     format!("an operation ({functions}), found {:?}", asked.f)
 }
 
-/// An element. It must not be null, because null as an answer means that there was none.
+/// Parses an element. It must not be null, because a response of null means that there was no
+/// element.
 pub(super) fn element(value: &Value) -> Result<Value, String> {
     match value {
         Value::Null => Err("an element, found null".to_owned()),
@@ -20,7 +23,8 @@ pub(super) fn element(value: &Value) -> Result<Value, String> {
     }
 }
 
-/// Refuses null if it always means that nothing was found, and never an unknown value.
+/// Refuses null, for a response in which null always means that nothing was found, and never an
+/// unknown value.
 pub(super) fn non_null(value: &Value) -> Result<(), String> {
     match value {
         Value::Null => Err(
@@ -32,7 +36,7 @@ pub(super) fn non_null(value: &Value) -> Result<(), String> {
     }
 }
 
-/// A list; null is the empty one.
+/// Parses a list. Null is the empty list.
 pub(super) fn list(value: &Value) -> Result<&[Value], String> {
     match value {
         Value::Null => Ok(&[]),
@@ -41,7 +45,7 @@ pub(super) fn list(value: &Value) -> Result<&[Value], String> {
     }
 }
 
-/// A list of two. `what` describes it in errors.
+/// Parses a list of two values. `what` describes it in errors.
 pub(crate) fn pair<'a>(value: &'a Value, what: &str) -> Result<(&'a Value, &'a Value), String> {
     match value {
         Value::List(pair) if pair.len() == 2 => Ok((&pair[0], &pair[1])),
@@ -49,7 +53,7 @@ pub(crate) fn pair<'a>(value: &'a Value, what: &str) -> Result<(&'a Value, &'a V
     }
 }
 
-/// The old and the new value of a cas.
+/// Parses the old and the new value of a cas.
 pub(crate) fn old_and_new(argument: &Value) -> Result<(&Value, &Value), String> {
     pair(argument, "a cas value [old, new]")
 }
@@ -61,17 +65,17 @@ pub(crate) fn as_int(value: &Value) -> Option<i64> {
     }
 }
 
-/// An integer. `what` describes it in errors.
+/// Parses an integer. `what` describes it in errors.
 pub(super) fn integer(value: &Value, what: &str) -> Result<i64, String> {
     as_int(value).ok_or_else(|| format!("{what}, found {value}"))
 }
 
-/// A non-negative integer. `what` describes it in errors.
+/// Parses a non-negative integer. `what` describes it in errors.
 pub(super) fn natural(value: &Value, what: &str) -> Result<u64, String> {
     u64::try_from(integer(value, what)?).map_err(|_| format!("{what}, found {value}"))
 }
 
-/// Checks the answer of an operation without a result: null, true, or the repeated argument.
+/// Checks the response of an operation without a result: null, true, or the repeated argument.
 pub(crate) fn expect_done(value: &Value, asked: &Value) -> Result<(), String> {
     match value {
         Value::Null | Value::Bool(true) => Ok(()),
@@ -95,7 +99,7 @@ pub(crate) fn done_or_refused<R>(
     Ok(done)
 }
 
-/// A number, or a string of its digits if it has more than 64 bits.
+/// Converts a number to a value, which is a string of its digits if it needs more than 64 bits.
 pub(super) fn int_value(number: i128) -> Value {
     i64::try_from(number).map_or_else(|_| Value::Text(number.to_string()), Value::Int)
 }

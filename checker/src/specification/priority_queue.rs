@@ -24,7 +24,7 @@ use crate::heap_size;
 /// The specification of a priority queue; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct PriorityQueue {
-    /// Sorted.
+    /// The initial elements, sorted.
     initial: Vec<Value>,
 }
 
@@ -42,13 +42,13 @@ pub enum PriorityQueueCall {
 /// The end of the priority order that a call takes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum First {
-    /// The largest.
+    /// The largest element.
     Largest,
-    /// The smallest.
+    /// The smallest element.
     Smallest,
 }
 
-/// The answer of a priority queue.
+/// The response of a priority queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum PriorityQueueReturn {
     /// The element was inserted.

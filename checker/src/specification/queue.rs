@@ -7,7 +7,7 @@
 //! | `peek` | null | the first element; null if the queue is empty |
 //!
 //! The initial value is null or a list that begins with the first element. A failed dequeue proves
-//! nothing. This is Knossos' `fifo-queue`, with peek and the empty answer of PolyLin and LiMo.
+//! nothing. This is Knossos' `fifo-queue`, with peek and the empty response of PolyLin and LiMo.
 //! There is no `unordered-queue`: a state could not tell which element a dequeue of unknown outcome
 //! removed.
 

@@ -39,17 +39,17 @@ pub enum Holders {
 /// A call to a readers-writer lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadersWriterCall {
-    /// Acquires it for one more reader.
+    /// Acquires the lock for one more reader.
     ReadAcquire,
-    /// Releases it for one reader.
+    /// Releases the lock for one reader.
     ReadRelease,
-    /// Acquires it for a writer.
+    /// Acquires the lock for a writer.
     WriteAcquire,
-    /// Releases it for the writer.
+    /// Releases the lock for the writer.
     WriteRelease,
 }
 
-/// The answer of a readers-writer lock.
+/// The response of a readers-writer lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadersWriterReturn {
     /// The call took effect.
@@ -78,6 +78,7 @@ impl Specification for ReadersWriterLock {
         call: &ReadersWriterCall,
         returned: Option<&ReadersWriterReturn>,
     ) -> Option<Holders> {
+        // `after` is the state if the call succeeds, or `None` if the lock would refuse it.
         let after = match (call, *state) {
             (ReadAcquire, Readers(readers)) => Some(Readers(readers.saturating_add(1))),
             (ReadRelease, Readers(readers)) => readers.checked_sub(1).map(Readers),
@@ -89,6 +90,8 @@ impl Specification for ReadersWriterLock {
             None => Some(after.unwrap_or(*state)),
             Some(ReadersWriterReturn::Done) => after,
             Some(ReadersWriterReturn::Refused) => {
+                // A reader may be refused whenever the lock is held, because a writer may be
+                // waiting.
                 let can_be = after.is_none() || *call == ReadAcquire && *state != FREE;
                 can_be.then_some(*state)
             }
@@ -192,7 +195,7 @@ mod tests {
         assert!(!is_right(&format!("{writer}read-acquire null -> null")));
         assert!(!is_right(&format!("{writer}write-acquire null -> null")));
         assert!(is_right(&format!("{writer}write-release null -> null")));
-        // A writer may wait.
+        // A reader may be refused because a writer is waiting.
         assert!(is_right(&format!(
             "{readers}\n2 read-acquire null -> false"
         )));

@@ -17,43 +17,44 @@ pub struct RawCall<'a> {
 
 /// A specification for the operations of recorded histories.
 pub trait Recorded: Specification {
-    /// The names of its operations.
+    /// The names of the specification's operations.
     const FUNCTIONS: &'static [&'static str];
 
-    /// Creates an object with an initial value; null is the default. Errors describe what is
-    /// expected.
+    /// Creates an object with an initial value; null is the default. The error describes the
+    /// expected value.
     fn holding(initial: &Value) -> Result<Self, String>;
 
     /// Parses an invocation whose `f` is one of [`Self::FUNCTIONS`].
     fn call(&self, asked: RawCall<'_>) -> Result<Self::Call, String>;
 
-    /// Parses the value of a successful completion. `None` if the answer is unknown. The error
-    /// describes the expected value.
+    /// Parses the value of a successful completion. Returns `None` if the response is unknown. The
+    /// error describes the expected value.
     fn returned(&self, call: &Self::Call, value: &Value) -> Result<Option<Self::Return>, String>;
 
-    /// The answer of a call that failed because its condition did not hold, as for a cas. `None` if
-    /// the call has no such condition.
+    /// Returns the response of a call that failed because its condition did not hold, as for a cas.
+    /// Returns `None` if the call has no such condition.
     fn refused(&self, call: &Self::Call) -> Option<Self::Return> {
         let _ = call;
         None
     }
 
-    /// The part of the object that a call affects, if parts are independent of each other. Each
-    /// part is then checked as its own object, with the same initial value.
+    /// Returns the part of the object that a call affects, if parts are independent of each other.
+    /// Each part is then checked as its own object, with the same initial value.
     fn part(&self, call: &Self::Call) -> Option<Value> {
         let _ = call;
         None
     }
 
-    /// The object if all calls affect the same part. With fewer states, effects are more precise.
+    /// Returns the object for calls that all affect this one part. With fewer states, effects are
+    /// more precise.
     #[must_use]
     fn of_part(&self, part: &Value) -> Self {
         let _ = part;
         self.clone()
     }
 
-    /// Like [`Self::returned`], but an answer of null means that the answer is unknown. The error
-    /// also covers answers for which null always means that nothing was found.
+    /// Like [`Self::returned`], but null means that the response is unknown. Also returns an error
+    /// for a response in which null always means that nothing was found.
     fn returned_or_unknown(
         &self,
         call: &Self::Call,
@@ -62,7 +63,7 @@ pub trait Recorded: Specification {
         self.returned(call, value)
     }
 
-    /// A state as a value, for witnesses.
+    /// Converts a state to a value, for counterexamples.
     fn show(&self, state: &Self::State) -> Value;
 }
 

@@ -18,7 +18,7 @@ use super::{Effect, RawCall, Recorded, Specification};
 /// The specification of a reentrant lock; the [module](self) lists its operations.
 #[derive(Clone, Copy, Debug)]
 pub struct ReentrantMutex {
-    /// The holder, and how often it has acquired the lock.
+    /// The initial holder, and the number of times that it has acquired the lock.
     initial: Option<(u64, u64)>,
 }
 
@@ -37,6 +37,8 @@ impl Specification for ReentrantMutex {
         call: &MutexCall,
         returned: Option<&MutexReturn>,
     ) -> Option<Self::State> {
+        // `after` is `None` if the lock would refuse the call, and `Some(None)` if the call frees
+        // it.
         let after = match (*call, *state) {
             (MutexCall::Acquire(process), None) => Some(Some((process, 1))),
             (MutexCall::Acquire(process), Some((holder, times))) => {

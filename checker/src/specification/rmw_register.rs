@@ -10,7 +10,7 @@
 //! | `increment`, `decrement` | null, for 1 and -1 | the new number |
 //! | `get-and-add` | the delta | the old number |
 //!
-//! If a swap or an add answers null, the answer is unknown. The initial value is 0, or the one in
+//! If a swap or an add returns null, its response is unknown. The initial value is 0, or the one in
 //! the header; null always stands for it. Numbers wrap around at 64 bits. An add fails on a value
 //! that is not a number.
 //!
@@ -43,14 +43,14 @@ pub enum RmwCall {
     Swap(Value),
     /// Adds a number.
     Add {
-        /// The number.
+        /// The number to add, of either sign.
         delta: i64,
         /// The value that the call returns.
         tells: AddResult,
     },
 }
 
-/// The value after an add.
+/// Returns the value after an add, or `None` if `state` is not a number.
 fn sum(state: &Value, delta: i64) -> Option<Value> {
     match state {
         Value::Int(number) => Some(Value::Int(number.wrapping_add(delta))),
@@ -110,6 +110,7 @@ impl Specification for RmwRegister {
             (RmwCall::Add { delta: 0, .. }, None | Some(Done)) => Effect::Observe(None),
             (RmwCall::Add { .. }, None) => Effect::Total,
             (RmwCall::Add { delta, .. }, Some(Told(seen))) => {
+                // The new value and the delta together determine the old value.
                 sum(seen, delta.wrapping_neg()).map_or(Effect::Other, |from| change(&from, seen))
             }
             (RmwCall::Add { .. }, Some(Done)) | (_, Some(Mismatch)) => Effect::Other,
@@ -137,6 +138,7 @@ impl Recorded for RmwRegister {
                 delta: integer(asked.argument, "a whole number to add")?,
                 tells: AddResult::After,
             },
+            // The remaining operations are those of a counter, so reuse its parser.
             f if Self::FUNCTIONS.contains(&f) => {
                 match Counter::holding(&Value::Null)?.call(asked)? {
                     CounterCall::Add { delta, tells } => RmwCall::Add { delta, tells },

@@ -32,7 +32,7 @@ pub enum SemaphoreCall {
     Release(u64),
 }
 
-/// The answer of a semaphore.
+/// The response of a semaphore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SemaphoreReturn {
     /// The call took effect.
@@ -73,6 +73,7 @@ impl Specification for Semaphore {
         use SemaphoreCall::{Acquire, Release};
         use SemaphoreReturn::{Done, TooFew};
         match (call, returned) {
+            // A refused request for one permit shows that there were none.
             (Acquire(1), Some(TooFew)) => Effect::Observe(Some(0)),
             (Acquire(0) | Release(0), None | Some(Done)) | (Acquire(_), Some(TooFew)) => {
                 Effect::Observe(None)

@@ -1,6 +1,6 @@
 //! Elements in a row: the common part of queues, stacks and deques. An operation that removes or
-//! returns an element answers null exactly if there was none, so no element is null. One that adds
-//! an element answers null, true, or the element. The capacity is unlimited.
+//! looks at an element returns null exactly if there was none, so no element is null. An operation
+//! that adds an element returns null, true, or the element. The capacity is unlimited.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -16,7 +16,7 @@ use crate::heap_size;
 pub trait SequenceKind: Clone + Debug + Send + Sync + 'static {
     /// All operations, with their effects.
     const WORDS: &'static [(&'static str, SequenceOp, End)];
-    /// Their names, in the same order.
+    /// The names of the operations, in the order of `WORDS`.
     const FUNCTIONS: &'static [&'static str];
 }
 
@@ -43,14 +43,15 @@ pub enum SequenceOp {
 /// A sequence.
 #[derive(Clone, Debug)]
 pub struct Sequence<W> {
-    /// From the front.
+    /// The initial elements, from front to back.
     initial: VecDeque<Value>,
     words: &'static [(&'static str, SequenceOp, End)],
     functions: &'static [&'static str],
     kind: PhantomData<W>,
 }
 
-/// Stands for any names, so that code that does not depend on them is compiled once.
+/// A placeholder for every kind of sequence, so that code that does not depend on the kind is
+/// compiled once.
 #[derive(Clone, Debug)]
 pub(crate) enum AnySequence {}
 
@@ -81,7 +82,7 @@ pub enum SequenceCall {
     Look(End),
 }
 
-/// The answer of a sequence.
+/// The response of a sequence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SequenceReturn {
     /// The element was added.

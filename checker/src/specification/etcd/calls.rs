@@ -1,4 +1,4 @@
-//! The calls and answers of etcd's store, as a history has them.
+//! The calls and responses of etcd's store, as a history records them.
 
 use serde::Deserialize;
 
@@ -20,7 +20,7 @@ pub(crate) struct Range {
     end: Option<String>,
     #[serde(rename = "prefix")]
     is_prefix: bool,
-    /// 0 for no limit.
+    /// The maximum number of entries; 0 for no limit.
     pub(super) limit: usize,
     #[serde(rename = "keys-only")]
     pub(super) is_keys_only: bool,
@@ -46,7 +46,7 @@ pub(crate) struct Txn {
 pub(super) struct Condition {
     pub(super) key: String,
     pub(super) modified: i64,
-    /// If it is set, `modified` is not compared.
+    /// The expected version. If it is set, `modified` is not compared.
     pub(super) version: Option<i64>,
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct Compaction {
     pub(super) at: i64,
 }
 
-/// The parts that are `None` were not recorded, except for `refused`.
+/// A response from etcd. The fields that are `None` were not recorded, except for `refused`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
 pub(crate) struct Answer {
     pub(super) revision: Option<i64>,
@@ -101,7 +101,7 @@ pub(super) enum Refusal {
 #[serde(default)]
 pub(super) struct StepResult {
     pub(super) found: Vec<FoundEntry>,
-    /// The number of keys in the range, if it is not that of the entries.
+    /// The number of keys in the range, if it differs from the number of entries.
     pub(super) count: Option<usize>,
     pub(super) deleted: i64,
 }
@@ -115,7 +115,7 @@ pub(super) struct FoundEntry {
 }
 
 impl Range {
-    /// Whether the range includes a key that is not before its start.
+    /// Returns whether the range includes `key`, which must not be before the range's start.
     pub(super) fn reaches(&self, key: &str) -> bool {
         match self.end.as_deref() {
             _ if self.is_prefix => key.starts_with(&self.key),
@@ -128,7 +128,7 @@ impl Range {
 }
 
 impl EtcdCall {
-    /// Whether the call can be the one that makes this revision.
+    /// Returns whether the call can be the one that makes this revision.
     pub(super) fn may_make(&self, revision: i64) -> bool {
         match self {
             EtcdCall::Txn(Txn { may_make, .. }) | EtcdCall::Revoke(LeaseCall { may_make, .. }) => {
@@ -138,7 +138,7 @@ impl EtcdCall {
         }
     }
 
-    /// Whether the call changes no state in which it can have this answer.
+    /// Returns whether the call changes no state in which it can have this response.
     pub(super) fn is_read_only(&self, answer: Option<&Answer>) -> bool {
         match self {
             EtcdCall::Range(_) | EtcdCall::Snapshot(_) => true,
@@ -154,6 +154,7 @@ impl Txn {
     fn is_read_only(&self, succeeded: Option<bool>) -> bool {
         let only_reads = |steps: &[Step]| steps.iter().all(|step| matches!(step, Step::Range(_)));
         match succeeded {
+            // A transaction that may make no revision cannot have changed anything.
             _ if self.may_make.as_ref().is_some_and(Vec::is_empty) => true,
             Some(true) => only_reads(&self.on_success),
             Some(false) => only_reads(&self.on_failure),
