@@ -1,5 +1,4 @@
-//! Judges a history that was built in memory: `cargo run -p tribunal-checker
-//! --example in_memory`.
+//! Checks a history that was built in memory: `cargo run -p tribunal-checker --example in_memory`.
 
 use tribunal_checker::specification::{Register, RegisterCall, RegisterReturn, TimedCall};
 use tribunal_checker::{Limits, Order, check_calls};
@@ -12,7 +11,7 @@ fn main() {
         invoked,
         completed,
     };
-    // Times are places in one order of all invocations and completions.
+    // Times are positions in a single order of all invocations and completions.
     let calls = [
         call(Write(1), 0, Some((9, Done))),
         call(Read, 1, Some((2, Value(1)))),

@@ -1,12 +1,12 @@
-//! A specification of one's own: a register of which only the largest value
-//! stays, and a history of it that is judged.
+//! Defines a custom specification, a register that keeps only the largest value, and checks a
+//! history against it.
 //!
 //! `cargo run -p tribunal-checker --example own_specification`
 
 use tribunal_checker::specification::{Effect, Specification, TimedCall, TimedCallOf};
 use tribunal_checker::{Limits, Order, check_calls};
 
-/// Holds the largest number that was ever offered to it; 0 at first.
+/// A register that holds the largest number ever offered to it. The initial value is 0.
 #[derive(Clone, Debug)]
 struct MaxRegister;
 
@@ -19,7 +19,7 @@ enum Call {
 impl Specification for MaxRegister {
     type State = u64;
     type Call = Call;
-    /// What a read found; an offer answers nothing.
+    /// The value that a read found, or `None` for an offer.
     type Return = Option<u64>;
 
     fn initial(&self) -> u64 {
@@ -28,15 +28,16 @@ impl Specification for MaxRegister {
 
     fn step(&self, state: &u64, call: &Call, returned: Option<&Option<u64>>) -> Option<u64> {
         match (call, returned) {
-            // Whatever it answers, and also if nobody knows: it is carried out.
+            // An offer always takes effect, even if its outcome is unknown.
             (Call::Offer(value), None | Some(None)) => Some(*state.max(value)),
             (Call::Read, None) => Some(*state),
             (Call::Read, Some(Some(seen))) => (seen == state).then_some(*state),
+            // An offer that returned a value, or a read that returned none, is illegal.
             (Call::Offer(_), Some(Some(_))) | (Call::Read, Some(None)) => None,
         }
     }
 
-    // Only to be quick. Without it the verdicts are the same.
+    // This method is optional. It speeds up the check, and changes no verdict.
     fn effect(&self, call: &Call, returned: Option<&Option<u64>>) -> Effect<u64> {
         match (call, returned) {
             (Call::Offer(_), None | Some(None)) => Effect::Total,
@@ -47,7 +48,7 @@ impl Specification for MaxRegister {
     }
 }
 
-/// What was asked and when; what was answered and when, if that is known.
+/// Builds a call from its invocation time and, if they are known, its completion time and result.
 fn called(
     call: Call,
     invoked: u32,
@@ -64,7 +65,7 @@ fn main() {
     let mut history = vec![
         called(Call::Offer(5), 0, Some((3, None))),
         called(Call::Offer(3), 1, Some((2, None))),
-        // The answer was lost: it may have taken effect, and may still.
+        // The response was lost. The offer may take effect at any later time, or never.
         called(Call::Offer(9), 4, None),
         called(Call::Read, 5, Some((6, Some(5)))),
         called(Call::Read, 7, Some((8, Some(9)))),
@@ -74,6 +75,7 @@ fn main() {
     assert!(matches!(order, Order::Found(_)));
     println!("5, then 9: linearizable");
 
+    // The register never decreases, so no order explains a read of 5 after the read of 9.
     history.push(called(Call::Read, 9, Some((10, Some(5)))));
     let order = check_calls(&MaxRegister, &history, &limits);
     assert_eq!(order, Order::None(Some(5)));

@@ -1,5 +1,6 @@
 //! One entry point for all checkers of recorded histories: choose a [`Checker`], and call
-//! [`Checker::judge`]. The report has the verdict, and the witness as JSON and as text.
+//! [`Checker::judge`]. The report has the verdict, and the counterexample (the `witness`) as JSON
+//! and as text.
 //!
 //! # Choosing a checker
 //!
@@ -28,8 +29,8 @@
 //! counterpart of linearizability.
 //!
 //! Some checkers search, which can take exponential time ([`Checker::is_limited`]). Give them
-//! [`Limits`]; the verdict is unknown if they reach one. For a typed witness, call the `check`
-//! function in the checker's own module.
+//! [`Limits`]; the verdict is unknown if they reach one. For a typed counterexample, call the
+//! `check` function in the checker's own module.
 
 mod isolation;
 mod order;
@@ -58,7 +59,8 @@ use crate::{
     regular_set, total_queue, unique_ids, verdict, watches,
 };
 
-/// The time for a search that only adds to a result, such as one for a better witness.
+/// The time limit of a search that only adds to a result, such as a search for a better
+/// counterexample.
 const FOLLOW_UP_TIME: Duration = Duration::from_secs(5);
 
 /// A checker of recorded histories. The [module](self) explains how to choose one.
@@ -100,7 +102,7 @@ pub enum Checker {
     },
     /// [Watches](watches): revisions only grow, and events come once, in order and without gaps.
     Watches,
-    /// [Unordered queues](total_queue) with this promise.
+    /// [Unordered queues](total_queue) with this delivery guarantee.
     Delivered(Delivery),
     /// [Job queues](jobs): every accepted job runs in time.
     Jobs(Delivery),
@@ -110,6 +112,7 @@ impl Checker {
     /// All checkers except those of isolation levels, which are in [`Checker::LEVELS`].
     pub const SPECS: &[Checker] = &{
         let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
+        // The 12 extra entries are the 11 that are assigned below, and the bank.
         let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 12];
 
         // A constant cannot use iterators.
@@ -123,7 +126,7 @@ impl Checker {
             place += 1;
         }
 
-        // The last place keeps the bank.
+        // The last entry keeps its initial value, the bank.
         all[place] = Checker::LocalReads;
         all[place + 1] = Checker::Drained;
         all[place + 2] = Checker::OffsetLog;
@@ -163,9 +166,10 @@ impl Checker {
         all
     };
 
-    /// The checker that [`Checker::judge`] really uses for this history. Snapshot isolation of a
-    /// history without `txn` operations is checked as a bank with snapshots, and the key-value store
-    /// of etcd's robustness tests is etcd's. A promise of delivery also applies to jobs.
+    /// Returns the checker that [`Checker::judge`] really uses for this history. Snapshot isolation
+    /// of a history without `txn` operations is checked as a bank with snapshots. A key-value
+    /// history from etcd's robustness tests is checked against etcd's specification. A delivery
+    /// guarantee for a history that submits jobs is checked as a job queue.
     pub fn meant_for(self, history: &History) -> Checker {
         let is_transaction = |event: &Event| event.f == transactions::TXN;
         match self {
@@ -191,8 +195,8 @@ impl Checker {
         }
     }
 
-    /// The checker for a transactional workload of another tool, by the name in a history's header.
-    /// Knows only `rw-register`.
+    /// Returns the checker for another tool's transactional workload, given the name in a history's
+    /// header. The only known name is `rw-register`.
     pub fn of_transactions(workload: &str) -> Option<Checker> {
         match workload {
             "rw-register" => Some(Checker::Level(Level::StrictSerializable)),
@@ -325,12 +329,12 @@ impl Checker {
         self.judge_with_names(history, nil, engine, limits, ClientNames::NONE)
     }
 
-    /// Like [`Checker::judge`], but the text in [`CheckerReport::witness`] has the names of clients
-    /// for process numbers. The rest of the report is the same.
+    /// Like [`Checker::judge`], but the text in [`CheckerReport::witness`] shows client names
+    /// instead of process numbers. The rest of the report is the same.
     ///
     /// # Errors
     ///
-    /// The same as for [`Checker::judge`].
+    /// Fails in the same cases as [`Checker::judge`].
     pub fn judge_with_names(
         self,
         history: &History,
@@ -349,6 +353,7 @@ impl Checker {
                 };
                 check_order(history, &options, names)
             }
+            // `regular` applies to both sets and registers. The history's operations decide which.
             Checker::Weaker {
                 property: Property::Regular,
                 ..
@@ -382,6 +387,7 @@ impl Checker {
     }
 }
 
+/// Checks a consistency model of registers that is weaker than linearizability.
 fn check_property(
     history: &History,
     property: Property,
@@ -515,6 +521,7 @@ fn check_echo(history: &History, names: ClientNames<'_>) -> Result<CheckerReport
     Ok(from_values(history, &report, about, names))
 }
 
+/// Converts a `ValueReport`, which several simple checkers return, into the common report.
 fn from_values(
     history: &History,
     report: &verdict::ValueReport,
@@ -549,7 +556,7 @@ fn check_crdt(
     Ok(from_verdict(history, &judged.verdict, summary, names))
 }
 
-/// The remaining limits, for a search that only adds to a result.
+/// Returns the remaining limits, with the time capped for a search that only adds to a result.
 fn follow_up_limits(budget: &Budget<'_>) -> Limits {
     let mut limits = budget.remaining();
     limits.time = Some(limits.time.unwrap_or(FOLLOW_UP_TIME).min(FOLLOW_UP_TIME));
@@ -566,7 +573,7 @@ mod tests {
     use super::*;
     use crate::Conclusion;
 
-    /// Transactions of one micro-operation that all overlap.
+    /// Builds a history of overlapping transactions, each with one micro-operation.
     fn together(micros: &[(&str, i64, Option<i64>)]) -> History {
         let event = |kind| {
             move |(process, &(f, key, value)): (u64, &(&str, i64, Option<i64>))| Event {

@@ -1,4 +1,4 @@
-//! The labels of processes and events in the text of a witness.
+//! Labels processes and events in the text of a counterexample.
 
 use tribunal_histories::escape::in_line;
 use tribunal_histories::{History, PackedHistory};
@@ -7,14 +7,16 @@ use tribunal_histories::{History, PackedHistory};
 /// off the screen.
 const NAME_MAX: usize = 24;
 
-/// The names that a file has for its clients, and its lines, to show instead of the numbers of processes
-/// and events.
+/// The client names and line numbers of a history file. Counterexamples show them instead of the
+/// numbers of processes and events.
 ///
-/// Names affect only text. The fields of a witness, and its JSON, always have process numbers.
+/// Names affect only text. The fields of a counterexample, and its JSON, always have process
+/// numbers.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientNames<'a> {
     history: Option<&'a History>,
     packed: Option<&'a PackedHistory>,
+    /// True if a counterexample lists the events of its transactions.
     pub(crate) shows_events: bool,
 }
 
@@ -61,7 +63,8 @@ impl<'a> ClientNames<'a> {
         Some(origin.lines())
     }
 
-    /// `line 5–8, index 4–7, time 104–107`, as far as the file has these.
+    /// Returns an operation's position in its file, as in `line 5–8, index 4–7, time 104–107`.
+    /// Parts that the file lacks are left out.
     pub(crate) fn origin(self, invoked: u64, completed: Option<u64>) -> Option<String> {
         let origin = self.history?.origin(invoked, completed)?;
         let mut parts = vec![origin.lines()];
@@ -70,8 +73,9 @@ impl<'a> ClientNames<'a> {
         Some(parts.join(", "))
     }
 
-    /// The label of a process: `client b` if it has the name `b`, and otherwise `process 3`. A number is
-    /// `client 3` if the file does not speak of processes. In a file without clients, each is `a client`.
+    /// Returns the label of a process: `client b` if it has the name `b`, and otherwise
+    /// `process 3`. A number becomes `client 3` if the file's field for clients is not called
+    /// `process`. If the file has no such field, every process is `a client`.
     ///
     /// Control characters in the name are escaped, and it is cut to 24 characters. A name that
     /// begins with `client` gets no prefix.
@@ -109,7 +113,7 @@ mod tests {
     use crate::transactions::Level;
     use crate::{Checker, Limits, Spec};
 
-    /// A history of [such lines](events), in which processes 0 and 1 have names.
+    /// Builds a history from [lines of text](events), in which processes 0 and 1 have names.
     fn history(text: &str) -> History {
         let events = events(text, Some(&Value::Int(1)));
         let mut history = History::new(Header::new("named"), events);
@@ -117,7 +121,7 @@ mod tests {
         history
     }
 
-    /// Compares the explanation and the text with names, and checks that the data has none.
+    /// Checks that the explanation and the text show client names, and that the data has none.
     fn check(checker: Checker, history: &History, expected: &Expect) {
         let names = ClientNames::of(history);
         let named = checker.judge_with_names(history, None, None, Limits::default(), names);

@@ -5,7 +5,8 @@
 //! 2011). So this checker looks mainly at the *final reads*, after all updates have ended:
 //!
 //! - **Lost**: a final read misses an update that certainly took effect.
-//! - **Undone**: a final read has an element that was added once, and that a remove found there.
+//! - **Undone**: a final read has an element that was added only once, and that a remove found and
+//!   removed.
 //! - **Unexpected**: any read returns a value that the updates so far cannot have produced.
 //!
 //! This history of a set is invalid. The first read may be stale, but the final one has lost 2:
@@ -20,7 +21,7 @@
 //! The operations are those of [`Set`] and [`Counter`]. A read is final if it begins
 //! [`SETTLE_TIME`] after the last update of any key ended. If the history is shorter, or has no
 //! times, the last read of each key is final if it follows the last update. If a file marks reads
-//! as final, only those are.
+//! as final, only the marked reads count.
 //!
 //! An update of unknown outcome may or may not have taken effect, unless a read saw it. An element
 //! that is added and removed concurrently may be present or absent. The size of a set is ignored.
@@ -75,11 +76,11 @@ pub struct Report {
     pub keys: usize,
 }
 
-/// An operation in the terms of its data type.
+/// An operation, parsed as a call on its data type.
 struct ParsedOp<'a, S: Specification> {
     op: &'a Operation,
     call: S::Call,
-    /// The answer, if the operation has one and certainly took effect.
+    /// The response, if the operation has one and certainly took effect.
     returned: Option<S::Return>,
 }
 
@@ -95,7 +96,7 @@ pub fn check(history: &History, object: CrdtKind) -> Result<Report, HistoryError
     }
 }
 
-/// An object that can converge.
+/// A data type whose convergence can be checked.
 trait Crdt: Recorded {
     fn is_update(call: &Self::Call) -> bool;
 
@@ -105,7 +106,7 @@ trait Crdt: Recorded {
     fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], finals: &FinalReads) -> Option<Breach<'a>>;
 }
 
-/// The invocations of the final reads of one key.
+/// The invocation events of the final reads of one key.
 type FinalReads = FxHashSet<u64>;
 
 /// The operations on each key, sorted by key.
@@ -123,6 +124,7 @@ fn check_as<S: Crdt>(history: &History) -> Result<Report, HistoryError> {
     for (key, ops) in &keys {
         let finals = rule.select(ops);
         reads_at_the_end += finals.len();
+        // Keep the first violation, but carry on to count the final reads of all keys.
         witness = witness.or_else(|| Some(object.check_key(ops, &finals)?.into_witness(key)));
     }
 
@@ -163,7 +165,7 @@ fn parse_by_key<'a, S: Crdt>(
 }
 
 impl<'a, S: Crdt> ParsedOp<'a, S> {
-    /// The error says what was expected.
+    /// Parses an operation. The error describes the expected form.
     fn new(object: &S, op: &'a Operation) -> Result<Self, String> {
         let call = object.call(RawCall {
             process: op.process,
@@ -178,7 +180,7 @@ impl<'a, S: Crdt> ParsedOp<'a, S> {
     }
 }
 
-/// The last completion of an update of any key.
+/// Returns the last completion event of an update of any key.
 fn last_update<S: Crdt>(keys: &OpsByKey<'_, S>) -> Option<u64> {
     keys.iter()
         .flat_map(|(_, ops)| ops)
@@ -187,7 +189,7 @@ fn last_update<S: Crdt>(keys: &OpsByKey<'_, S>) -> Option<u64> {
         .max()
 }
 
-/// Tells the final reads of a history from its other reads.
+/// The rule that distinguishes the final reads of a history from its other reads.
 struct FinalReadRule {
     /// Final reads begin after this event.
     after: Option<u64>,
@@ -197,7 +199,8 @@ struct FinalReadRule {
 /// The reads that are final if they begin late enough.
 enum Candidates {
     All,
-    /// The history is too short to wait for [`SETTLE_TIME`], or has no times.
+    /// Only the last read of each key, because the history is too short to wait for
+    /// [`SETTLE_TIME`], or has no times.
     LastOfEachKey,
     /// The invocations of the reads that the file marks as final.
     Marked(FinalReads),
@@ -233,14 +236,14 @@ impl FinalReadRule {
     }
 }
 
-/// The time from the first event to the last.
+/// Returns the time from the first event to the last.
 fn duration(history: &History) -> Duration {
     let first = history.events.first().map_or(0, |event| event.time);
     let last = history.events.last().map_or(0, |event| event.time);
     Duration::from_nanos(last.saturating_sub(first))
 }
 
-/// The last event before replicas had time to settle after an update.
+/// Returns the last event within the settle time that follows the event `updated`.
 fn last_unsettled_event(history: &History, updated: u64) -> u64 {
     let events = &history.events;
     let update = events.iter().find(|event| event.index == updated);
@@ -262,8 +265,8 @@ pub use self::{CrdtKind as Object, SETTLE_TIME as SETTLES};
 mod tests {
     use super::*;
 
-    /// The verdict on operations of one key: `at f argument type answer`, each at once, at a time
-    /// in milliseconds.
+    /// Returns the verdict on operations of one key. Each is written as
+    /// `at f argument type answer`, and happens instantly at `at` milliseconds.
     fn judged(object: CrdtKind, text: &str) -> String {
         let mut lines =
             vec![r#"{"format":"tribunal-history","version":1,"workload":"x"}"#.to_owned()];
@@ -311,13 +314,13 @@ mod tests {
                 "4 remove 1 ok true; 5 read null ok [1]",
                 "undone: key 1: 1 was removed",
             ),
-            // It may have found nothing there.
+            // The remove may have found nothing.
             ("4 remove 1 ok null; 5 read null ok [1]", "valid"),
             (
                 "4 add 1 ok null; 5 remove 1 ok true; 6 read null ok [1]",
                 "valid",
             ),
-            // A short one may be one of replicas that did not agree yet.
+            // In a short history, the replicas may not have converged by the earlier read.
             ("4 read null ok []; 5 read null ok [1]", "valid"),
             ("4 read null ok [1,2]; 5 read null ok [1]", "lost: "),
             ("4 remove 1 ok false; 5 read null ok []", "lost: "),
@@ -327,7 +330,7 @@ mod tests {
                 "lost: ",
             ),
             ("4 add 4 ok null", "no read came after"),
-            // Replicas have a second.
+            // Replicas have one second to converge.
             (
                 "4000 add 4 ok null; 4900 read null ok []",
                 "no read came after",
@@ -378,7 +381,7 @@ mod tests {
                 "4 read null ok 10",
                 "unexpected: key 1: a read returned 10, but only 0 to 9 was possible",
             ),
-            // Nobody can have seen what no updates add up to.
+            // No read may return a value that is not a sum of updates.
             (
                 "4 read null ok 2; 5 read null ok 6",
                 "unexpected: key 1: a read returned 2, but no updates by then add up to that",

@@ -11,7 +11,7 @@ use crate::linearizability::calls::recorded::plain_decoder;
 use crate::model::{ModelSpec, keys};
 use crate::specification::Recorded;
 
-/// What makes the reader of one key.
+/// A function that creates the decoder for the operations of one key.
 type NewDecoder = fn(&Header, Nil) -> Result<Box<dyn OpDecoder>, String>;
 
 /// A user-defined specification, identified by its name. Create one with
@@ -19,6 +19,7 @@ type NewDecoder = fn(&Header, Nil) -> Result<Box<dyn OpDecoder>, String>;
 #[derive(Clone, Copy)]
 pub struct CustomSpec(Definition);
 
+/// The source of a specification: a Rust type, or a model that is known only at run time.
 #[derive(Clone, Copy)]
 enum Definition {
     Type(&'static SpecInfo),
@@ -33,7 +34,8 @@ struct SpecInfo {
 }
 
 impl CustomSpec {
-    /// One that stays until the program ends.
+    /// Creates a specification from a Rust type. Its description is leaked, so it lives until the
+    /// program ends.
     pub(crate) fn new<S: Recorded>(
         name: &'static str,
         about: &'static str,
@@ -79,7 +81,8 @@ impl CustomSpec {
         }
     }
 
-    /// A whole history of a model has its own way to its keys, so only a live check comes here.
+    /// Creates the decoder for one key. For a model, only live checks call this; a complete history
+    /// is split into keys elsewhere.
     pub(crate) fn decoder(self, header: &Header, nil: Nil) -> Result<Box<dyn OpDecoder>, String> {
         match self.0 {
             Definition::Type(info) => (info.decoder)(header, nil),
@@ -127,13 +130,13 @@ mod tests {
     use crate::specification::{RawCall, Recorded, Specification};
     use crate::{Checker, Conclusion, Limits, Spec};
 
-    /// Holds the largest number that it was given.
+    /// A register that holds the largest number that it was given.
     #[derive(Clone, Debug)]
     struct Largest;
 
     impl Specification for Largest {
         type State = i64;
-        /// A number to hold; nothing for a read.
+        /// A number to hold, or `None` for a read.
         type Call = Option<i64>;
         type Return = i64;
 

@@ -1,4 +1,4 @@
-//! A directed graph that grows, with topological orders, shortest paths and short cycles.
+//! A directed graph that only grows. It finds topological orders, shortest paths and short cycles.
 //!
 //! With the edges 0 → 1 and 1 → 2, the order is 0, 1, 2. After another edge 2 → 1 there is no order,
 //! and the two edges between 1 and 2 are the proof.
@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 const NONE: u32 = u32::MAX;
 
-/// The number of cycles that are compared for the shortest.
+/// The maximum number of cycles that `find_cycle` compares to pick the shortest.
 const CYCLES_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -17,13 +17,15 @@ pub(crate) struct LabeledEdge<R> {
     pub(crate) label: R,
 }
 
-/// Each edge has a reason of type `R`. Edges are numbered in the order in which they were added.
+/// A directed graph whose edges have labels of type `R`. Edges are numbered in the order in which
+/// they were added.
 #[derive(Clone, Debug)]
 pub(crate) struct Digraph<R> {
     pub(crate) edges: Vec<LabeledEdge<R>>,
-    /// The last edge from each vertex.
+    /// For each vertex, its most recently added outgoing edge.
     last: Vec<u32>,
-    /// For each edge, the previous one from the same vertex.
+    /// For each edge, the previous edge from the same vertex. This links a vertex's edges into a
+    /// list.
     previous: Vec<u32>,
 }
 
@@ -52,21 +54,22 @@ impl<R> Digraph<R> {
         self.edges.push(LabeledEdge { from, to, label });
     }
 
-    /// The number and the end of each edge from a vertex, the last one first.
+    /// Returns the number and the target of each edge from `vertex`, newest first.
     pub(crate) fn edges_from(&self, vertex: u32) -> impl Iterator<Item = (u32, u32)> {
         let mut next = self.last[vertex as usize];
         std::iter::from_fn(move || {
+            // `NONE` is out of range, so `get` ends the iteration.
             let (edge, to) = (next, self.edges.get(next as usize)?.to);
             next = self.previous[edge as usize];
             Some((edge, to))
         })
     }
 
-    /// A topological order of the vertices.
+    /// Returns a topological order of the vertices.
     ///
     /// # Errors
     ///
-    /// The edges of a short cycle.
+    /// If there is no order, returns the edges of a short cycle.
     pub(crate) fn toposort(&self) -> Result<Vec<u32>, Vec<u32>> {
         let mut before = vec![0_u32; self.vertices()];
         for edge in &self.edges {
@@ -93,8 +96,10 @@ impl<R> Digraph<R> {
         }
     }
 
-    /// A short cycle among the vertices with edges `left`, each of which has one from another.
+    /// Finds a short cycle among the vertices that `toposort` could not order. `left` counts each
+    /// vertex's incoming edges from such vertices.
     fn find_cycle(&self, mut vertex: u32, left: &[u32]) -> Vec<u32> {
+        // Give each unordered vertex one unordered predecessor.
         let mut before = vec![NONE; left.len()];
         let edges = self.edges.iter().rev();
         for edge in edges.filter(|edge| left[edge.from as usize] > 0) {
@@ -114,9 +119,11 @@ impl<R> Digraph<R> {
         cycles.min_by_key(Vec::len).unwrap_or_default()
     }
 
-    /// A shortest path of at least one edge, by edges before `bound`. Earlier edges are preferred.
+    /// Finds a shortest path of at least one edge, using only edges numbered below `bound`. Prefers
+    /// earlier edges.
     pub(crate) fn shortest_path(&self, from: u32, to: u32, bound: u32) -> Option<Vec<u32>> {
-        // One more than the edge by which each vertex was reached.
+        // Search breadth first. `by` has the edge that reached each vertex, plus 1; 0 means
+        // unvisited.
         let mut by = vec![0; self.vertices()];
         let mut open = VecDeque::from([from]);
         let mut leaving = Vec::new();

@@ -1,4 +1,4 @@
-//! Servers that must return what they are sent, as in Maelstrom's workload `echo`.
+//! Checks servers that must return each request's argument, as in Maelstrom's workload `echo`.
 //!
 //! A history is invalid if `echo "a"` returns `"b"`, and valid if it fails or times out.
 //!

@@ -1,4 +1,5 @@
-//! A single hash table for the numbers of values of any type, which are stored elsewhere.
+//! A hash table that maps values to consecutive numbers. The caller stores the values, so one table
+//! type serves values of any type.
 
 use std::hash::{BuildHasher, Hash};
 
@@ -10,9 +11,9 @@ const NONE: u32 = u32::MAX;
 
 #[derive(Default)]
 pub(crate) struct HashIndex {
-    /// The last value with each hash.
+    /// For each hash, the number of the last value that has it.
     last: FxHashMap<u64, u32>,
-    /// The previous value with the same hash.
+    /// For each number, the previous number with the same hash.
     previous: Vec<u32>,
 }
 
@@ -21,7 +22,8 @@ pub(crate) fn hash_of(thing: &impl Hash) -> u64 {
 }
 
 impl HashIndex {
-    /// The number of a value with this `hash`. `is_it` compares the value with that of a number.
+    /// Returns the number of a value with this `hash`. `is_it` says whether a number belongs to the
+    /// wanted value.
     pub(crate) fn find(&self, hash: u64, is_it: impl Fn(u32) -> bool) -> Option<u32> {
         let mut number = self.last.get(&hash).copied().unwrap_or(NONE);
         while number != NONE && !is_it(number) {
@@ -48,6 +50,8 @@ impl HashIndex {
 
     /// Forgets all numbers from `count` on.
     pub(crate) fn truncate(&mut self, count: usize) {
+        // Move each chain's head back past the forgotten numbers, and drop the chains that become
+        // empty.
         self.last.retain(|_, last| {
             while *last != NONE && *last as usize >= count {
                 *last = self.previous[*last as usize];

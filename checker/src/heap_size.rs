@@ -2,8 +2,8 @@
 
 use tribunal_histories::Value;
 
-/// The bytes that an allocation of `bytes` takes: allocators keep a word next to
-/// it, and round up to two words.
+/// Returns the real size of an allocation of `bytes`. Allocators keep a word next to it, and round
+/// up to two words.
 pub(crate) const fn allocated(bytes: usize) -> usize {
     const WORD: usize = size_of::<usize>();
     match bytes {
@@ -12,8 +12,8 @@ pub(crate) const fn allocated(bytes: usize) -> usize {
     }
 }
 
-/// The bytes of a hash table that holds `len` entries of type `T` and has room
-/// for `capacity`.
+/// Returns the size in bytes of a hash table that holds `len` entries of type `T` and has room for
+/// `capacity`.
 pub(crate) fn table<T>(capacity: usize, len: usize) -> usize {
     // An eighth of the buckets stays free, and each has a control byte.
     let buckets = match capacity {
@@ -21,19 +21,20 @@ pub(crate) fn table<T>(capacity: usize, len: usize) -> usize {
         _ => (capacity * 8).div_ceil(7).next_power_of_two(),
     };
     let bytes = buckets * (size_of::<T>() + 1);
-    // A full table is about to be copied to one twice as large.
+    // A nearly full table is about to be copied to one twice as large, and both exist during the
+    // copy.
     let is_full = capacity - len < capacity / 64;
     bytes * if is_full { 3 } else { 1 }
 }
 
-/// The bytes of a list that grows.
+/// Returns the size in bytes of a vector that may still grow.
 pub(crate) fn list<T>(list: &Vec<T>) -> usize {
-    // A full one is about to be copied to one twice as large.
+    // A nearly full vector is about to double in size.
     let is_full = list.capacity() - list.len() < 64;
     list.capacity() * size_of::<T>() * if is_full { 2 } else { 1 }
 }
 
-/// The bytes that a value holds on the heap.
+/// Returns the number of bytes that a value holds on the heap.
 pub(crate) fn value(it: &Value) -> usize {
     match it {
         Value::Null | Value::Bool(_) | Value::Int(_) => 0,
@@ -46,7 +47,7 @@ pub(crate) fn value(it: &Value) -> usize {
     }
 }
 
-/// The bytes that a list of values holds on the heap.
+/// Returns the number of bytes that a list of values holds on the heap.
 pub(crate) fn values<'a>(list: impl IntoIterator<Item = &'a Value>) -> usize {
     let (mut count, mut beside) = (0, 0);
     for it in list {
@@ -56,8 +57,8 @@ pub(crate) fn values<'a>(list: impl IntoIterator<Item = &'a Value>) -> usize {
     allocated(count * size_of::<Value>()) + beside
 }
 
-/// The bytes of a tree that holds `len` entries of type `T`, in nodes that have
-/// room for eleven each and are about two thirds full.
+/// Returns the size in bytes of a B-tree that holds `len` entries of type `T`. Each node has room
+/// for eleven entries, and is about two thirds full.
 pub(crate) fn tree<T>(len: usize) -> usize {
     let nodes = match len {
         0 => 0,

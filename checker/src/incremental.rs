@@ -1,7 +1,7 @@
 //! Incremental linearizability: a verdict after each event of a growing history.
 //!
 //! In a model checker, each history differs from its predecessor by one event. So this checker
-//! keeps one linearization of the operations so far, and changes it as little as each answer
+//! keeps one linearization of the operations so far, and changes it as little as each response
 //! requires:
 //!
 //! | the operation that completes | action |
@@ -18,30 +18,32 @@
 //! | a read begins, and returns 1 | `write 1`, `read 1` |
 //! | the write fails | none: the history is invalid |
 //!
-//! Every order that is kept was replayed from the initial state, with all known answers. If none is
-//! kept, the search has shown that none exists. So after each event, the verdict is that of
+//! Every order that is kept was replayed from the initial state, with all known responses. If none
+//! is kept, the search has shown that none exists. So after each event, the verdict is that of
 //! [`crate::is_linearizable_small`] on the history so far.
 //!
-//! An open operation is in the order only if its effect is needed. Its answer may later contradict
-//! its position. An order still shows that position, which a set of operations with a state would
-//! not.
+//! An operation is *open* until it completes or fails. An open operation is in the order only if
+//! its effect is needed. Its response may later contradict its position. An order still shows that
+//! position, which a set of operations with a state would not.
 //!
 //! The alternative is to keep all configurations, each a set of operations and a state, and to
-//! extend them just in time at each answer (Lowe 2017, "Testing for linearizability"). But a
-//! configuration would have to keep what each open operation saw. One answer could then turn `n`
-//! open writes into `n!` configurations, in every state of the model. One order takes a few bytes,
-//! and the next answer seldom contradicts it.
+//! extend them just in time at each response (Lowe 2017, "Testing for linearizability"). But a
+//! configuration would have to keep the value that each open operation saw. One response could then
+//! turn `n` open writes into `n!` configurations, in every state of the model. One order takes a
+//! few bytes, and the next response seldom contradicts it.
 
 use smallvec::SmallVec;
 
 use crate::small::{OPERATIONS_MAX, OpOrder, SmallSearch, set_bits};
 use crate::specification::Specification;
 
-/// The dead ends after which a search counts as hard, and those that each guess may have.
+/// The number of dead ends after which a search counts as hard.
 const EASY_DEAD_ENDS: u32 = 1_000;
+/// The number of dead ends that each guess of `guess_order` may reach.
 const GUESS_DEAD_ENDS: u32 = 20_000;
 
-/// How far from its expected place each guess lets an open operation take effect.
+/// For each guess, the distance from its expected position within which an open operation may take
+/// effect.
 const GUESS_SLACKS: [usize; 5] = [0, 1, 2, 4, 8];
 
 /// The call of an operation, and its return if it has one.
@@ -60,13 +62,13 @@ pub struct Incremental<S: Specification> {
     specification: S,
     /// The operations by index; `None` for one that was not invoked.
     operations: SmallVec<[Option<TrackedOp<S>>; 4]>,
-    /// The set of completed operations.
+    /// The completed operations, as a bit set.
     completed: u64,
-    /// The set of failed operations, which no order contains.
+    /// The failed operations, as a bit set. No order contains them.
     failed: u64,
     /// A linearization of all completed operations and some open ones, if there is one.
     order: Option<OpOrder>,
-    /// The most dead ends of one search for an order.
+    /// The maximum number of dead ends in one search for an order.
     dead_ends_max: u32,
     has_given_up: bool,
 }
@@ -75,7 +77,7 @@ pub struct Incremental<S: Specification> {
 struct TrackedOp<S: Specification> {
     call: S::Call,
     returned: Option<S::Return>,
-    /// The set of operations that had completed when this one was invoked.
+    /// The operations that had completed when this one was invoked, as a bit set.
     before: u64,
     /// The number of operations that were invoked before this one.
     turn: u8,
@@ -95,12 +97,13 @@ impl<S: Specification> Incremental<S> {
         }
     }
 
-    /// Limits each search for an order, whose time is exponential in the open operations.
+    /// Limits the number of dead ends in each search for an order. Without a limit, a search can
+    /// take time exponential in the number of open operations.
     pub fn give_up_after(&mut self, dead_ends: u32) {
         self.dead_ends_max = dead_ends;
     }
 
-    /// Returns true if a search has reached its limit. No later event is judged then.
+    /// Returns true if a search has reached its limit. Later events are then not checked.
     pub fn has_given_up(&self) -> bool {
         self.has_given_up
     }
@@ -126,7 +129,7 @@ impl<S: Specification> Incremental<S> {
         assert!(index < OPERATIONS_MAX, "there are {OPERATIONS_MAX} at most");
         if self.failed >> index & 1 == 1 {
             self.failed &= !(1 << index);
-            // The operation may take effect after all, which can explain other answers.
+            // The operation may take effect after all, which can explain other responses.
             self.update_order(|_, order| Some(order));
             return;
         }
@@ -144,7 +147,7 @@ impl<S: Specification> Incremental<S> {
         });
     }
 
-    /// Records the answer of an operation. Returns true if the history is linearizable.
+    /// Records the response of an operation. Returns true if the history is linearizable.
     ///
     /// # Panics
     ///
@@ -156,6 +159,8 @@ impl<S: Specification> Incremental<S> {
         self.completed |= 1 << index;
 
         self.update_order(|checker, mut order| {
+            // The operation may be in the order already. It stays if its response fits that
+            // position.
             if order.places().any(|placed| placed == index) {
                 if checker.is_legal(&order) {
                     return Some(order);
@@ -177,6 +182,7 @@ impl<S: Specification> Incremental<S> {
         self.failed |= 1 << index;
         self.update_order(|checker, mut order| {
             let was_placed = order.remove(index);
+            // Other responses may have depended on the effect of the failed operation.
             if was_placed && !checker.is_legal(&order) {
                 return None;
             }
@@ -186,8 +192,9 @@ impl<S: Specification> Incremental<S> {
 
     /// Repairs the order with `adapt`, or else searches for another one.
     ///
-    /// It also searches if there was no order. Some calls do more with their answer than without,
-    /// such as an acquire of [`crate::specification::Lease`], so an answer can make a history valid.
+    /// Also searches if there was no order. Some calls do more with their response than without,
+    /// such as an acquire of [`crate::specification::Lease`], so a response can make a history
+    /// valid.
     fn update_order(&mut self, adapt: impl FnOnce(&Self, OpOrder) -> Option<OpOrder>) -> bool {
         let previous = self.order;
         self.order = previous.and_then(|order| adapt(self, order));
@@ -206,7 +213,7 @@ impl<S: Specification> Incremental<S> {
         self.operations[index].as_ref().expect("it was invoked")
     }
 
-    /// The set of operations that may have taken effect.
+    /// Returns the operations that may have taken effect, as a bit set.
     fn live_ops(&self) -> u64 {
         let invoked = (0..self.operations.len()).filter(|index| self.knows(*index));
         invoked.fold(0, |all, index| all | 1 << index) & !self.failed
@@ -217,7 +224,7 @@ impl<S: Specification> Incremental<S> {
         self.specification.step(state, call, returned.as_ref())
     }
 
-    /// The state after these operations, if the specification allows them in this order.
+    /// Returns the state after these operations, if the specification allows them in this order.
     fn replay(&self, state: S::State, mut places: impl Iterator<Item = usize>) -> Option<S::State> {
         places.try_fold(state, |state, index| self.step(&state, index))
     }
@@ -235,6 +242,7 @@ impl<S: Specification> Incremental<S> {
             .or_else(|| self.before_end(order, index))
     }
 
+    /// Appends the operation `index`, if it is legal in the final state `end`.
     fn at_end(&self, order: &OpOrder, index: usize, end: &S::State) -> Option<OpOrder> {
         self.step(end, index)?;
         let mut order = *order;
@@ -242,7 +250,7 @@ impl<S: Specification> Incremental<S> {
         Some(order)
     }
 
-    /// Appends an open operation whose effect this one needs, and then this one.
+    /// Appends an open operation whose effect the operation `index` needs, and then `index` itself.
     fn after_open(&self, order: &OpOrder, index: usize, end: &S::State) -> Option<OpOrder> {
         let placed = order.places().fold(0, |placed, index| placed | 1 << index);
         set_bits(self.live_ops() & !self.completed & !placed).find_map(|open| {
@@ -255,13 +263,14 @@ impl<S: Specification> Incremental<S> {
 
     /// Inserts the operation before others that it overlaps, as late as possible.
     fn before_end(&self, order: &OpOrder, index: usize) -> Option<OpOrder> {
-        // It must follow the operations that had completed when it was invoked.
+        // The operation must follow those that had completed when it was invoked.
         let before = self.operation(index).before;
         let last_before = order.places().rposition(|other| before >> other & 1 == 1);
         let first = last_before.map_or(0, |last| last + 1);
 
         let mut state = self.specification.initial();
         let mut found = None;
+        // Keep the last position at which both the operation and the rest of the order are legal.
         for (place, next) in order.places().enumerate() {
             if place >= first
                 && let Some(left) = self.step(&state, index)
@@ -278,13 +287,15 @@ impl<S: Specification> Incremental<S> {
     }
 
     fn search_order(&mut self, previous: OpOrder) {
+        // `plain` returns `None` if it gave up, and `Some(None)` if no order exists.
         let plain = |dead_ends_max| {
             let mut search = self.new_search(dead_ends_max);
             let order = search.find_order().then_some(search.order);
             (order.is_some() || !search.has_given_up()).then_some(order)
         };
 
-        // Most histories are easy. A hard one mostly has an order, which a guess finds much sooner.
+        // Most histories are easy. A hard history usually has an order, which a guess finds much
+        // sooner than a full search.
         let decided = plain(EASY_DEAD_ENDS)
             .or_else(|| self.guess_order(&previous).map(Some))
             .or_else(|| plain(u32::MAX));
@@ -292,12 +303,13 @@ impl<S: Specification> Incremental<S> {
         self.order = decided.flatten();
     }
 
-    /// Searches only the orders in which open operations stay near their places in the previous order, or
-    /// else near their invocations. Each could take effect at any later time, which multiplies the
-    /// orders, but real systems apply an operation soon or never.
+    /// Searches only the orders in which open operations stay near their positions in the previous
+    /// order, or else near their invocations. An open operation could take effect at any later
+    /// time, which multiplies the orders, but real systems apply an operation soon or never.
     fn guess_order(&self, previous: &OpOrder) -> Option<OpOrder> {
         let is_live = |index: &usize| self.live_ops() >> index & 1 == 1;
         let mut sequence = Vec::from_iter(previous.places().filter(is_live));
+        // Put each remaining open operation before the first operation that was invoked after it.
         for open in set_bits(self.live_ops() & !self.completed) {
             if !sequence.contains(&open) {
                 let turn = |index: usize| self.operation(index).turn;
@@ -384,17 +396,18 @@ mod tests {
         assert!(read_of(&[2, 3, 4, 6, 7, 8, 9, 10, 99]));
     }
 
-    /// What happens to an operation at its next turn, and a number to draw by.
+    /// A client, a number that decides the fate of its operation at this turn, and a number for
+    /// random choices.
     type Turn = (usize, u8, usize);
 
-    /// What clients do, judged event by event and each time as a whole.
+    /// A simulated history, which is checked after each event both incrementally and as a whole.
     struct Told<S: Specification> {
         specification: S,
         checker: Incremental<S>,
         operations: Vec<TimedCallOf<S>>,
         failed: Vec<bool>,
         events: u32,
-        /// How often the history was linearizable, and how often not.
+        /// The number of times that the history was linearizable, and that it was not.
         verdicts: [u32; 2],
     }
 
@@ -456,10 +469,10 @@ mod tests {
             self.verdicts[usize::from(!whole)] += 1;
         }
 
-        /// Clients with one operation at a time, which are answered at their second
-        /// turn: mostly with what the object answers if it is carried out now or
-        /// was at the invocation, as far as `answers` has that, at times with any
-        /// answer; a few fail and are tried again, and some stay open for ever.
+        /// Simulates clients that have one operation at a time, and get the response at their
+        /// second turn. The response is usually the object's, if `answers` has it, from executing
+        /// the call either now or at its invocation. At times it is an arbitrary response. A few
+        /// operations fail and are retried, and some stay open forever.
         fn play(&mut self, turns: &[Turn], calls: &[(S::Call, Vec<S::Return>)]) {
             let mut open: Vec<(usize, usize, S::State)> = Vec::new();
             let mut object = self.specification.initial();
@@ -507,7 +520,7 @@ mod tests {
         }
     }
 
-    /// Thousands of histories, each judged after each event.
+    /// Compares both checkers on thousands of histories, after each event.
     fn agrees_with_the_whole<S: Specification>(
         specification: S,
         calls: &[(S::Call, Vec<S::Return>)],
@@ -529,7 +542,7 @@ mod tests {
         );
     }
 
-    /// A call of a recorded object, its argument, and a list of answers.
+    /// A call of a recorded object, its argument, and a list of responses.
     type Sample<'a> = (&'a str, &'a str, &'a str);
 
     fn recorded_agrees<S: Recorded>(initial: &str, calls: &[Sample<'_>]) {

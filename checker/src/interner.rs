@@ -8,7 +8,7 @@ use tribunal_histories::Value;
 
 use crate::heap_size;
 
-/// Whole numbers from 0 up to this are looked up without hashing.
+/// Integers from 0 up to this number are always looked up without hashing.
 const SMALL_INTS: usize = 64;
 
 /// An interned value: its number in an [`Interner`]. Equal values have equal symbols.
@@ -18,12 +18,12 @@ pub struct Symbol(u32);
 impl Symbol {
     /// The symbol of [`Value::Null`] in every interner.
     pub const NULL: Symbol = Symbol(0);
-    /// The number itself.
+    /// Returns the symbol's number.
     pub(crate) const fn number(self) -> u32 {
         self.0
     }
 
-    /// The symbol with this number. An interner must have assigned it.
+    /// Returns the symbol with this number. An interner must have assigned it.
     pub(crate) const fn numbered(number: u32) -> Symbol {
         Symbol(number)
     }
@@ -32,7 +32,7 @@ impl Symbol {
     const EMPTY: Symbol = Symbol(1);
 }
 
-/// The size of a table of symbols or states at some time.
+/// A snapshot of the size of a table of symbols or states.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct InternerSize {
     pub(crate) count: usize,
@@ -46,10 +46,12 @@ pub(crate) struct InternerSize {
 #[derive(Clone, Debug)]
 pub struct Interner {
     entries: Vec<Interned>,
-    /// The symbols of small whole numbers.
+    /// The symbols of small non-negative integers, indexed by value.
     small: Vec<Option<Symbol>>,
     plain: FxHashMap<Value, Symbol>,
+    /// The symbol of each list, by the list without its last element, and that element.
     lists: FxHashMap<(Symbol, Symbol), Symbol>,
+    /// A cache of the concatenations of two strings.
     texts: FxHashMap<(Symbol, Symbol), Symbol>,
     /// The bytes that the plain values hold on the heap.
     heap: usize,
@@ -63,7 +65,7 @@ enum Interned {
 }
 
 impl InternerSize {
-    /// Returns true if the symbol existed at that time.
+    /// Returns true if the symbol existed when the snapshot was taken.
     pub(crate) fn includes(&self, symbol: Symbol) -> bool {
         (symbol.0 as usize) < self.count
     }
@@ -115,6 +117,7 @@ impl Interner {
                 self.small[place] = Some(symbol);
             }
             None => {
+                // The map holds a second copy of the value.
                 self.plain.insert(value.clone(), symbol);
                 self.heap += heap_size::value(value);
             }
@@ -126,7 +129,7 @@ impl Interner {
         self.entries.len()
     }
 
-    /// The current size, to which [`Interner::truncate`] can return.
+    /// Returns the current size, to which [`Interner::truncate`] can return.
     pub(crate) fn size(&self) -> InternerSize {
         InternerSize {
             count: self.entries.len(),
@@ -135,7 +138,8 @@ impl Interner {
         }
     }
 
-    /// Forgets all values that were added since. The caller must hold none of their symbols.
+    /// Forgets all values that were added after the snapshot `known`. The caller must hold none of
+    /// their symbols.
     pub(crate) fn truncate(&mut self, known: InternerSize) {
         if self.entries.len() == known.count {
             return;
@@ -177,7 +181,7 @@ impl Interner {
         }
     }
 
-    /// The text that a symbol stands for, if its value is a text.
+    /// Returns the string that a symbol stands for, if its value is a string.
     pub(crate) fn text(&self, symbol: Symbol) -> Option<&str> {
         match &self.entries[symbol.0 as usize] {
             Interned::Plain(Value::Text(text)) => Some(text),
@@ -185,7 +189,7 @@ impl Interner {
         }
     }
 
-    /// The symbol of a text, if it has one.
+    /// Returns the symbol of a string, if it was interned.
     pub(crate) fn find_text(&self, text: &str) -> Option<Symbol> {
         self.plain.get(&Value::Text(text.to_owned())).copied()
     }
@@ -195,8 +199,8 @@ impl Interner {
         matches!(entry, Interned::EmptyList | Interned::List { .. })
     }
 
-    /// Each list, paired with the same list without its last element, the newest first. The empty
-    /// list comes last, paired with null.
+    /// Returns each list, newest first, paired with the same list without its last element. The
+    /// empty list comes last, paired with null.
     pub(crate) fn list_prefixes(&self) -> impl Iterator<Item = (Symbol, Symbol)> {
         let all = self.entries.iter().enumerate().rev();
         let fronts = all.filter_map(|(number, entry)| match *entry {
@@ -228,7 +232,8 @@ impl Interner {
         Some(symbol)
     }
 
-    /// The symbol of `front` with `last` appended, if it has one. `front` is a list or null.
+    /// Returns the symbol of `front` with `last` appended, if it was interned. `front` is a list or
+    /// null.
     pub(crate) fn find_pushed(&self, front: Symbol, last: Symbol) -> Option<Symbol> {
         let front = match front {
             Symbol::NULL => Symbol::EMPTY,

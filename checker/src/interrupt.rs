@@ -15,7 +15,7 @@ pub fn is_requested() -> bool {
     REQUESTED.load(Ordering::Relaxed)
 }
 
-/// The reason of what is unknown then.
+/// The reason that an unknown verdict gives after an interruption.
 pub(crate) const REASON: &str = "it was interrupted";
 
 #[doc(hidden)] // former names

@@ -1,12 +1,13 @@
-//! Job queues: every accepted job runs.
+//! Checks job queues: every accepted job must run.
 //!
 //! | operation | argument | answer |
 //! |---|---|---|
 //! | `submit` | a job that no other operation submits | ignored |
 //! | `runs` | a job | the number of times that it has run; null for 0 |
 //!
-//! A `runs` that is marked as final says that the job has had its time. If it returns 0 for an accepted
-//! job, that job is *overdue*. A job that is submitted after that is a *probe*, and shows the cause:
+//! A `runs` that is marked as final says that the job's deadline has passed. If it returns 0 for an
+//! accepted job, that job is *overdue*. A job that is submitted after that is a *probe*, and shows
+//! the cause:
 //!
 //! | the probe | the overdue job | anomaly |
 //! |---|---|---|
@@ -49,14 +50,15 @@ pub struct Report {
 #[derive(Clone, Copy)]
 struct Job<'a> {
     submit: &'a Operation,
-    /// The highest answer, and the first operation that got it.
+    /// The highest number of runs that was reported.
     runs: u64,
+    /// The first read that returned `runs`.
     seen_running: Option<&'a Operation>,
-    /// The first and the last final read that returned 0 before that.
+    /// The earliest and the latest final read that returned 0, before the job was seen running.
     overdue: Option<[&'a Operation; 2]>,
 }
 
-/// The number of runs in an answer to [`RUNS`], if it is one.
+/// Returns the number of runs in a response to [`RUNS`], or `None` if the response is not a count.
 pub fn count_runs(answer: &Value) -> Option<u64> {
     match answer {
         Value::Null => Some(0),
@@ -78,6 +80,7 @@ pub fn check(history: &History, delivery: Delivery) -> Result<Report, HistoryErr
     let mut jobs = Vec::from_iter(jobs.into_values());
     jobs.sort_unstable_by_key(|job| job.submit.invoked);
     let repeated = Vec::from_iter(jobs.iter().filter(|job| job.runs > 1).copied());
+    // Only accepted jobs have to run.
     jobs.retain(|job| matches!(job.submit.outcome, Outcome::Ok(_)));
 
     let mut breach = unexpected.or_else(|| find_overdue(&jobs));
@@ -120,7 +123,8 @@ fn read_submissions<'a>(
     Ok(jobs)
 }
 
-/// Adds the answers to their jobs. Returns the first one that no submission explains.
+/// Adds the responses of `runs` to their jobs. Returns the first response that no submission
+/// explains.
 fn read_runs<'a>(
     history: &History,
     operations: &'a [Operation],
@@ -153,6 +157,7 @@ fn read_runs<'a>(
     Ok(unexpected)
 }
 
+/// Returns a violation if `submit` cannot explain why `read` saw the job run.
 fn find_unexpected<'a>(submit: Option<&'a Operation>, read: &'a Operation) -> Option<Breach<'a>> {
     let how = match submit {
         None => ", but was never submitted",
@@ -168,8 +173,9 @@ fn find_unexpected<'a>(submit: Option<&'a Operation>, read: &'a Operation) -> Op
     ))
 }
 
-/// `accepted` is in the order of submission.
+/// Finds overdue jobs, and names the anomaly. `accepted` is in order of submission.
 fn find_overdue<'a>(accepted: &[Job<'a>]) -> Option<Breach<'a>> {
+    // Jobs that were submitted after the first missed deadline are probes.
     let deadline = accepted
         .iter()
         .filter_map(|job| Some(job.overdue?[0].invoked))
@@ -178,7 +184,8 @@ fn find_overdue<'a>(accepted: &[Job<'a>]) -> Option<Breach<'a>> {
         accepted.split_at(accepted.partition_point(|job| job.submit.invoked < deadline));
     let is_missing = |job: &Job<'_>| job.overdue.is_some() && job.runs == 0;
 
-    // The jobs before the last one that ran may have been lost long before the workers stopped.
+    // Blame the stall only for the missing jobs at the end. Earlier ones may have been lost long
+    // before the workers stopped.
     let waiting = jobs.iter().rev().take_while(|job| is_missing(job)).count();
     if probes.first().is_some_and(is_missing) {
         return accuse(
@@ -216,7 +223,8 @@ fn find_repeat<'a>(repeated: &[Job<'a>]) -> Option<Breach<'a>> {
     ))
 }
 
-/// The first of these overdue jobs is the example.
+/// Builds a violation for these overdue jobs, with the first as the example. Returns `None` if
+/// there are none.
 fn accuse<'a>(property: &'static str, jobs: &[Job<'a>], fate: &str) -> Option<Breach<'a>> {
     let (job, others) = jobs.split_first()?;
     let why = format!(
@@ -240,6 +248,7 @@ fn list_others(jobs: &[Job<'_>]) -> String {
     )
 }
 
+/// Returns the reason for an unknown verdict, if any accepted job has not run.
 fn describe_backlog(accepted: &[Job<'_>]) -> Option<String> {
     let waiting = Vec::from_iter(
         accepted
@@ -261,7 +270,8 @@ mod tests {
     use super::*;
     use crate::total_queue::tests::read;
 
-    /// Job 1 is accepted first. `final` is a `runs` with that mark.
+    /// Checks a history that begins with the accepted job 1. `final` is a `runs` that is marked as
+    /// final.
     fn judge(rest: &str, delivery: Delivery) -> &'static str {
         let text = format!("submit 1 ok 1\n{}", rest.replace(", ", "\n"));
         let mut history = read(&text.replace("final", RUNS));

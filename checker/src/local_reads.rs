@@ -1,6 +1,6 @@
-//! Reads from a single replica that report the log position they reflect.
+//! Checks reads from a single replica that report the log position they reflect.
 //!
-//! Some systems answer reads from any replica and say how old the answer may be, as ZooKeeper does
+//! Some systems serve reads from any replica and say how old the response may be, as ZooKeeper does
 //! with zxids. Such reads are not linearizable, but they have these guarantees (ZooKeeper
 //! programmer's guide, "Consistency Guarantees"):
 //!
@@ -100,7 +100,7 @@ pub(crate) fn explain_session_order(history: &History, names: ClientNames<'_>) -
     Some(session_order(&ops?, names)?.why)
 }
 
-/// An operation as this checker sees it.
+/// A `set` or a `get`, with the position that it reported.
 struct LocalOp<'a> {
     process: u64,
     key: &'a Value,
@@ -108,7 +108,7 @@ struct LocalOp<'a> {
     completed: Option<u64>,
     is_write: bool,
     has_failed: bool,
-    /// The value that it writes, or that it read if it has a position.
+    /// The value that a write wrote, or that a successful read returned.
     value: &'a Value,
     /// The position that the client received, if the operation succeeded.
     position: Option<i64>,
@@ -151,7 +151,7 @@ struct PlacedOp<'a> {
 /// The operations on a key.
 #[derive(Default)]
 struct KeyOps<'a> {
-    /// The writes with a known position, sorted by it.
+    /// The writes with a known position, sorted by position.
     placed: Vec<PlacedOp<'a>>,
     /// Every write, by its value.
     written: FxHashMap<&'a Value, &'a LocalOp<'a>>,
@@ -160,7 +160,7 @@ struct KeyOps<'a> {
 }
 
 impl<'a> KeyOps<'a> {
-    /// The writes with a known position up to this one.
+    /// Returns the writes whose known position is at most `position`.
     fn until(&self, position: i64) -> &[PlacedOp<'a>] {
         let count = self
             .placed
@@ -168,7 +168,7 @@ impl<'a> KeyOps<'a> {
         &self.placed[..count]
     }
 
-    /// The number of reads that missed the next write, which had completed when they began.
+    /// Counts the reads that missed the next write, which had completed when they began.
     fn count_stale(&self) -> usize {
         let is_stale = |read: &&PlacedOp<'_>| {
             let next = self.placed.get(self.until(read.position).len());
@@ -178,8 +178,9 @@ impl<'a> KeyOps<'a> {
         self.reads.iter().filter(is_stale).count()
     }
 
-    /// Sorts the operations by position. Of two writes with the same one, keeps the later.
+    /// Sorts the operations by position. If two writes have the same position, keeps the later one.
     fn sort(&mut self) {
+        // Reverse first, because `dedup_by_key` keeps the first of equal entries.
         self.placed.reverse();
         sort_by_u64(&mut self.placed, |placed| to_unsigned(placed.position));
         self.placed.dedup_by_key(|placed| placed.position);
@@ -218,8 +219,8 @@ fn witness<const N: usize>(property: &'static str, why: String, ops: [&LocalOp<'
     Witness::new(property, &Value::Null, why, ops.iter().map(|op| op.invoked))
 }
 
-/// Write Order: positions are distinct, and a write that completed before another began has the
-/// lower one.
+/// Checks Write Order: positions are distinct, and a write that completed before another began has
+/// the lower position.
 fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
     let is_placed = |op: &&LocalOp<'_>| op.is_write && op.position.is_some();
     let begun: Vec<&LocalOp<'_>> = ops.iter().filter(is_placed).collect();
@@ -253,7 +254,7 @@ fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
     None
 }
 
-/// Session Order: the positions that a client receives never decrease.
+/// Checks Session Order: the positions that a client receives never decrease.
 fn session_order(ops: &[LocalOp<'_>], names: ClientNames<'_>) -> Option<Witness> {
     let mut latest: FxHashMap<u64, &LocalOp<'_>> = FxHashMap::default();
     let mut ended: Vec<&LocalOp<'_>> = ops.iter().filter(|op| op.position.is_some()).collect();
@@ -273,9 +274,10 @@ fn session_order(ops: &[LocalOp<'_>], names: ClientNames<'_>) -> Option<Witness>
     None
 }
 
-/// Local Reads: a read returns the result of all writes up to its position.
+/// Checks Local Reads: a read returns the result of all writes up to its position.
 fn local_reads(keys: &OpsByKey<'_>) -> Option<Witness> {
     let mut keys: Vec<_> = keys.iter().collect();
+    // Sort the keys, so that the counterexample does not depend on the order of the hash map.
     sort_with(&mut keys, |one, other| one.0.cmp(other.0));
     keys.into_iter().find_map(|(_, key)| check_key(key))
 }
@@ -319,6 +321,7 @@ fn check_change<'a>(
     replaced: &FxHashSet<&Value>,
 ) -> Option<Conflict<'a>> {
     let (at, position) = (previous.position, read.position);
+    // Nil is the initial value, so it is never new after another value.
     let is_old = replaced.contains(read.op.value) || *read.op.value == Value::Null;
     if at != position && !is_old {
         return None;
@@ -350,6 +353,7 @@ fn check_read<'a>(
     let PlacedOp { position, op } = read;
     let last_write = key.until(position).last().copied();
     if *op.value == Value::Null {
+        // Nil is correct only if no write lies at or before this position.
         let PlacedOp {
             position: at,
             op: with,
@@ -459,7 +463,7 @@ mod tests {
 
     use super::*;
 
-    /// One operation of a history in which each ends before the next begins.
+    /// An operation of a sequential history: its process, name, argument and outcome.
     type Told = (u64, &'static str, i64, Outcome);
 
     fn history(latest: &[Told]) -> History {
@@ -571,8 +575,8 @@ mod tests {
         assert!(check(&history(&bare)).is_err());
     }
 
-    /// Whether open writes can be put somewhere so that every read is right:
-    /// by trying all places.
+    /// Returns whether the open writes can be positioned so that every read is correct, by trying
+    /// all positions.
     fn reads_fit(latest: &[Told]) -> bool {
         let open: Vec<usize> = (0..latest.len())
             .filter(|place| latest[*place].1 == SET && latest[*place].3 == Outcome::Info)
@@ -590,10 +594,11 @@ mod tests {
         }
     }
 
-    /// Positions are spread by this, so that open writes fit between them.
+    /// The factor by which positions are spread, so that open writes fit between them.
     const SPREAD: i64 = 4;
     const POSITIONS: i64 = 6;
-    /// Places of an open write; the last stands for none.
+    /// The number of possible positions of an open write. The last one means that it never took
+    /// effect.
     const PLACES: i64 = (POSITIONS + 1) * SPREAD;
 
     fn fits(latest: &[Told], open: &[usize], chosen: &[i64]) -> bool {
@@ -652,7 +657,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(16 * ProptestConfig::default().cases))]
 
-        /// Each operation has a client of its own, so that reads alone decide.
+        /// Each operation has its own client, so that only the reads decide the verdict.
         #[test]
         fn verdicts_on_reads_agree_with_brute_force(
             drawn in prop::collection::vec((any::<bool>(), outcome(), 0..=POSITIONS, 0..6_i64), 1..7)

@@ -1,4 +1,4 @@
-//! Logs with offsets, such as those of Kafka, Redpanda and Maelstrom.
+//! Checks logs with offsets, such as those of Kafka, Redpanda and Maelstrom.
 //!
 //! Decides whether every message stays at one offset, and reaches the consumers in order. This
 //! history is invalid, because the poll skips `b`:
@@ -10,7 +10,8 @@
 //! poll from 0     ok [[0, a], [3, c]]
 //! ```
 //!
-//! With `[1, b]` in the answer it would be valid: nothing shows that offset 2 holds a message.
+//! With `[1, b]` in the response, the history would be valid: nothing shows that offset 2 holds a
+//! message.
 //!
 //! | operation | argument | answer |
 //! |---|---|---|
@@ -29,9 +30,9 @@
 //! - **Backwards**: offsets decrease within the polls of an operation, between the polls of an
 //!   assigned client, or between the sends of a client.
 //! - **Lost**: the polls of an operation, or two polls of an assigned client, skip an offset that
-//!   holds a message; or nobody polled an acknowledged message, although a later one was polled; or
-//!   a poll after the last `send` found nothing, although there is a message from its offset on, and
-//!   no later poll at the same node found one.
+//!   holds a message; or no client polled an acknowledged message, although a later one was polled;
+//!   or a poll after the last `send` found nothing, although there is a message from its offset on,
+//!   and no later poll at the same node found one.
 //!
 //! Kafka does not promise the rest: an offset may have no message, polls may miss new messages
 //! while clients still send, and a rebalance may move a subscribed client. A client that neither
@@ -39,10 +40,10 @@
 //! whole (Jepsen's G1c and precommitted reads).
 //!
 //! The verdict is unknown if a poll of unknown outcome may have returned a missing message, or if
-//! nobody polled the last messages and the last polls found nothing.
+//! no client polled the last messages and the last polls found nothing.
 //!
-//! Some recorders repeat the message as the answer of a `send`. This is assumed if every answer is
-//! its own message, and polls show other offsets.
+//! Some recorders repeat the message as the response of a `send`. The checker assumes this if every
+//! response equals its own message, and polls show other offsets.
 //!
 //! Source: `jepsen.tests.kafka`.
 
@@ -76,7 +77,8 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let mut replay = Replay::run(history, &operations, SendAnswers::Offsets)?;
     let mut verdict = judge(&replay);
 
-    // Messages that are mistaken for offsets contradict the polls, so try the other reading.
+    // If repeated messages were mistaken for offsets, they contradict the polls, so try the other
+    // interpretation.
     let is_contradiction = matches!(&verdict, Verdict::Invalid(found) if found.property != LOST);
     if is_contradiction && !replay.has_offsets {
         drop(replay);
@@ -89,7 +91,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     Ok(ValueReport::new(verdict, &operations, keys, polled))
 }
 
-/// Judges the complete logs. Certain violations come first, so that a doubt cannot hide one.
+/// Checks the complete logs. Certain violations come first, so that a doubt cannot hide one.
 fn judge(replay: &Replay<'_>) -> Verdict<Witness> {
     if let Some(witness) = &replay.first_violation {
         return Verdict::Invalid(witness.clone());
@@ -113,7 +115,8 @@ fn judge(replay: &Replay<'_>) -> Verdict<Witness> {
         return Verdict::Invalid(breach.into_witness(&key.to_value()));
     }
 
-    // A poll that names no offset does not say where it looked, so its empty answer proves no loss.
+    // A poll that names no offset does not say where it looked, so its empty response proves no
+    // loss.
     for (key, log) in &replay.logs {
         if replay.has_empty_final_poll
             && let Some(message) = log.unpolled_tail()
@@ -194,10 +197,10 @@ mod tests {
             open.ends_with("polls of unknown outcome may have returned it"),
             "{open}"
         );
-        // Others may still have been on their way.
+        // Other messages may still have been on their way.
         assert_eq!(judged(r#"poll 0 ok []; send "a" ok 0"#), "valid");
         assert_eq!(judged(r#"send "a" ok 5; send "b" ok 4"#), "valid");
-        // Answers that only repeat the message tell no offset.
+        // Responses that only repeat the message reveal no offset.
         let repeated = |last: &str| {
             judged(&format!(
                 "send 7 ok 7; send 8 ok 8; send 9 ok {last}; poll 0 ok [[0,7],[1,8]]"
@@ -238,7 +241,7 @@ mod tests {
         assert!(after(both).starts_with("backwards: "));
     }
 
-    /// A client that does everything.
+    /// One client performs all operations.
     #[test]
     fn a_client_that_was_assigned_its_keys_goes_on_where_it_was() {
         let all = |poll: &str, how: &str| {

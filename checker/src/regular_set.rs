@@ -1,4 +1,4 @@
-//! Regular sets, which give read-after-write consistency: a read has every element that was
+//! Checks regular sets, which give read-after-write consistency: a read has every element that was
 //! acknowledged before it began, and any of those that are being added.
 //!
 //! This history is regular, though not linearizable. If the add had ended before the second read
@@ -10,7 +10,7 @@
 //! ```
 //!
 //! An add with an unknown outcome never ends. No read may have an element twice, or one that no add
-//! had begun to add, or whose adds have all failed. Each read is judged by itself, so there is no
+//! had begun to add, or whose adds have all failed. Each read is checked by itself, so there is no
 //! search, and the same code checks a history while it is recorded.
 
 use rustc_hash::FxHashMap;
@@ -35,34 +35,36 @@ struct OpenCall {
     call: ElementsCall,
     key: Value,
     invoked: u64,
-    /// The number of elements that its set had acknowledged by then.
+    /// The number of elements that the set had acknowledged when the call began.
     acknowledged: usize,
 }
 
 #[derive(Default)]
 struct SetState {
-    /// In the order of their acknowledgements, each with its add, unless it is an initial one.
+    /// The acknowledged elements in order, each with its add; `None` for an initial element.
     acknowledged: Vec<(Value, Option<u64>)>,
     elements: FxHashMap<Value, ElementState>,
 }
 
 #[derive(Default)]
 struct ElementState {
-    /// The number of its adds that have begun, and have not failed.
+    /// The number of the element's adds that have begun, and have not failed.
     adds: usize,
-    /// The last add that has failed, and the first read that has returned the element.
+    /// The last add of the element that failed.
     failed_add: Option<u64>,
+    /// The first read that returned the element.
     first_read: Option<u64>,
 }
 
-/// Returns true if a history is one of sets that only grow.
+/// Returns true if a history consists of operations on sets that only grow.
 pub(crate) fn fits(history: &History) -> bool {
     let has_only = |names: &[&str]| history.client_events().all(|it| names.contains(&&*it.f));
+    // A history with only reads could be one of registers too, so the workload's name decides.
     has_only(&["add", "read"])
         && (!has_only(&["read"]) || history.header.workload == Spec::Set.name())
 }
 
-/// Checks a whole history. The report's `values` are the different elements.
+/// Checks a whole history. The report's `values` counts the distinct elements.
 pub(crate) fn check(history: &History, nil: Option<Nil>) -> Result<ValueReport, HistoryError> {
     let operations = history.operations()?;
     let mut sets =
@@ -88,7 +90,7 @@ impl RegularSets {
     ///
     /// # Errors
     ///
-    /// The expected input, if the header's initial value is no set.
+    /// If the header's initial value is not a set. The error describes the expected input.
     pub fn new(header: &Header) -> Result<RegularSets, String> {
         Ok(RegularSets {
             spec: Set::holding(&header.initial)?,
@@ -102,7 +104,7 @@ impl RegularSets {
     ///
     /// # Errors
     ///
-    /// The expected input, if the event does not belong to such a history.
+    /// If the event does not belong to such a history. The error describes the expected input.
     pub fn event(&mut self, event: &Event) -> Result<Option<Witness>, String> {
         let Process::Client(process) = event.process else {
             return Ok(None);
@@ -170,7 +172,8 @@ impl SetState {
         set
     }
 
-    /// A read may have returned the element while its add was still open.
+    /// Records a failed add. That is a violation if a read already returned the element, and no
+    /// other add can explain it.
     fn fail_add(&mut self, element: &Value, add: &OpenCall) -> Option<Witness> {
         let state = self.elements.get_mut(element)?;
         state.adds -= 1;
@@ -224,6 +227,7 @@ impl SetState {
     }
 }
 
+/// Builds the counterexample for a read of an element that no add explains.
 fn unadded(element: &Value, key: &Value, read: u64, failed_add: Option<u64>) -> Witness {
     let how = match failed_add {
         Some(_) => "whose add failed",

@@ -1,11 +1,11 @@
-//! Linearizability of a handful of operations, in well under a microsecond.
+//! Checks the linearizability of a handful of operations, in well under a microsecond.
 //!
 //! A model checker calls this in every state that it visits. A bounded cluster produces a dozen
 //! operations at most. The check allocates only if it has to backtrack.
 //!
 //! The search is depth first: it appends any operation whose predecessors in real time are placed
 //! and that the specification allows. For a register that holds 0, it finds the order read, write,
-//! read in this history. With the two answers exchanged there is none.
+//! read in this history. With the two responses exchanged, there is no order.
 //!
 //! ```text
 //! 0..9   write 1
@@ -13,7 +13,7 @@
 //! 3..4   read -> 1
 //! ```
 //!
-//! Its time is exponential in the number of concurrent operations. For recorded histories, use
+//! The time is exponential in the number of concurrent operations. For recorded histories, use
 //! [`crate::linearizability`].
 
 use rustc_hash::FxHashSet;
@@ -27,8 +27,9 @@ pub(crate) const OPERATIONS_MAX: usize = 64;
 /// Returns true if the operations on one object are linearizable: they have an order that `spec`
 /// allows, and in which none comes before another that had completed when it was invoked.
 ///
-/// Takes any number of operations, but is made for a few.
+/// Accepts any number of operations, but is designed for a few.
 pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCallOf<S>]) -> bool {
+    // Too many operations for a bit set, so use the general checker.
     if operations.len() > OPERATIONS_MAX {
         let limits = Limits {
             threads: 1,
@@ -41,6 +42,8 @@ pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCall
         };
     }
 
+    // A bit set with one bit for each operation. `unbounded_shr` allows the shift by 64 for an
+    // empty history.
     let all = u64::MAX.unbounded_shr(64 - operations.len() as u32);
     let mut search = SmallSearch::new(spec, all, |place| {
         let operation = &operations[place];
@@ -63,7 +66,7 @@ pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCall
 /// The search for an order of a few operations.
 pub(crate) struct SmallSearch<'a, S: Specification, F> {
     specification: &'a S,
-    /// Returns the call and the answer of the operation at a place.
+    /// Returns the call and the response of the operation at an index.
     call_at: F,
     /// For each operation, the set of those that must precede it. The caller fills it in.
     pub(crate) before: [u64; OPERATIONS_MAX],
@@ -75,9 +78,9 @@ pub(crate) struct SmallSearch<'a, S: Specification, F> {
     required: u64,
     /// The operations that change no state.
     read_only: u64,
-    /// Dead ends: a set of placed operations, and the state after them.
+    /// The dead ends so far: each is a set of placed operations, and the state after them.
     refuted: FxHashSet<(u64, S::State)>,
-    /// With more dead ends, the search gives up.
+    /// The number of dead ends beyond which the search gives up.
     pub(crate) dead_ends_max: usize,
     /// The placed operations, in order.
     pub(crate) order: OpOrder,
@@ -87,7 +90,8 @@ impl<'a, S: Specification, F> SmallSearch<'a, S, F>
 where
     F: Fn(usize) -> (&'a S::Call, Option<&'a S::Return>),
 {
-    /// A search among the operations in the set `all`. Those with an answer must be placed.
+    /// Creates a search among the operations in the bit set `all`. Those with a response must be
+    /// placed.
     pub(crate) fn new(specification: &'a S, all: u64, call_at: F) -> Self {
         let mut search = SmallSearch {
             specification,
@@ -110,10 +114,12 @@ where
         search
     }
 
-    /// Restricts the search to the orders in which each optional operation of `sequence` is left out, or is
-    /// at most `slack` places from where it is there. To find no order then refutes nothing.
+    /// Restricts the search to the orders in which each optional operation of `sequence` is left
+    /// out, or is at most `slack` positions from its position in `sequence`. A search that then
+    /// finds no order refutes nothing.
     pub(crate) fn keep_near(&mut self, sequence: &[usize], slack: usize) {
         self.omitted_by = vec![0; OPERATIONS_MAX];
+        // `earlier` collects the operations that are more than `slack` positions before `place`.
         let mut earlier: u64 = 0;
         for (&far_before, &place) in sequence.iter().zip(sequence.iter().skip(slack + 1)) {
             earlier |= 1 << far_before;
@@ -129,7 +135,7 @@ where
         self.explains_rest(0, self.specification.initial())
     }
 
-    /// Whether a search that has found no order has not tried all.
+    /// Returns true if the search stopped before it had tried all orders.
     pub(crate) fn has_given_up(&self) -> bool {
         self.refuted.len() > self.dead_ends_max
     }
@@ -158,6 +164,7 @@ where
             }
 
             self.order.push(place);
+            // Count the omitted operations as placed, so that they cannot follow.
             let omitted = self.omitted_by.get(place).copied().unwrap_or(0);
             if self.explains_rest(placed | omitted | 1 << place, next) {
                 return true;
@@ -199,7 +206,7 @@ where
     }
 }
 
-/// Operations in the order in which they take effect, by their places.
+/// An order in which operations take effect, as a list of their indices.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OpOrder {
     places: [u8; OPERATIONS_MAX],
@@ -241,14 +248,14 @@ impl OpOrder {
         true
     }
 
-    /// The operations, in order.
+    /// Returns the indices of the operations, in order.
     pub(crate) fn places(&self) -> impl DoubleEndedIterator<Item = usize> + ExactSizeIterator {
         let placed = &self.places[..usize::from(self.length)];
         placed.iter().map(|place| usize::from(*place))
     }
 }
 
-/// The members of a set, in ascending order.
+/// Returns the members of a bit set, in ascending order.
 pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         if set == 0 {

@@ -1,23 +1,23 @@
-//! Sorts that are compiled once for items of all types, to keep builds short. They sort indices, and
-//! then move the items.
+//! Sorting functions that are compiled once for items of all types, to keep builds short. They sort
+//! indices, and then move the items.
 
 use std::cmp::Ordering;
 
-/// A stable sort by the number of each item.
+/// Sorts items stably by their `number`.
 pub(crate) fn sort_by_u64<T: Clone>(items: &mut Vec<T>, number: impl Fn(&T) -> u64) {
     if let Some(keys) = sorted_keys(items.len(), &|place| number(&items[place])) {
         *items = permute(items, &keys);
     }
 }
 
-/// A stable sort by comparison.
+/// Sorts items stably by comparison.
 pub(crate) fn sort_with<T: Clone>(items: &mut Vec<T>, compare: impl Fn(&T, &T) -> Ordering) {
     let mut keys: Vec<SortKey> = (0..items.len() as u32).map(|place| (0, place)).collect();
     sort_keys(&mut keys, &|one, other| compare(&items[one], &items[other]));
     *items = permute(items, &keys);
 }
 
-/// The indices below `count`, sorted by their numbers.
+/// Returns the indices below `count`, sorted by their numbers.
 pub(crate) fn argsort(count: usize, number: &dyn Fn(usize) -> u64) -> Vec<u32> {
     match sorted_keys(count, number) {
         Some(keys) => keys.iter().map(|&(_, place)| place).collect(),
@@ -25,12 +25,13 @@ pub(crate) fn argsort(count: usize, number: &dyn Fn(usize) -> u64) -> Vec<u32> {
     }
 }
 
-/// Sorts items by their groups, which are numbered below `groups`, in linear time. Returns where
-/// each group begins and the last one ends, and the items.
+/// Sorts items by their groups, which are numbered below `groups`, in linear time. Returns the
+/// offset at which each group begins, followed by the end of the last, and the sorted items.
 pub(crate) fn bucket_sort<T>(
     groups: usize,
     items: impl Iterator<Item = (u32, T)> + Clone,
 ) -> (Vec<u32>, Vec<T>) {
+    // Count each group's items. `sorted` is filled only to give it the right length.
     let mut begins = vec![0_u32; groups + 1];
     let mut sorted = Vec::with_capacity(items.size_hint().0);
     for (group, item) in items.clone() {
@@ -52,7 +53,7 @@ pub(crate) fn bucket_sort<T>(
 /// The number of an item, and its index.
 type SortKey = (u64, u32);
 
-/// The sorted keys of `count` items; `None` if the items are already in order.
+/// Returns the sorted keys of `count` items, or `None` if the items are already in order.
 fn sorted_keys(count: usize, number: &dyn Fn(usize) -> u64) -> Option<Vec<SortKey>> {
     let keys = (0..count).map(|place| (number(place), place as u32));
     let mut keys: Vec<SortKey> = keys.collect();
@@ -64,6 +65,7 @@ fn sorted_keys(count: usize, number: &dyn Fn(usize) -> u64) -> Option<Vec<SortKe
 }
 
 fn sort_keys(keys: &mut [SortKey], compare: &dyn Fn(usize, usize) -> Ordering) {
+    // Breaking ties by index makes the unstable sort stable.
     keys.sort_unstable_by(|one, other| {
         compare(one.1 as usize, other.1 as usize).then(one.1.cmp(&other.1))
     });

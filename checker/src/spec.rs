@@ -52,14 +52,15 @@ named_enum! {
     }
 }
 
-/// Only the files of etcd's robustness tests have these operations, so no flag selects it.
+/// The specification of etcd's store. Only the files of etcd's robustness tests have these
+/// operations, so no flag selects it.
 static ETCD: LazyLock<Spec> = LazyLock::new(|| {
     let about = "etcd's store, with revisions, conditions, leases and compaction";
     Spec::own::<Etcd>(etcd_robustness::WORKLOAD, about, Etcd::FUNCTIONS)
 });
 
-/// Calls a generic function with the type behind a specification, unless it is
-/// one of registers, or a program added it.
+/// Calls a generic function with the type behind a specification. For registers and user-defined
+/// specifications, evaluates `$registers` instead.
 macro_rules! by_type {
     ($spec:expr, $registers:expr, $function:ident $(, $argument:expr)*) => {
         match $spec {
@@ -101,7 +102,7 @@ impl Spec {
         Spec::Own(CustomSpec::new::<S>(name, about, functions))
     }
 
-    /// The model behind this specification, if it has one.
+    /// Returns the model behind this specification, if it has one.
     pub const fn model(self) -> Option<&'static ModelSpec> {
         match self {
             Spec::Own(own) => own.model(),
@@ -109,36 +110,36 @@ impl Spec {
         }
     }
 
-    /// Whether an earlier state may answer this operation.
+    /// Returns whether this operation may return the response of an earlier state.
     pub(crate) fn may_be_stale(self, f: &str) -> bool {
         let operation = self.model().and_then(|model| model.operation(f));
         operation.is_some_and(|it| it.access == Access::StaleRead)
     }
 
-    /// Whether this operation may give any answer until the system has settled.
+    /// Returns whether this operation may return anything until the system has settled.
     pub(crate) fn is_eventual(self, f: &str) -> bool {
         let operation = self.model().and_then(|model| model.operation(f));
         operation.is_some_and(|it| it.access == Access::Eventually)
     }
 
-    /// Where it stands among all, which seeds what tests draw of it.
+    /// Returns the index in `ALL`, which tests use as a random seed.
     #[cfg(test)]
     pub(crate) fn place(self) -> u64 {
         let place = Self::ALL.iter().position(|spec| *spec == self);
         place.expect("one that is here") as u64
     }
 
-    /// The specification of the histories that `workload` records.
+    /// Returns the specification of the histories that `workload` records.
     pub fn of_workload(workload: &str) -> Option<Spec> {
         match workload {
-            // The workload register does cas as well.
+            // The `register` workload performs cas as well.
             "register" | "cas-register" | "lin-kv" => Some(Spec::CasRegister),
             etcd_robustness::WORKLOAD => Some(*ETCD),
             name => name.parse().ok(),
         }
     }
 
-    /// The names of the operations that the specification allows.
+    /// Returns the names of the operations that the specification allows.
     pub fn functions(self) -> &'static [&'static str] {
         match self {
             Spec::Register => objects::REGISTER,
@@ -156,12 +157,13 @@ impl Spec {
         self.function(f).is_some() && !(self == Spec::RmwRegister && is_shared())
     }
 
-    /// Whether keys are registers, whose words are those of a store as well.
+    /// Returns true if keys are registers. These accept both `read` and `write`, and a store's
+    /// `get` and `put`.
     pub const fn is_register(self) -> bool {
         matches!(self, Spec::Register | Spec::CasRegister | Spec::Kv)
     }
 
-    /// Whether elements are put in and come out again, one by one.
+    /// Returns true if elements are put in and come out again, one by one.
     pub(crate) const fn is_container(self) -> bool {
         matches!(
             self,
@@ -197,8 +199,8 @@ impl Spec {
         }
     }
 
-    /// What `f` is called by the checker, if it is allowed; a register's
-    /// words and a store's are the same everywhere.
+    /// Returns the checker's name for the operation `f`, if it is allowed. For all registers, `get`
+    /// means `read` and `put` means `write`.
     pub(crate) fn function(self, f: &str) -> Option<&'static str> {
         match f {
             "read" | "get" if self.is_register() => Some("read"),

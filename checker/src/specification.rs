@@ -24,12 +24,12 @@
 //! | [`recorded`] | the translation of recorded operations into calls |
 //! | `parse` | the parsers of values that several specifications share |
 //!
-//! Each module has a table of its operations, with their arguments and answers. `laws` has the
-//! tests that all of them must pass.
+//! Each module has a table of its operations, with their arguments and responses. `laws` has the
+//! tests that all specifications must pass.
 //!
-//! A specification defines what is correct, and says nothing about how to search. The only hint for
-//! a search is the [`Effect`] of a call. A specification that always answers [`Effect::Other`] gets
-//! the same verdicts, more slowly.
+//! A specification defines correct behaviour, and says nothing about how to search. The only hint
+//! for a search is the [`Effect`] of a call. A specification that always returns [`Effect::Other`]
+//! gets the same verdicts, more slowly.
 //!
 //! These specifications deliberately share no code with the object that the protocols replicate: a
 //! mistake in shared code would be invisible.
@@ -90,21 +90,21 @@ pub use versioned_register::VersionedRegister;
 
 /// The sequential specification of an object: a deterministic state machine.
 ///
-/// A call with an unknown answer must have the same effect as that call with any possible answer:
-/// if `step` allows an answer, it returns the same state without it.
+/// A call with an unknown response must have the same effect as that call with any possible
+/// response: if `step` allows a response, it returns the same state without it.
 pub trait Specification: Clone + Debug + Send + Sync + 'static {
     /// The state of the object.
     type State: Clone + Eq + Hash + Debug + Send + Sync + 'static;
     /// An invocation: an operation with its arguments.
     type Call: Clone + Eq + Hash + Debug + Send + Sync + 'static;
-    /// The answer to a call.
+    /// The response to a call.
     type Return: Clone + Eq + Hash + Debug + Send + Sync + 'static;
 
     /// Returns the initial state.
     fn initial(&self) -> Self::State;
 
-    /// Returns the state after `call`, or `None` if the call cannot have `returned` this answer in
-    /// `state`. An unknown answer (`None`) forbids nothing, and the call still takes effect.
+    /// Returns the state after `call`, or `None` if the call cannot have `returned` this response
+    /// in `state`. An unknown response (`None`) forbids nothing, and the call still takes effect.
     ///
     /// Implement either this method or `advance`: by default, each calls the other.
     fn step(
@@ -140,7 +140,7 @@ pub trait Specification: Clone + Debug + Send + Sync + 'static {
         Some(held)
     }
 
-    /// Summarizes what `step` does with `call` in all states, as a hint for the search.
+    /// Summarises what `step` does with `call` in all states, as a hint for the search.
     fn effect(&self, call: &Self::Call, returned: Option<&Self::Return>) -> Effect<Self::State> {
         let _ = (call, returned);
         Effect::Other
@@ -157,15 +157,15 @@ pub trait Specification: Clone + Debug + Send + Sync + 'static {
 /// The effect of a call in all states: a hint that speeds up the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect<T> {
-    /// A read: changes no state, and is possible only in this one. With `None`, it is possible in
-    /// some states.
+    /// A read: changes no state, and is possible only in the given one. With `None`, it is possible
+    /// in some states that the hint does not name.
     Observe(Option<T>),
     /// Changes no state, and is possible in every state except this one, like a failed cas.
     Avoid(T),
     /// A blind write: is possible in every state, and leads to this one.
     Replace(T),
     /// A conditional write: is possible in `from`, and leads to `to`. In any other state it is
-    /// impossible, or changes nothing if its answer is unknown.
+    /// impossible, or changes nothing if its response is unknown.
     Change {
         /// The state before the call.
         from: T,
@@ -199,8 +199,8 @@ impl<T> Effect<T> {
         matches!(self, Effect::Observe(_) | Effect::Avoid(_))
     }
 
-    /// The only state in which the call is possible, if there is one. For an unknown answer, the
-    /// only state that the call changes.
+    /// Returns the only state in which the call is possible, if there is one. For an unknown
+    /// response, this is the only state that the call changes.
     pub fn needs(self) -> Option<T> {
         match self {
             Effect::Observe(state) => state,
@@ -209,7 +209,7 @@ impl<T> Effect<T> {
         }
     }
 
-    /// The only state that the call can lead to when it changes anything, if there is one.
+    /// Returns the only state that the call can lead to when it changes anything, if there is one.
     pub fn leaves(self) -> Option<T> {
         match self {
             Effect::Replace(to) | Effect::Change { to, .. } => Some(to),
@@ -217,7 +217,7 @@ impl<T> Effect<T> {
         }
     }
 
-    /// The states that the call can distinguish.
+    /// Returns the states that the call can distinguish.
     pub fn sees(self) -> Visibility<T> {
         match self {
             Effect::Observe(Some(state)) | Effect::Avoid(state) => Visibility::One(state),
@@ -239,22 +239,22 @@ pub enum Visibility<T> {
     Any,
 }
 
-/// One operation on one object: the call, its answer, and their times.
+/// One operation on one object: the call, its response, and their times.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimedCall<C, R> {
     /// The invocation.
     pub call: C,
-    /// The time of the invocation: a position in the order of all invocations and completions. Two
-    /// ends at the same position overlap.
+    /// The time of the invocation: a position in the order of all invocations and completions. A
+    /// call that completes at this position overlaps this call.
     pub invoked: u32,
-    /// The time of the completion, in the same order, and the answer. `None` if the operation is
+    /// The time of the completion, in the same order, and the response. `None` if the operation is
     /// open or its outcome is unknown: it may have taken effect, may still do so, or never will.
     /// Leave out operations that certainly failed.
     pub completed: Option<(u32, R)>,
 }
 
 impl<C, R> TimedCall<C, R> {
-    /// The answer, if it is known.
+    /// Returns the response, if it is known.
     pub fn returned(&self) -> Option<&R> {
         self.completed.as_ref().map(|(_, returned)| returned)
     }

@@ -9,6 +9,7 @@ use crate::linearizability::budget::Budget;
 use crate::transactions::{self, Level, Levels, bank};
 use crate::{ClientNames, Conclusion, Limits, Verdict};
 
+/// Checks a history of transactions at an isolation level.
 pub(super) fn check_level(
     history: &History,
     level: Level,
@@ -36,12 +37,12 @@ pub fn of_transactions(
     of_transactions_with_names(all, level, nil, limits, ClientNames::NONE)
 }
 
-/// Like [`of_transactions`], but the text in [`CheckerReport::witness`] has the names of clients
-/// for process numbers. The rest of the report is the same.
+/// Like [`of_transactions`], but the text in [`CheckerReport::witness`] shows client names instead
+/// of process numbers. The rest of the report is the same.
 ///
 /// # Errors
 ///
-/// The same as for [`of_transactions`].
+/// Fails in the same cases as [`of_transactions`].
 pub fn of_transactions_with_names(
     all: &Transactions,
     level: Level,
@@ -56,7 +57,7 @@ pub fn of_transactions_with_names(
 ///
 /// # Errors
 ///
-/// The same as for [`of_transactions`].
+/// Fails in the same cases as [`of_transactions`].
 pub fn of_transactions_with_notice(
     all: &Transactions,
     level: Level,
@@ -70,9 +71,11 @@ pub fn of_transactions_with_notice(
         mut report,
         analysis,
     } = at_level(all, level, nil, limits, names)?;
+    // Other levels cannot be decided without the analysis.
     let Some(analysis) = analysis else {
         return Ok(report);
     };
+    // Pass on the verdict, so that the requested level is not checked twice.
     let known: &[_] = match report.verdict {
         Conclusion::Valid => return Ok(report),
         Conclusion::Invalid => {
@@ -83,7 +86,8 @@ pub fn of_transactions_with_notice(
     };
     let levels = analysis.levels(known, &follow_up_limits(&budget));
 
-    // An undecided level may follow from a stronger one, or a weaker one may be violated already.
+    // The other levels may settle an unknown verdict: a stronger level may hold, or a weaker level
+    // may be violated.
     if report.verdict == Conclusion::Unknown {
         if levels.holds(level) == Some(true) {
             report.verdict = Conclusion::Valid;
@@ -91,6 +95,7 @@ pub fn of_transactions_with_notice(
             report.limited = false;
             report.ran_out = None;
         } else if let Some(&weaker) = levels.broken.iter().find(|&&broken| level.implies(broken)) {
+            // Check the weaker level again to get its counterexample.
             let refuted = at_level(all, weaker, nil, &follow_up_limits(&budget), names)?.report;
             if refuted.verdict == Conclusion::Invalid {
                 let about = report.about;
@@ -151,7 +156,7 @@ pub(super) fn at_level<'a>(
     Ok(LevelCheck { report, analysis })
 }
 
-/// Describes a witness, and names the other anomalies that were found.
+/// Describes a counterexample, and names the other anomalies that were found.
 fn describe_anomalies(
     witness: &transactions::Witness,
     judged: &transactions::Report,
@@ -225,7 +230,7 @@ pub(super) fn check_bank(
     Ok(report)
 }
 
-/// A line that lists the wrong totals that reads found, if there are any.
+/// Returns a line that lists the wrong totals that reads found, if there are any.
 fn describe_wrong_totals(judged: &bank::Report) -> Option<String> {
     if judged.wrong_totals.is_empty() {
         return None;
@@ -240,6 +245,7 @@ fn describe_wrong_totals(judged: &bank::Report) -> Option<String> {
 }
 
 fn summarize_bank(history: &History, judged: &bank::Report, level: Level) -> Summary {
+    // If the header has no initial balances, the expected total comes from the first read.
     let source = match history.header.initial {
         Value::Null => " according to the first read",
         _ => "",

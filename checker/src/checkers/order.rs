@@ -14,6 +14,8 @@ use crate::{ClientNames, Conclusion, Options, Prepared, Report, Spec, Verdict, b
 /// The number of failing keys that fit in a line or two.
 const KEYS_LISTED: usize = 20;
 
+/// Checks linearizability. A multi-register is checked as transactions, unless `options` names an
+/// engine.
 pub(super) fn check_order(
     history: &History,
     options: &Options,
@@ -25,6 +27,7 @@ pub(super) fn check_order(
     }
 }
 
+/// Checks linearizability with the engines for it, and never as transactions.
 fn search_order(
     history: &History,
     options: &Options,
@@ -33,13 +36,15 @@ fn search_order(
     Ok(order_report(check(history, options)?, options, names))
 }
 
-/// Like [`judge`](super::Checker::judge) for [`Order`](super::Checker::Order), in a small part of the memory. `None` in place of
-/// an error, which only the whole history can describe.
+/// Like [`judge`](super::Checker::judge) for [`Order`](super::Checker::Order), but needs far less
+/// memory. Returns `None` instead of an error, because only the unpacked history can describe the
+/// error.
 pub fn of_packed(history: &PackedHistory, options: &Options) -> Option<CheckerReport> {
     of_packed_with_notice(history, options, &|| ())
 }
 
-/// Like [`of_packed`], and calls `on_violation` as soon as one is known. Its evidence may take long.
+/// Like [`of_packed`], and calls `on_violation` as soon as a violation is known. Building the
+/// counterexample may take much longer.
 pub fn of_packed_with_notice(
     history: &PackedHistory,
     options: &Options,
@@ -56,21 +61,26 @@ pub fn of_packed_with_notice(
 /// The result of [`of_tied`].
 #[non_exhaustive]
 pub struct TiedOrderReport {
-    /// Its witness says only how far an order comes, because most of its evidence would rest on the guess.
+    /// The report. Its counterexample shows only how far the longest partial order gets, because
+    /// most other evidence would rest on the guessed order.
     pub report: CheckerReport,
-    /// Whether the history is also linearizable in the guessed order, if that was found out.
+    /// True if the history is also linearizable in the guessed order; `None` if that was not
+    /// decided.
     pub is_guess_right: Option<bool>,
-    /// If each key is valid, whether all keys have one order together, if that was found out. Only then is
-    /// the history linearizable.
+    /// True if each key is valid and all keys have one order together; `None` if that was not
+    /// decided. The history is linearizable only if the keys agree.
     pub do_keys_agree: Option<bool>,
-    /// Of an invalid history, the process whose own order probably shows the violation.
+    /// For an invalid history, the process whose own order of operations probably shows the
+    /// violation.
     pub blamed_process: Option<u64>,
 }
 
-/// Checks a history that was read with [`Ties::Guessed`](tribunal_histories::formats::Ties::Guessed), by the
-/// order that it proves: that of its times, and that within each process. The report is about each key by itself.
+/// Checks a history that was read with
+/// [`Ties::Guessed`](tribunal_histories::formats::Ties::Guessed). Uses only the order that the
+/// history proves: the order of its timestamps, and the order within each process. The report
+/// covers each key separately.
 ///
-/// `None` if the specification or the engine cannot take that order.
+/// Returns `None` if the specification or the engine does not support that order.
 pub fn of_tied(history: &Prepared<'_>, options: &Options) -> Option<TiedOrderReport> {
     // Transactions on several registers are too hard for a search.
     if options.engine.is_some() || options.spec == Spec::MultiRegister {
@@ -86,6 +96,7 @@ pub fn of_tied(history: &Prepared<'_>, options: &Options) -> Option<TiedOrderRep
     })
 }
 
+/// Converts the report of the linearizability checker into the common report.
 fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> CheckerReport {
     let (operations, keys) = (judged.operations, count_keys(judged.keys));
     let about = format!("{operations} operations on {keys}, {}", options.spec);
@@ -138,7 +149,7 @@ fn check_registers(
         return Ok(report);
     }
 
-    // Prefer a witness of linearizability, if a short search finds one.
+    // Prefer a counterexample to linearizability, if a short search finds one.
     let mut follow_up = options.clone();
     follow_up.limits = follow_up_limits(&budget);
     let searched = search_order(history, &follow_up, names)?;
@@ -148,7 +159,8 @@ fn check_registers(
     })
 }
 
-/// Returns `None` if the checker of transactions cannot read the history.
+/// Checks strict serializability. Returns `None` if the checker of transactions cannot read the
+/// history.
 fn check_as_transactions(
     history: &History,
     options: &Options,
@@ -160,7 +172,8 @@ fn check_as_transactions(
     Some(checked.report)
 }
 
-/// A line that lists the failing keys of a model, unless the witness has the only one.
+/// Returns a line that lists the failing keys of a model, unless the counterexample already shows
+/// the only one.
 fn list_failing_keys(judged: &Report) -> Option<String> {
     let (broken, undecided) = (judged.broken.len(), judged.undecided);
     if broken == 0 || broken == 1 && undecided == 0 {
@@ -182,7 +195,7 @@ fn list_failing_keys(judged: &Report) -> Option<String> {
     Some(line + ".\n")
 }
 
-/// A line that names the other objects that are not linearizable, if there are any.
+/// Returns a line that names the other objects that are not linearizable, if there are any.
 fn describe_others(judged: &Report) -> Option<String> {
     if judged.others.is_empty() {
         return None;
@@ -190,6 +203,7 @@ fn describe_others(judged: &Report) -> Option<String> {
 
     let named: Vec<String> = judged.others.iter().map(Witness::object_name).collect();
     let mut list = named.join(", ");
+    // The 1 is the object of the main counterexample.
     let unnamed = judged.broken.len().saturating_sub(1 + named.len());
     if unnamed > 0 {
         list += &format!(" and {unnamed} more");

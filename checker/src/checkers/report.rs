@@ -10,19 +10,19 @@ use crate::transactions::Levels;
 use crate::verdict::{self, Conclusion};
 use crate::{ClientNames, Resource, Verdict, local_reads};
 
-/// The witness of an invalid history, from which callers build a sentence or a page.
+/// The counterexample of an invalid history, from which callers build a sentence or an HTML report.
 #[derive(Clone, Copy, Debug)]
 pub enum Proof<'a> {
-    /// The witness that one object is not linearizable.
+    /// The counterexample to the linearizability of one object.
     Order(&'a Witness),
-    /// The witness of any other checker, as JSON.
+    /// The counterexample of any other checker, as JSON.
     Operations(&'a Json),
 }
 
 impl Proof<'_> {
-    /// The witness's own sentence, with the names of clients for process numbers: its
-    /// `explanation`, its `why`, or the first of several. `history` is the history that was
-    /// checked.
+    /// Returns the sentence that explains the counterexample, with client names instead of process
+    /// numbers. The sentence is its `explanation` or its `why`; if `why` is a list, the first
+    /// entry. `history` is the history that was checked.
     pub fn explanation(self, history: &History, names: ClientNames<'_>) -> Option<String> {
         match self {
             Proof::Order(witness) => Some(witness.explanation_with_names(names)),
@@ -44,15 +44,15 @@ pub struct CheckerReport {
     pub verdict: Conclusion,
     /// The reason for an unknown verdict.
     pub reason: Option<String>,
-    /// The witness of an invalid verdict, as JSON and as text.
+    /// The counterexample of an invalid verdict, as JSON and as text.
     pub witness: Option<(Json, String)>,
-    /// The witnesses of some other keys that are not linearizable, as JSON.
+    /// The counterexamples of some other keys that are not linearizable, as JSON.
     pub others: Vec<Json>,
     /// All keys that are known not to be linearizable. Empty for other checkers.
     pub broken: Vec<Value>,
     /// The typed form of `witness`, if it refutes linearizability.
     pub unordered: Option<Box<Witness>>,
-    /// A summary of what was checked, such as `12 operations on 1 key, register`.
+    /// A summary of the checked history, such as `12 operations on 1 key, register`.
     pub about: String,
     /// The number of client operations.
     pub operations: usize,
@@ -60,7 +60,7 @@ pub struct CheckerReport {
     pub completed_ok: usize,
     /// The number of keys.
     pub keys: usize,
-    /// True if the check gave up at a limit, so that a higher one could tell more.
+    /// True if the check gave up at a limit, so a higher limit might settle the verdict.
     pub limited: bool,
     /// The resource that ran out, if that is known.
     pub ran_out: Option<Resource>,
@@ -70,7 +70,7 @@ pub struct CheckerReport {
     pub levels: Option<Levels>,
 }
 
-/// The part of a [`CheckerReport`] that says what was checked.
+/// The part of a [`CheckerReport`] that summarises the checked history.
 pub(super) struct Summary {
     pub(super) about: String,
     pub(super) operations: usize,
@@ -79,7 +79,7 @@ pub(super) struct Summary {
 }
 
 impl CheckerReport {
-    /// The witness, if the history is invalid.
+    /// Returns the counterexample, if the history is invalid.
     pub fn proof(&self) -> Option<Proof<'_>> {
         match (&self.unordered, &self.witness) {
             (Some(witness), _) => Some(Proof::Order(witness)),
@@ -88,7 +88,8 @@ impl CheckerReport {
         }
     }
 
-    /// A report with the parts that every checker has. `describe` puts a witness into words.
+    /// Builds a report with the parts that every checker has. `describe` puts a counterexample into
+    /// words.
     pub(super) fn new<W: serde::Serialize>(
         verdict: &Verdict<W>,
         describe: impl FnOnce(&W) -> String,
@@ -119,6 +120,7 @@ impl CheckerReport {
     }
 }
 
+/// Formats a number of keys, as in `1 key` or `3 keys`.
 pub(super) fn count_keys(keys: usize) -> String {
     match keys {
         1 => "1 key".to_owned(),
@@ -126,7 +128,7 @@ pub(super) fn count_keys(keys: usize) -> String {
     }
 }
 
-/// The report of a checker whose witness is a list of operations.
+/// Builds the report of a checker whose counterexample is a list of operations.
 pub(super) fn from_verdict(
     history: &History,
     verdict: &Verdict<verdict::Witness>,
@@ -137,8 +139,8 @@ pub(super) fn from_verdict(
     CheckerReport::new(verdict, describe, summary)
 }
 
-/// The number of characters that are shown of an operation. A read of a set may return thousands of
-/// elements, which the file has.
+/// The maximum number of characters shown of an operation. A read of a set may return thousands of
+/// elements, which the user can find in the history file.
 const LINE_MAX: usize = 400;
 
 /// Lists the operations that began at these events, one on each line.

@@ -1,4 +1,4 @@
-//! The convergence of one counter.
+//! Checks the convergence of one counter, for `crdt`.
 //!
 //! A replica may have received any subset of the updates, so a read may return any of their sums.
 //! After an acknowledged `add 5` and an `add 3` of unknown outcome, an early read may return 0, 3, 5
@@ -12,8 +12,8 @@ use crate::specification::Counter;
 use crate::specification::counter::{CounterCall, CounterReturn};
 use crate::verdict::Breach;
 
-/// The number of runs that [`SubsetSums`] keeps apart. Each update can double them, and takes time
-/// for each of them.
+/// The maximum number of separate runs in [`SubsetSums`]. Each update can double the number of
+/// runs, and takes time in proportion to it.
 const RUNS_MAX: usize = 1 << 10;
 
 impl Crdt for Counter {
@@ -41,7 +41,7 @@ struct CounterRead<'a> {
     value: i128,
 }
 
-/// The reads that were answered, in the order of their completions.
+/// Returns the successful reads, in order of completion.
 fn counter_reads<'a>(ops: &[ParsedOp<'a, Counter>]) -> Vec<CounterRead<'a>> {
     let mut reads = Vec::new();
     for ParsedOp { op, call, returned } in ops {
@@ -56,7 +56,7 @@ fn counter_reads<'a>(ops: &[ParsedOp<'a, Counter>]) -> Vec<CounterRead<'a>> {
 /// The updates of one counter that may have taken effect.
 struct CounterUpdates<'a> {
     initial: i128,
-    /// Each update with its delta, in the order of their invocations.
+    /// Each update with its delta, in order of invocation.
     deltas: Vec<(&'a Operation, i128)>,
     /// The greatest common divisor of all deltas.
     step: i128,
@@ -80,11 +80,12 @@ impl<'a> CounterUpdates<'a> {
         }
     }
 
-    /// Unexpected: a read returns a value that is no sum of the updates that began before it ended.
+    /// Finds a read whose value is not a sum of updates that began before the read ended.
     fn find_unexpected(&self, reads: &[CounterRead<'a>]) -> Option<Breach<'a>> {
         let mut deltas = self.deltas.iter().peekable();
         let mut possible = SubsetSums::new(self.initial, self.step);
 
+        // Reads are sorted by completion, so the set of possible sums only grows.
         for &CounterRead { op: read, value } in reads {
             while let Some((_, delta)) = deltas.next_if(|(op, _)| Some(op.invoked) < read.completed)
             {
@@ -106,8 +107,8 @@ impl<'a> CounterUpdates<'a> {
         None
     }
 
-    /// Lost: a final read differs from the total of the acknowledged updates, whichever updates of
-    /// unknown outcome took effect.
+    /// Finds a final read that differs from the total of the acknowledged updates, whichever
+    /// updates of unknown outcome took effect.
     fn find_lost(&self, reads: &[CounterRead<'a>], finals: &FinalReads) -> Option<Breach<'a>> {
         let mut total = self.initial;
         let mut unknown = Vec::new();
@@ -135,7 +136,7 @@ impl<'a> CounterUpdates<'a> {
     }
 }
 
-/// The sums of all subsets of some numbers.
+/// The sums of all subsets of some numbers, stored as *runs* of evenly spaced sums.
 struct SubsetSums {
     /// The first and last sum of each run, sorted. The sums within a run are `step` apart.
     runs: Vec<(i128, i128)>,
@@ -159,6 +160,7 @@ impl SubsetSums {
         all.sort();
 
         self.runs.clear();
+        // Merge runs that overlap or touch.
         for (first, last) in all {
             match self.runs.last_mut() {
                 Some((_, end)) if first <= *end + self.step => *end = last.max(*end),
@@ -179,6 +181,7 @@ impl SubsetSums {
     fn contains(&self, sum: i128) -> bool {
         let after = self.runs.partition_point(|(first, _)| *first <= sum);
         let run = after.checked_sub(1).map(|place| self.runs[place]);
+        // `step` is 0 if no update changes the counter, and `max` avoids dividing by it.
         run.is_some_and(|(first, last)| sum <= last && (sum - first) % self.step.max(1) == 0)
     }
 }

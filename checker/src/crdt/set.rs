@@ -1,7 +1,8 @@
-//! The convergence of one set.
+//! Checks the convergence of one set, for `crdt`.
 //!
-//! Each element is judged by its own adds and removes. After `add 1; remove 1; add 1`, one after the
-//! other, a final read must have 1. If the remove overlaps the second add, it may have 1 or not.
+//! Each element is checked against its own adds and removes. After `add 1; remove 1; add 1`, one
+//! after the other, a final read must have 1. If the remove overlaps the second add, a final read
+//! may have 1 or not.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use crate::specification::Set;
 use crate::specification::elements::{ElementsCall, ElementsReturn};
 use crate::verdict::{Breach, LISTED_MAX, list_values};
 
-/// Returns true if `one` was certainly over before `other` began.
+/// Returns true if `one` had certainly ended before `other` began.
 fn is_before(one: &Operation, other: &Operation) -> bool {
     one.outcome != Outcome::Info && one.completed.is_some_and(|end| end < other.invoked)
 }
@@ -26,12 +27,13 @@ struct ElementOps<'a> {
     removed: Vec<&'a Operation>,
     /// The first remove that found the element.
     taken: Option<&'a Operation>,
+    /// True if some read returned the element.
     was_seen: bool,
 }
 
 impl<'a> ElementOps<'a> {
-    /// The first add that certainly took effect, and began after all removes had ended. An acknowledged
-    /// one is preferred.
+    /// Returns the first add that certainly took effect, and began after all removes had ended.
+    /// Prefers an acknowledged add.
     fn lasting_add(&self) -> Option<&'a Operation> {
         let lasting = self.added.iter().copied().filter(|add| {
             let is_certain = self.was_seen || matches!(add.outcome, Outcome::Ok(_));
@@ -41,12 +43,12 @@ impl<'a> ElementOps<'a> {
     }
 }
 
-/// The reason why a set must have an element. The stronger one comes first.
+/// The reason why a set must have an element. The stronger reason comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Proof {
-    /// Its add has succeeded, or it is an initial element.
+    /// The element's add succeeded, or it is an initial element.
     Acknowledged,
-    /// The outcome of its add is unknown, but a read has returned it.
+    /// The outcome of the element's add is unknown, but a read returned the element.
     Seen,
 }
 
@@ -59,7 +61,7 @@ impl Proof {
     }
 }
 
-/// The elements that a read found.
+/// Returns the elements that a read found.
 fn elements_read<'a>(call: &'a ElementsCall, returned: Option<&'a ElementsReturn>) -> &'a [Value] {
     match (call, returned) {
         (ElementsCall::Read, Some(ElementsReturn::All(all))) => all,
@@ -90,12 +92,13 @@ impl Crdt for Set {
                 .or_else(|| set.find_lost(&read, Proof::Acknowledged))
         });
 
-        // Adds with unknown outcomes convince nobody while an acknowledged one is missing too.
+        // The loss of an acknowledged add is more convincing, so report a lost add of unknown
+        // outcome only if there is no other violation.
         strongest.or_else(|| reads().find_map(|read| set.find_lost(&read, Proof::Seen)))
     }
 }
 
-/// A read of a set that was answered.
+/// A successful read of a set.
 struct SetRead<'a, 'v> {
     op: &'a Operation,
     /// The element of a `contains`; `None` for a read of the whole set.
@@ -121,7 +124,7 @@ struct SetHistory<'a, 'v> {
     ops: &'v [ParsedOp<'a, Set>],
     finals: &'v FinalReads,
     elements: FxHashMap<&'v Value, ElementOps<'a>>,
-    /// The elements that a final read must have, each with its add, unless it is an initial one.
+    /// The elements that a final read must have, each with its add; `None` for an initial element.
     kept: FxHashMap<&'v Value, Option<&'a Operation>>,
     /// The elements that a final read must not have, each with its remove.
     gone: FxHashMap<&'v Value, &'a Operation>,
@@ -165,7 +168,7 @@ impl<'a, 'v> SetHistory<'a, 'v> {
         }
     }
 
-    /// Unexpected: a read returns an element that no add had begun to add when the read ended.
+    /// Finds an element that `read` returned before any add of that element had begun.
     fn find_unexpected(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
         let is_in_time = |add: &&Operation| Some(add.invoked) < read.op.completed;
         let element = read.seen.iter().find(|element| {
@@ -180,7 +183,8 @@ impl<'a, 'v> SetHistory<'a, 'v> {
         Some(Breach::new("unexpected", why, vec![read.op]))
     }
 
-    /// Undone: a final read returns an element that was certainly removed.
+    /// Finds an element that was certainly removed, but that `read` returned. Only a final read
+    /// counts.
     fn find_undone(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
         if !self.finals.contains(&read.op.invoked) {
             return None;
@@ -192,13 +196,15 @@ impl<'a, 'v> SetHistory<'a, 'v> {
         Some(Breach::new("undone", why, vec![remove, read.op]))
     }
 
-    /// Lost: a final read misses an element that was added by this proof, and not removed since.
+    /// Finds the elements that `read` misses, although `proof` shows that they were added and they
+    /// were not removed since. Only a final read counts.
     fn find_lost(&self, read: &SetRead<'a, '_>, proof: Proof) -> Option<Breach<'a>> {
         if !self.finals.contains(&read.op.invoked) {
             return None;
         }
 
         let seen: FxHashSet<&Value> = read.seen.iter().collect();
+        // A `contains` can only miss the element that it asked about.
         let mut lost = match read.asked {
             Some(asked) => Vec::from_iter(self.kept.get_key_value(asked)),
             None => Vec::from_iter(&self.kept),
@@ -218,7 +224,7 @@ impl<'a, 'v> SetHistory<'a, 'v> {
             why += &format!("; {first} is missing at {nodes}");
         }
 
-        // The last read that had it shows since when it is gone.
+        // The last earlier read that had the element shows when the element was lost.
         let mut reads = self.ops.iter().filter_map(SetRead::parse);
         let sighting = reads.rfind(|it| is_before(it.op, read.op) && it.seen.contains(first));
         let adds = lost.iter().filter_map(|(_, add)| **add);
@@ -239,7 +245,7 @@ impl<'a, 'v> SetHistory<'a, 'v> {
             .map_or(&[], |updates| &updates.added)
     }
 
-    /// The nodes at which a final read of the whole set misses an element, sorted by name.
+    /// Returns the nodes at which a final read of the whole set misses `element`, sorted by name.
     fn nodes_without(&self, element: &Value) -> Vec<&'a str> {
         let mut nodes = BTreeSet::new();
         for read in self.ops.iter().filter_map(SetRead::parse) {
@@ -252,7 +258,8 @@ impl<'a, 'v> SetHistory<'a, 'v> {
     }
 }
 
-/// The updates of each element that may have taken effect, and whether a read saw the element.
+/// Collects, for each element, the updates that may have taken effect, and whether a read saw the
+/// element.
 fn index_elements<'a, 'v>(ops: &'v [ParsedOp<'a, Set>]) -> FxHashMap<&'v Value, ElementOps<'a>> {
     let mut elements: FxHashMap<&Value, ElementOps<'a>> = FxHashMap::default();
     for ParsedOp { op, call, returned } in ops.iter().filter(|parsed| may_count(parsed.op)) {

@@ -23,7 +23,7 @@ pub(super) struct OffsetSeen<'a> {
 /// The contents of an offset.
 struct LogSlot<'a> {
     message: &'a Value,
-    /// The first operation that shows it.
+    /// The first operation that showed the message at this offset.
     by: &'a Operation,
     was_polled: bool,
 }
@@ -38,9 +38,9 @@ struct OffsetGap<'a> {
 
 /// The operations that sent one message.
 struct MessageSends<'a> {
-    /// The first one that did not fail, or else the first one.
+    /// The first send that did not fail, or else the first send.
     first: &'a Operation,
-    /// The number of those that did not fail.
+    /// The number of sends that did not fail.
     count: usize,
 }
 
@@ -74,7 +74,8 @@ impl<'a> KeyLog<'a> {
         sends.count += 1;
     }
 
-    /// Records the offset that a `send` returned. Returns the violation if it held another message.
+    /// Records the offset that a `send` returned. Returns a violation if the offset held another
+    /// message.
     pub(super) fn record_sent(
         &mut self,
         offset: i64,
@@ -89,8 +90,8 @@ impl<'a> KeyLog<'a> {
         self.fill_slot(offset, slot)
     }
 
-    /// Records the answer of a poll, and moves `position`, the last offset that the client has
-    /// passed. Returns the first violation; the error says what was expected.
+    /// Records the response of a poll, and advances `position`, the last offset that the client has
+    /// passed. Returns the first violation. The error describes the expected input.
     pub(super) fn record_polled(
         &mut self,
         entries: &'a [Value],
@@ -115,7 +116,7 @@ impl<'a> KeyLog<'a> {
                 let why = format!("a client polled offset {last}, and then {offset}");
                 breach.get_or_insert(Breach::new(BACKWARDS, why, vec![poll]));
             } else if offset > last.saturating_add(1) {
-                // A later operation may still show a message in between.
+                // Record the gap. A later operation may still show a message in it.
                 self.gaps.push(OffsetGap {
                     after: last,
                     before: Some(offset),
@@ -126,7 +127,8 @@ impl<'a> KeyLog<'a> {
         Ok(breach)
     }
 
-    /// Inconsistent offset: the offset already holds another message.
+    /// Records the message at an offset. Returns an `inconsistent-offset` violation if the offset
+    /// already holds another message.
     fn fill_slot(&mut self, offset: i64, new: LogSlot<'a>) -> Option<Breach<'a>> {
         let slot = self.slots.entry(offset).or_insert_with(|| {
             self.offsets.entry(new.message).or_default().push(offset);
@@ -154,8 +156,8 @@ impl<'a> KeyLog<'a> {
         });
     }
 
-    /// Forgets the empty polls at the node of `poll` that stopped short of the offset that it
-    /// reached. Their replica was only behind.
+    /// Forgets the empty polls at the node of `poll` that stopped short of the offset `reached`.
+    /// Their replica was only behind.
     pub(super) fn excuse_empty_polls(&mut self, reached: i64, poll: &Operation) {
         self.gaps
             .retain(|gap| gap.before.is_some() || gap.by.node != poll.node || gap.after >= reached);
@@ -180,7 +182,7 @@ impl<'a> KeyLog<'a> {
             .or_else(|| self.find_skipped())
     }
 
-    /// Unexpected: a poll returned a message that no `send` can have added by then.
+    /// Finds a message that a poll returned, although no `send` can have added it by then.
     fn find_unexpected(&self) -> Option<Breach<'a>> {
         let mut polled: Vec<_> = self.polled.iter().collect();
         polled.sort_unstable_by_key(|(_, poll)| poll.invoked);
@@ -201,8 +203,8 @@ impl<'a> KeyLog<'a> {
         })
     }
 
-    /// Duplicate: a message is at more offsets than it was sent. Requires that no message is
-    /// unexpected, so that each was sent at least once.
+    /// Finds a message that is at more offsets than it was sent. Call `find_unexpected` first, so
+    /// that each message is known to have been sent.
     fn find_duplicate(&self) -> Option<Breach<'a>> {
         self.slots.values().find_map(|&LogSlot { message, .. }| {
             let offsets = &self.offsets[message];
@@ -219,7 +221,7 @@ impl<'a> KeyLog<'a> {
         })
     }
 
-    /// Lost: a poll passed over an offset that holds a message.
+    /// Finds a lost message at an offset that a poll passed over.
     fn find_skipped(&self) -> Option<Breach<'a>> {
         self.gaps.iter().find_map(|gap| {
             let (&offset, slot) = self.slots.range(gap.after + 1..).next()?;
@@ -233,7 +235,7 @@ impl<'a> KeyLog<'a> {
         })
     }
 
-    /// Lost: no client polled a message, although a later one was polled.
+    /// Finds a lost message that no client polled, although a later one was polled.
     pub(super) fn find_unpolled(&self) -> Option<Breach<'a>> {
         let reached = self.reached?;
         let mut earlier = self.slots.range(..reached.offset);
@@ -246,7 +248,7 @@ impl<'a> KeyLog<'a> {
         Some(Breach::new(LOST, why, vec![slot.by, reached.by]))
     }
 
-    /// The last message, if no client polled it.
+    /// Returns the last message, if no client polled it.
     pub(super) fn unpolled_tail(&self) -> Option<&'a Value> {
         let (_, last) = self.slots.last_key_value()?;
         if last.was_polled {

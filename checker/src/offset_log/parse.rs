@@ -1,6 +1,6 @@
-//! Reads keys, offsets and messages from the arguments and answers of operations.
+//! Parses keys, offsets and messages from the arguments and responses of operations on logs.
 //!
-//! An error is a text that says what was expected.
+//! Each error is a string that describes the expected input.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use tribunal_histories::{Operation, Value};
 use super::{POLL, SEND};
 use crate::specification::parse::as_int;
 
-/// The key of a log. The keys of a map are texts, so `1` and `"1"` are the same key.
+/// The key of a log. The keys of a map are strings, so `1` and `"1"` are the same key.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum LogKey {
     /// The log of the operations without a key.
@@ -26,7 +26,7 @@ impl LogKey {
         }
     }
 
-    /// A map cannot leave out a key, so it lists the unnamed log under `""`.
+    /// Parses a map's key. A map cannot leave out a key, so it lists the unnamed log under `""`.
     fn from_map_key(name: &str) -> Self {
         match name {
             "" => LogKey::Unnamed,
@@ -41,7 +41,7 @@ impl LogKey {
         }
     }
 
-    /// The key in a witness.
+    /// Returns the key as a counterexample shows it.
     pub(super) fn to_value(&self) -> Value {
         match self {
             LogKey::Unnamed => Value::Null,
@@ -58,7 +58,7 @@ impl fmt::Display for LogKey {
     }
 }
 
-/// The parts of `["send", key, message]` or `["poll", …]`.
+/// Returns the parts of `["send", key, message]` or `["poll", …]`, or `None` for any other value.
 pub(super) fn micro_op(value: &Value) -> Option<&[Value]> {
     let Value::List(parts) = value else {
         return None;
@@ -73,7 +73,7 @@ pub(super) fn are_micro_ops(list: &[Value]) -> bool {
     !list.is_empty() && list.iter().all(|value| micro_op(value).is_some())
 }
 
-/// The answers to `count` micro-operations.
+/// Splits a response into the responses of `count` micro-operations.
 pub(super) fn micro_answers(answer: &Value, count: usize) -> Result<&[Value], String> {
     match answer {
         Value::List(answers) if answers.len() == count => Ok(answers),
@@ -81,7 +81,7 @@ pub(super) fn micro_answers(answer: &Value, count: usize) -> Result<&[Value], St
     }
 }
 
-/// The offset in the answer of a plain `send`, if it has one.
+/// Returns the offset in the response of a plain `send`, if it has one.
 pub(super) fn sent_offset(message: &Value, answer: Option<&Value>) -> Result<Option<i64>, String> {
     match answer {
         Some(Value::Int(offset)) => Ok(Some(*offset)),
@@ -91,7 +91,7 @@ pub(super) fn sent_offset(message: &Value, answer: Option<&Value>) -> Result<Opt
     }
 }
 
-/// The offset in `["send", key, offset]` or `["send", key, [offset, message]]`.
+/// Returns the offset in `["send", key, offset]` or `["send", key, [offset, message]]`.
 pub(super) fn micro_sent_offset(message: &Value, answer: &[Value]) -> Option<i64> {
     match answer.get(2)? {
         Value::Int(offset) => Some(*offset),
@@ -103,13 +103,13 @@ pub(super) fn micro_sent_offset(message: &Value, answer: &[Value]) -> Option<i64
 /// The part of a poll that concerns one key.
 pub(super) struct Batch<'a> {
     pub(super) key: LogKey,
-    /// The offset that the client asked for; `None` if it went on from its position.
+    /// The offset that the client asked for; `None` if it continued from its position.
     pub(super) from: Option<i64>,
-    /// The answer. [`PolledMessage::parse`] reads each entry.
+    /// The entries of the response. [`PolledMessage::parse`] reads each.
     pub(super) entries: &'a [Value],
 }
 
-/// Splits a poll by key. Its answer is a list for one key, or a map for several.
+/// Splits a poll by key. Its response is a list for one key, or a map for several.
 pub(super) fn batches<'a>(
     from: &Value,
     answer: &'a Value,
@@ -134,7 +134,7 @@ pub(super) fn batches<'a>(
         other => return Err(expected_entries(other)),
     }
 
-    // The answer may leave out the keys for which it found nothing.
+    // The response may leave out the keys for which the poll found nothing.
     if let Value::Map(offsets) = from {
         for name in offsets.keys() {
             if batches.iter().all(|batch| batch.key.as_map_key() != name) {
@@ -146,7 +146,8 @@ pub(super) fn batches<'a>(
 }
 
 impl<'a> Batch<'a> {
-    /// `from` is the argument of the poll: one offset, or a map with an offset for each key.
+    /// Creates a batch. `from` is the argument of the poll: one offset, or a map with an offset for
+    /// each key.
     fn new(key: LogKey, from: &Value, entries: &'a [Value]) -> Self {
         let from = match from {
             Value::Map(offsets) => offsets.get(key.as_map_key()).and_then(as_int),
@@ -156,7 +157,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// An entry in the answer of a poll.
+/// An entry in the response of a poll.
 pub(super) struct PolledMessage<'a> {
     pub(super) offset: i64,
     pub(super) message: &'a Value,

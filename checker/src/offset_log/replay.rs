@@ -24,9 +24,10 @@ pub(super) enum SendAnswers {
 #[derive(Default)]
 struct LogClient<'a> {
     mode: ConsumerMode,
-    /// The last offset that it polled, for each key whose next poll must follow.
+    /// The last offset that the client polled, for each key whose next poll must continue from
+    /// there.
     last_polled: FxHashMap<LogKey, i64>,
-    /// The offset of its last `send`, for each key.
+    /// The offset of the client's last `send`, for each key.
     last_sent: FxHashMap<LogKey, OffsetSeen<'a>>,
 }
 
@@ -37,7 +38,7 @@ enum ConsumerMode {
     Unknown,
     /// The client chose its keys.
     Assigned,
-    /// A rebalance can change its keys at any time.
+    /// A rebalance can change the client's keys at any time.
     Subscribed,
 }
 
@@ -47,7 +48,7 @@ pub(super) struct Replay<'a> {
     pub(super) logs: BTreeMap<LogKey, KeyLog<'a>>,
     /// The first violation that shows before the logs are complete.
     pub(super) first_violation: Option<Witness>,
-    /// True if a `send` answered with another number than its message.
+    /// True if a `send` returned a number that differs from its message.
     pub(super) has_offsets: bool,
     /// True if a poll of unknown outcome may have returned messages.
     pub(super) has_unanswered_poll: bool,
@@ -55,7 +56,7 @@ pub(super) struct Replay<'a> {
     pub(super) has_empty_final_poll: bool,
     clients: FxHashMap<u64, LogClient<'a>>,
     send_answers: SendAnswers,
-    /// The last completion of any operation but a poll. Polls that begin later are *final*.
+    /// The last completion of any operation other than a poll. Polls that begin later are *final*.
     sends_end: u64,
 }
 
@@ -80,7 +81,7 @@ impl<'a> Replay<'a> {
         Ok(replay)
     }
 
-    /// Adds an operation in any of its forms. The error says what was expected.
+    /// Adds an operation in any of its forms. The error describes the expected input.
     fn add_op(&mut self, op: &'a Operation) -> Result<(), String> {
         let answer = match &op.outcome {
             Outcome::Ok(answer) => Some(answer),
@@ -136,7 +137,7 @@ impl<'a> Replay<'a> {
                 let offset = answer.and_then(|answer| parse::micro_sent_offset(message, answer));
                 self.add_send(LogKey::new(Some(key)), message, offset, op);
             } else {
-                // Maelstrom's `history.edn` can lack the answers of its final polls.
+                // Maelstrom's `history.edn` can lack the responses of its final polls.
                 let polled = answer.and_then(|answer| answer.get(1));
                 self.add_poll(&Value::Null, polled, op)?;
             }
@@ -163,6 +164,7 @@ impl<'a> Replay<'a> {
 
         // Only an acknowledged `send` has an offset.
         let Some(offset) = offset else { return };
+        // An offset that equals the message may be only an echo of the message.
         if *message != Value::Int(offset) {
             self.has_offsets = true;
         } else if self.send_answers == SendAnswers::RepeatedMessages {
@@ -216,6 +218,7 @@ impl<'a> Replay<'a> {
         let log = self.logs.entry(key.clone()).or_default();
         let client = self.clients.entry(op.process).or_default();
 
+        // `position` is the last offset before the poll, so a poll from `from` starts one below it.
         let mut position = match from {
             Some(from) => Some(from.saturating_sub(1)),
             None => client.last_polled.get(&key).copied(),
@@ -223,6 +226,8 @@ impl<'a> Replay<'a> {
         let breach = log.record_polled(entries, &mut position, op)?;
 
         if let Some(position) = position {
+            // An empty final poll suggests a loss, unless a later poll at the same node finds
+            // messages.
             if is_final && !entries.is_empty() {
                 log.excuse_empty_polls(position, op);
             } else if is_final && from.is_some() {

@@ -18,7 +18,7 @@ const LOOKED_BACK_MAX: usize = 5_000;
 /// The result of a replay with all possible states.
 enum Replayed {
     Reached(StateId),
-    /// One of the calls is possible in none of the states.
+    /// Some call is possible in none of the states.
     Impossible,
     TooManyStates,
 }
