@@ -1,4 +1,5 @@
-//! The output of Antithesis's SDKs: lines of JSON, in a file that an environment variable names.
+//! Reads the assertions that programs make with Antithesis's SDKs. The SDKs write lines of JSON to
+//! a file that an environment variable names.
 //!
 //! Source: antithesis.com/docs, "Fallback SDK", and the local handlers of the SDKs for Python, Rust,
 //! Go, Java, C++, .NET and TypeScript. A process writes only the first pass and the first failure
@@ -20,7 +21,7 @@ use crate::service::Service;
 /// The file that the SDKs write in an output folder.
 pub const FILE: &str = "sdk.jsonl";
 
-/// The folder of a run that has the output folders.
+/// The folder in a run that holds the output folders.
 pub const FOLDER: &str = "assertions";
 
 /// The name of the drivers' output folder.
@@ -37,14 +38,15 @@ const STOP_FAULTS_VARIABLE: &str = "ANTITHESIS_STOP_FAULTS";
 /// All variables that the harness gives to programs with an SDK.
 pub const VARIABLES: [&str; 3] = [FOLDER_VARIABLE, FILE_VARIABLE, STOP_FAULTS_VARIABLE];
 
-/// The field of a line that has an assertion, and its name in quotes.
+/// The name of the field that holds an assertion. `KEY` is the same name in quotes.
 const FIELD: &str = "antithesis_assert";
 const KEY: &str = "\"antithesis_assert\"";
 
-/// Longer details are cut, so that a report stays readable. The SDK's file has all of them.
+/// The size limit for the details of an assertion. Longer details are cut, so that a report stays
+/// readable. The SDK's file has them in full.
 const DETAILS_BYTES_MAX: usize = 1 << 20;
 
-/// Stands for the message of a failed assertion whose line ends before it.
+/// The placeholder for the message of a failed assertion whose line is cut off before the message.
 const NO_MESSAGE: &str = "(no message)";
 
 /// The output folder of a program in a run.
@@ -52,7 +54,8 @@ pub fn output_folder(run: &Path, program: &str) -> PathBuf {
     run.join(FOLDER).join(program)
 }
 
-/// Creates an output folder, and names it in an environment that names no other.
+/// Creates an output folder, and points the SDKs' variables at it. Variables that are already set
+/// stay as they are.
 pub fn supply(environment: &mut BTreeMap<String, String>, folder: &Path) -> io::Result<()> {
     for (name, path) in [
         (FOLDER_VARIABLE, folder),
@@ -64,17 +67,18 @@ pub fn supply(environment: &mut BTreeMap<String, String>, folder: &Path) -> io::
     std::fs::create_dir_all(folder)
 }
 
-/// The program with which commands ask for a quiet period in a run.
+/// The path of the program that commands call to ask for a quiet period, without faults, in a run.
 pub fn stop_faults_program(run: &Path) -> PathBuf {
     run.join("quiet-periods").join("stop-faults")
 }
 
-/// The folder into which that program puts its requests.
+/// The folder into which the `stop-faults` program puts its requests.
 pub fn stop_faults_requests(run: &Path) -> PathBuf {
     stop_faults_program(run).with_file_name("requests")
 }
 
-/// Names that program in an environment that names no other, if the run has it.
+/// Points `ANTITHESIS_STOP_FAULTS` at the run's `stop-faults` program, if the program exists and
+/// the variable is not set.
 pub fn supply_stop_faults(environment: &mut BTreeMap<String, String>, run: &Path) {
     let program = stop_faults_program(run);
     if program.exists() {
@@ -83,7 +87,8 @@ pub fn supply_stop_faults(environment: &mut BTreeMap<String, String>, run: &Path
     }
 }
 
-/// A variable that a manifest sets itself, so that some output goes elsewhere.
+/// Returns an output variable of the SDKs that the manifest sets itself. Some output then goes
+/// elsewhere.
 pub fn variable_set_by(manifest: &Manifest) -> Option<&'static str> {
     let says = &manifest.says;
     let is_set = |name: &&str| {
@@ -97,46 +102,46 @@ pub fn variable_set_by(manifest: &Manifest) -> Option<&'static str> {
 }
 
 tribunal_histories::named_enum! {
-    /// What an assertion claims.
+    /// The claim that an assertion makes.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     pub enum AssertionKind {
-        /// It is reached, and its condition is never false.
+        /// The assertion is reached, and its condition is never false.
         Always = "always",
-        /// Its condition is never false.
+        /// The condition is never false.
         AlwaysOrUnreachable = "always-or-unreachable",
-        /// Its condition is true at least once.
+        /// The condition is true at least once.
         Sometimes = "sometimes",
-        /// It is reached.
+        /// The assertion is reached.
         Reachable = "reachable",
-        /// It is never reached.
+        /// The assertion is never reached.
         Unreachable = "unreachable",
-        /// No line of a log matches the pattern in its message. A manifest makes this claim.
+        /// No log line matches the pattern in the assertion's message. A manifest makes this claim.
         LogNever = "log-never",
-        /// Some line does.
+        /// Some log line matches the pattern in the assertion's message.
         LogSometimes = "log-sometimes",
     }
 }
 
 impl AssertionKind {
-    /// Whether it claims that something happens.
+    /// Returns whether the assertion claims that something happens at least once.
     pub fn must_be_met(self) -> bool {
         use AssertionKind::*;
         matches!(self, Always | Sometimes | Reachable | LogSometimes)
     }
 
-    /// Whether it is about logs, and not from an SDK.
+    /// Returns whether the assertion is about logs, rather than from an SDK.
     pub fn is_about_logs(self) -> bool {
         matches!(self, AssertionKind::LogNever | AssertionKind::LogSometimes)
     }
 }
 
-/// What a line says about an assertion.
+/// The outcome that one line reports for an assertion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssertionOutcome {
-    /// It exists, or its *sometimes* was false.
+    /// The assertion was only declared, or it is a *sometimes* whose condition was false.
     Declared,
-    /// It was reached, with a true condition if it has one.
+    /// The assertion was reached, with a true condition if it has one.
     Met,
     /// An *always* was false, or an *unreachable* was reached.
     Failed,
@@ -145,22 +150,23 @@ pub enum AssertionOutcome {
 /// One line about an assertion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssertionEvent {
-    /// What it claims.
+    /// The claim that the assertion makes.
     pub kind: AssertionKind,
-    /// Its message, which identifies it.
+    /// The assertion's message, which identifies it.
     pub message: String,
-    /// Its file and line.
+    /// The assertion's source file and line.
     pub place: Option<String>,
     /// The values that the program added; null if there are none.
     pub details: Json,
-    /// What happened.
+    /// The outcome that the line reports.
     pub outcome: AssertionOutcome,
 }
 
-/// Reads the assertions in a line. `None` stands for a part that cannot be read, and may have been
-/// one: it is cut off before its outcome, has an unknown form, or is no JSON object.
+/// Parses the assertions in a line. `None` marks an unreadable part that may have been an
+/// assertion: it is cut off before its outcome, has an unknown form, or is not a JSON object.
 ///
-/// A process may have been killed in the middle of the line, and another one may have continued it.
+/// A process may have been killed in the middle of the line, and another process may have continued
+/// it.
 pub fn parse_line(line: &str) -> Vec<Option<AssertionEvent>> {
     let mut events = Vec::new();
     let mut rest = line.trim_start_matches('\u{feff}').trim_ascii_start();
@@ -178,7 +184,8 @@ pub fn parse_line(line: &str) -> Vec<Option<AssertionEvent>> {
     events
 }
 
-/// Whether a line says that the system is ready for its tests: the SDKs' `setup_complete`.
+/// Returns whether a line is the SDKs' `setup_complete`, which says that the system is ready for
+/// its tests.
 pub fn is_setup_complete(line: &str) -> bool {
     let record = LooseObject::parse(line.trim_start_matches('\u{feff}').trim_ascii_start());
     let setup = record.field("antithesis_setup").map(LooseObject::parse);
@@ -190,6 +197,8 @@ fn parse_damaged(text: &str) -> Vec<Option<AssertionEvent>> {
     let mut parts = text.split(KEY);
     let mut events = Vec::new();
     let before_first = parts.next().unwrap_or_default();
+    // Only the opening brace may come before the first key. Any other text, or a text without a
+    // key, is unreadable.
     if before_first.trim_ascii() != "{" || before_first == text {
         events.push(None);
     }
@@ -205,7 +214,7 @@ fn parse_assertion(text: &str) -> Option<AssertionEvent> {
     let flag = |name| fields.value(name).as_bool();
     let string = |name| fields.value(name).as_str().map(str::to_owned);
 
-    // `display_type` can be any text.
+    // Derive the kind from `assert_type` and `must_hit`, because `display_type` can be any text.
     let kind = match (&*string("assert_type")?, flag("must_hit")) {
         ("always", Some(false)) => AlwaysOrUnreachable,
         ("always", _) => Always,
@@ -226,6 +235,7 @@ fn parse_assertion(text: &str) -> Option<AssertionEvent> {
     };
 
     let message = match string("message").or_else(|| string("id")) {
+        // A failure counts even if its message is missing.
         None if outcome == AssertionOutcome::Failed => NO_MESSAGE.to_owned(),
         message => message?,
     };

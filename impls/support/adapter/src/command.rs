@@ -18,7 +18,7 @@ use crate::system::CommandLine;
 /// The time limit of a command.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
-/// The number of last lines that are kept, and their maximum length.
+/// The number of output lines to keep from the end, and their maximum length in characters.
 const TAIL_MAX: (usize, usize) = (3, 200);
 
 /// The result of a command.
@@ -26,9 +26,9 @@ const TAIL_MAX: (usize, usize) = (3, 200);
 pub struct CommandResult {
     /// The command line.
     pub command: String,
-    /// Whether it exited with 0.
+    /// True if the command exited with 0.
     pub is_well: bool,
-    /// How it ended, in words.
+    /// A description of how the command ended, such as `exited with 1`.
     pub ended: String,
     /// The last lines of its output.
     pub last: Vec<String>,
@@ -53,6 +53,7 @@ pub async fn run(line: &CommandLine, folder: &Path, output: &Path) -> CommandRes
             None => (false, format!("ended with {status}"), from),
         },
         Ok((None, from)) => (false, format!("did not finish within {LIMIT:?}"), from),
+        // An offset beyond the end of the file selects no output.
         Err(error) => (false, format!("cannot be run: {error}"), u64::MAX),
     };
     let tail = log_tail(lines_from(output, from), TAIL_MAX.0);
@@ -69,7 +70,8 @@ pub async fn run(line: &CommandLine, folder: &Path, output: &Path) -> CommandRes
     }
 }
 
-/// How the command ended, if it did in time, and where its output begins in the file.
+/// Runs the command. Returns its exit status, or `None` on a timeout, and the offset at which its
+/// output begins in the file.
 async fn spawn_and_wait(
     line: &CommandLine,
     folder: &Path,
@@ -84,8 +86,9 @@ async fn spawn_and_wait(
     Ok((status, from))
 }
 
-/// Runs a command in `folder`, and replaces the file `printed` with its standard output. Its complaints
-/// go to the same name with `.log`. The error says how it has failed.
+/// Runs a command in `folder`, and replaces the file `printed` with its standard output. Standard
+/// error goes to a file of the same name with the extension `.log`. The error says how the command
+/// failed.
 pub async fn print_into(line: &CommandLine, folder: &Path, printed: &Path) -> Result<(), String> {
     let log = printed.with_extension("log");
     let running = async {
@@ -120,7 +123,7 @@ pub(crate) fn blocking_command(line: &CommandLine, folder: &Path) -> std::proces
     let mut command = std::process::Command::new(&line.program);
     command.args(arguments).envs(&line.environment);
     command.current_dir(folder);
-    // Ctrl-C must only reach the harness, which heals first.
+    // Ctrl-C must reach only the harness, which first heals the faults.
     new_process_group(&mut command);
     command
 }
@@ -130,7 +133,8 @@ pub(crate) fn blocking_command(line: &CommandLine, folder: &Path) -> std::proces
 fn resolve_go_folder<'a>(line: &'a CommandLine, folder: &Path) -> (PathBuf, Vec<&'a str>) {
     let arguments: Vec<&str> = line.arguments.iter().map(String::as_str).collect();
 
-    // A missing folder is left to Go. Here it would look like a missing program.
+    // Leave a missing folder for Go to report. As a working directory, it would look like a missing
+    // program.
     if is_go(line)
         && let ["run", "-C", module, rest @ ..] = &arguments[..]
         && folder.join(module).is_dir()
@@ -144,7 +148,7 @@ pub(crate) fn is_go(line: &CommandLine) -> bool {
     line.program.file_stem().is_some_and(|name| name == "go")
 }
 
-/// How a program ended, as the predicate of a sentence.
+/// Describes how a program ended, as the predicate of a sentence.
 pub(crate) fn describe_status(status: ExitStatus) -> String {
     match status.code() {
         Some(code) => format!("ended with exit status {code}"),

@@ -1,7 +1,9 @@
 //! Suggests a name for a misspelt one.
 
-/// The known name with the fewest edits, if few letters are wrong and two of three signs support
-/// it. So `fill` does not suggest `kill`, `time` not `timers`, and `folder` not `order`.
+/// Returns the known name with the fewest edits, if the name is a likely typo of it. At most a
+/// third of the letters may differ, and two of three signs must hold: both names are long, they
+/// begin alike, or one edit is enough. So `fill` does not suggest `kill`, `time` not `timers`, and
+/// `folder` not `order`.
 pub fn did_you_mean<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let (edits, near) = known.iter().map(|k| (edits(name, k), *k)).min()?;
     let [typed, meant] = [name, near].map(|text| text.trim_start_matches('-').to_lowercase());
@@ -12,7 +14,8 @@ pub fn did_you_mean<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     (is_meant && edits * 3 <= typed.len().max(meant.len())).then_some(near)
 }
 
-/// The known name that contains the text with the fewest edits, if those are few.
+/// Returns the known name that comes closest to containing `part`, if at most a quarter of its
+/// letters need an edit.
 pub fn closest_containing<'a>(part: &str, known: &[&'a str]) -> Option<&'a str> {
     let (edits, near) = known.iter().map(|k| (edits_of_part(part, k), *k)).min()?;
     (edits * 4 <= part.len()).then_some(near)
@@ -30,15 +33,19 @@ fn edits_of_part(part: &str, whole: &str) -> usize {
     to_each.into_iter().min().unwrap_or_default()
 }
 
-/// The edits from `one` to each prefix of `other`, whose beginning can be skipped for `to_skip`.
+/// Returns the edit distance from `one` to each prefix of `other`. `to_skip(n)` is the cost of
+/// skipping the first `n` letters of `other`.
 fn edits_to_each(one: &str, other: &str, to_skip: impl Fn(usize) -> usize) -> Vec<usize> {
     let [one, other] = [one, other].map(|text| text.to_lowercase().chars().collect::<Vec<char>>());
+    // `rows[i][j]` is the distance between the first `i` letters of `one` and the first `j` of
+    // `other`.
     let mut rows = vec![(0..=other.len()).map(to_skip).collect::<Vec<usize>>()];
     for (i, a) in one.iter().enumerate() {
         let mut row = vec![i + 1];
         for (j, b) in other.iter().enumerate() {
             let replaced = rows[i][j] + usize::from(a != b);
             let mut least = replaced.min(row[j] + 1).min(rows[i][j + 1] + 1);
+            // Two swapped neighbours count as one edit.
             if i > 0 && j > 0 && one[i - 1] == *b && other[j - 1] == *a {
                 least = least.min(rows[i - 1][j - 1] + 1);
             }

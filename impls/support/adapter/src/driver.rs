@@ -10,7 +10,7 @@
 //!
 //! One driver serves all clients, and answers in any order. If it exits or breaks the protocol, its
 //! open operations end with `info`, and it is restarted. Such a failure says nothing about the
-//! system. But an answer that is lost in this way may have been a wrong one, so
+//! system. But a response that is lost in this way may have been wrong, so
 //! [`Driver::unreadable_answer`] reports it.
 
 use std::collections::{BTreeMap, HashMap};
@@ -46,16 +46,18 @@ const VERSION: u32 = 1;
 /// The minimum time between restarts of a driver that keeps exiting.
 const RESTART_AFTER: Duration = Duration::from_millis(250);
 
-/// Give up after so many exits without a single successful operation.
+/// The number of exits without a single completed operation after which the harness gives up on a
+/// driver.
 const EXITS_MAX: usize = 4;
 
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
-/// The helpers for drivers log this before they exit over an answer that they cannot send. Users have
-/// copies of all their versions, so there is no other sign.
+/// The start of the line that the helper libraries for drivers log before they exit because they
+/// cannot send a response. Users keep copies of every version of the helpers, so this is the only
+/// sign to rely on.
 const UNSENDABLE_ANSWER: &str = "perform returned ";
 
-/// All drivers of a run.
+/// All driver processes of a run.
 #[derive(Debug)]
 pub struct Driver {
     command: CommandLine,
@@ -66,29 +68,33 @@ pub struct Driver {
     next_client: AtomicU64,
     next_id: AtomicU64,
     exits: Arc<Mutex<ExitLog>>,
-    /// Whether the operations are the user's own, so that their names say nothing about answers.
+    /// True if the operations are the user's own, so that their names say nothing about their
+    /// responses.
     has_own_operations: bool,
 }
 
+/// The place of one driver process, with the time of its last start.
 #[derive(Debug, Default)]
 struct DriverSlot {
     session: Option<Arc<DriverProcess>>,
     started: Option<Instant>,
 }
 
+/// A record of the drivers' exits in a run.
 #[derive(Debug, Default)]
 struct ExitLog {
-    /// Whether any operation was ever performed.
+    /// True if any operation has ever received a response.
     has_served: bool,
     count: usize,
+    /// The reason for the first exit.
     first: String,
-    /// The first reason that cost an answer.
+    /// The reason for the first exit that lost a response.
     unreadable: Option<String>,
 }
 
-/// The reason why a driver gives no more answers.
+/// The reason why a driver sends no more responses.
 struct DriverEnd {
-    /// Completes a sentence that begins with `the driver`.
+    /// The reason, as the rest of a sentence that begins with `the driver`.
     why: String,
     has_lost_answer: bool,
 }
@@ -149,7 +155,7 @@ struct DriverReply {
     answered_by: Option<String>,
 }
 
-/// The request that a line of a driver answers.
+/// Identifies the request that a driver's line responds to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum RequestKey {
     Hello,
@@ -165,14 +171,14 @@ type DriverResult = Result<(Completion, Option<String>), String>;
 struct DriverProcess {
     lines: mpsc::UnboundedSender<String>,
     waiting: Arc<Mutex<OpenRequests>>,
-    /// The reader and the writer; dropping them ends the driver.
+    /// The tasks that read and write the pipes. Dropping them ends the driver.
     _tasks: JoinSet<()>,
 }
 
 #[derive(Debug, Default)]
 struct OpenRequests {
     senders: HashMap<RequestKey, oneshot::Sender<DriverResult>>,
-    /// Why there will be no more answers.
+    /// The reason why no more responses will come, once the driver has ended.
     ended: Option<String>,
 }
 
@@ -202,7 +208,8 @@ impl Driver {
         }
     }
 
-    /// Passes on every answer as it is, also that of an operation with a name such as `put`.
+    /// Passes on every response unchanged, even for an operation with a well-known name such as
+    /// `put`.
     #[must_use]
     pub fn with_own_operations(self) -> Driver {
         Driver {
@@ -229,19 +236,21 @@ impl Driver {
         }
     }
 
-    /// Describes the first answer that is missing from the history because it could not be read.
+    /// Describes the first response that is missing from the history because it could not be read.
     pub fn unreadable_answer(&self) -> Option<String> {
         let why = self.exits.lock().unreadable.clone()?;
         Some(format!("an answer could not be read: the driver {why}"))
     }
 
-    /// Like [`Driver::troubles`], if the driver keeps failing and never performed an operation.
+    /// Returns the text of [`Driver::troubles`] if the driver keeps failing and has never performed
+    /// an operation.
     pub fn gives_up(&self) -> Option<String> {
         let is_hopeless = |troubles: &ExitLog| !troubles.has_served && troubles.count >= EXITS_MAX;
         let hopeless = is_hopeless(&self.exits.lock());
         hopeless.then(|| self.troubles())?
     }
 
+    /// Finds a node by its name or its address.
     fn find_node(&self, place: &str) -> Option<NodeNumber> {
         let (name, _) = self
             .nodes
@@ -250,7 +259,7 @@ impl Driver {
         parse_node(name)
     }
 
-    /// The driver with this number, started if necessary.
+    /// Returns the driver process in this slot, and starts it if necessary.
     async fn session(&self, index: usize) -> Result<Arc<DriverProcess>, String> {
         let mut slot = self.slots[index].lock().await;
         if let Some(session) = &slot.session
@@ -258,6 +267,7 @@ impl Driver {
         {
             return Ok(Arc::clone(session));
         }
+        // Do not restart a failing driver in a tight loop.
         if let Some(started) = slot.started {
             sleep_until(started + RESTART_AFTER).await;
         }
@@ -282,6 +292,7 @@ impl Driver {
 
     fn start(&self) -> io::Result<DriverProcess> {
         let log = File::options().create(true).append(true).open(&self.log)?;
+        // The log is shared with earlier drivers. This driver's output begins at its current end.
         let from = log.metadata()?.len();
         let mut command = crate::command::new_command(&self.command, &self.folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -303,6 +314,7 @@ impl Driver {
                 None => describe_exit(child, &log, from).await,
             };
             troubles.lock().add(&end);
+            // The driver has ended, so fail all of its open requests.
             let (mut waiting, why) = (shared.lock(), format!("the driver {}", end.why));
             for (_, sender) in waiting.senders.drain() {
                 let _ = sender.send(Err(why.clone()));
@@ -328,7 +340,7 @@ async fn write_lines(mut input: ChildStdin, mut lines: mpsc::UnboundedReceiver<S
     }
 }
 
-/// Delivers answers until the driver exits or breaks the protocol. Returns `None` if it exited.
+/// Delivers responses until the driver exits or breaks the protocol. Returns `None` if it exited.
 async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Option<DriverEnd> {
     let mut output = BufReader::new(output);
     let mut line = Vec::new();
@@ -345,6 +357,7 @@ async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Opt
                 has_lost_answer: true,
             });
         }
+        // Antithesis's SDK for Python prints a greeting to standard output when it is imported.
         if line.trim_ascii().is_empty() || line.starts_with(antithesis::GREETING.as_bytes()) {
             continue;
         }
@@ -357,12 +370,14 @@ async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Opt
     }
 }
 
-/// Whether a line that breaks the protocol may have a part of a response, which is a JSON object. One
-/// without its end only shows that the driver was killed.
+/// Returns whether a line that breaks the protocol may hold part of a response, which is a JSON
+/// object. A line without a newline shows only that the driver was killed.
 fn may_be_response(line: &[u8]) -> bool {
     line.ends_with(b"\n") && line.iter().any(|byte| b"{}".contains(byte))
 }
 
+/// Parses one line of a driver, and completes the request that it responds to. The error says how
+/// the line breaks the protocol.
 fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String> {
     let wrote = |problem: &str| {
         let text = String::from_utf8_lossy(line.trim_ascii());
@@ -391,6 +406,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
         }
         "open_ok" => (of_client()?, Completion::Ok(Value::Null)),
         "ok" => (of_id()?, Completion::Ok(answer.value.clone())),
+        // A `fail` without an id responds to `open`.
         "fail" if answer.id.is_none() => {
             let why = error_or("the client could not be opened");
             (of_client()?, Completion::Fail(why))
@@ -417,7 +433,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
     Ok(())
 }
 
-/// How a driver ended, and why according to its log.
+/// Describes how a driver ended, with the cause from its log.
 async fn describe_exit(mut child: Child, log: &Path, from: u64) -> DriverEnd {
     // A driver that closed its output is useless even if it is still running.
     let _ = child.start_kill();
@@ -429,7 +445,8 @@ async fn describe_exit(mut child: Child, log: &Path, from: u64) -> DriverEnd {
     let unsendable = lines.iter().find(|it| it.starts_with(UNSENDABLE_ANSWER));
     let has_lost_answer = unsendable.is_some();
 
-    // Other threads may have logged something later.
+    // Other threads may have logged something after the unsendable response, which is the real
+    // cause.
     let cause = cause_in(&lines).filter(|it| !has_lost_answer || it.contains(UNSENDABLE_ANSWER));
     let cause = cause.or_else(|| unsendable.cloned());
     let why = match cause.or_else(|| log_tail(lines, 1).pop()) {
@@ -505,6 +522,7 @@ impl DriverClient {
 
     async fn open(&self) -> Result<OpenClient, String> {
         let client = self.driver.next_client.fetch_add(1, Ordering::Relaxed);
+        // Spread the clients evenly over the driver processes.
         let index = client as usize % self.driver.slots.len();
         let session = self.driver.session(index).await?;
         let request = DriverRequest::Open {
@@ -524,7 +542,8 @@ impl DriverClient {
         let deadline = Instant::now() + limit;
         let OpenClient { session, client } = match &self.open {
             Some(open) => open,
-            // Before `open` succeeds, the operation has not been sent.
+            // Until `open` succeeds, the operation has not been sent, so an error is a definite
+            // failure.
             None => match tokio::time::timeout_at(deadline, self.open()).await {
                 Ok(Ok(open)) => self.open.insert(open),
                 Ok(Err(why)) => return Completion::Fail(why),
@@ -544,6 +563,8 @@ impl DriverClient {
         };
         let reply = session.request(RequestKey::Invoke(id), &request);
 
+        // If an operation is only acknowledged, the driver's value is dropped, so that the history
+        // keeps the argument.
         let is_ack = signature(&invocation.f).answer == AnswerKind::Ack;
         let keeps_argument =
             is_ack && invocation.value != Value::Null && !self.driver.has_own_operations;
@@ -559,6 +580,7 @@ impl DriverClient {
                 }
             }
             Ok(Err(why)) => {
+                // The driver has ended, so the next operation must open a new client.
                 self.open = None;
                 Completion::Info(why)
             }

@@ -8,7 +8,7 @@
 //!     /src/store.go:42 +0x1d
 //! ```
 
-/// Whether the runtime, or a server of net/http, has written this line about a failure.
+/// Returns whether a line is a failure message of Go's runtime, or of a `net/http` server.
 pub fn is_runtime_message(line: &str) -> bool {
     let is_signal = line.split_once(": ").is_some_and(|(name, _)| {
         name.starts_with("SIG") && name.bytes().all(|it| it.is_ascii_uppercase())
@@ -19,13 +19,14 @@ pub fn is_runtime_message(line: &str) -> bool {
         || line.contains("panic serving")
 }
 
-/// `goroutine 1 [running]:`. Since Go 1.23, more fields may follow the number.
+/// Returns whether a line is a header such as `goroutine 1 [running]:`. Since Go 1.23, more fields
+/// may follow the number.
 pub fn is_header(line: &str) -> bool {
     let rest = line.strip_prefix("goroutine ");
     rest.is_some_and(|it| it.starts_with(|c: char| c.is_ascii_digit()) && it.ends_with("]:"))
 }
 
-/// Whether a line can stand between two headers.
+/// Returns whether a line can be part of a stack, between two headers.
 pub fn is_in_stack(line: &str) -> bool {
     let is_call = line
         .split_once('(')
@@ -33,13 +34,15 @@ pub fn is_in_stack(line: &str) -> bool {
     is_call || line.is_empty() || line.starts_with(['\t', '.']) || line.starts_with("created by ")
 }
 
-/// Whether these lines begin among the stacks, so that the message came before them.
+/// Returns whether these lines begin in the middle of the stacks, which means that the message came
+/// before them.
 pub fn begins_in_stacks(lines: &[String]) -> bool {
     let first_other = lines.iter().find(|line| !is_in_stack(line));
     first_other.is_some_and(|line| is_header(line))
 }
 
-/// The position of the first frame in these lines. The runtime's own frames only report the failure.
+/// Returns the position of the first frame in these lines. Prefers frames outside the runtime,
+/// because the runtime's own frames only report the failure.
 pub fn find_frame(lines: &[String]) -> Option<usize> {
     let is_frame = |line: &String| line.contains(".go:");
     let is_of_runtime =

@@ -1,7 +1,7 @@
-//! The client's side of HTTP, for probes and for the driver of etcd.
+//! A minimal HTTP client, for probes and for the driver of etcd.
 //!
-//! It uses HTTP 1.0: every server supports it, and no answer comes in chunks. The caller owns the
-//! connection, because a probe must be cancellable and a driver blocks its thread.
+//! It uses HTTP 1.0: every server supports it, and no response comes in chunks. The caller owns the
+//! connection, because a probe must be cancellable, whereas a driver blocks its thread.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::net::TcpStream;
@@ -9,7 +9,7 @@ use std::net::TcpStream;
 /// A host name or an address, and a port.
 pub type HostPort = (String, u16);
 
-/// The host and the port as a URL has them.
+/// Formats the host and the port as in a URL.
 pub fn authority((host, port): &HostPort) -> String {
     let is_ipv6 = host.contains(':');
     if is_ipv6 {
@@ -19,7 +19,7 @@ pub fn authority((host, port): &HostPort) -> String {
     }
 }
 
-/// The text of a GET, after whose answer the server closes the connection.
+/// The text of a GET request. The server closes the connection after its response.
 pub fn get_request(at: &HostPort, path: &str) -> String {
     request_start("GET", at, path) + "\r\n"
 }
@@ -35,11 +35,11 @@ fn request_start(method: &str, at: &HostPort, path: &str) -> String {
     format!("{method} {path} HTTP/1.0\r\nHost: {}\r\n", authority(at))
 }
 
-/// The status line of an answer, and the headers after it if they were read.
+/// The status line of a response, followed by its headers if they were read.
 pub struct AnswerHead(pub String);
 
 impl AnswerHead {
-    /// Reads up to the body.
+    /// Reads the status line and the headers, and stops before the body.
     pub fn read(reader: &mut impl BufRead) -> io::Result<AnswerHead> {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
@@ -74,7 +74,7 @@ impl AnswerHead {
     }
 }
 
-/// A whole answer.
+/// A complete HTTP response.
 pub struct HttpAnswer {
     pub head: AnswerHead,
     pub body: Vec<u8>,
@@ -93,15 +93,17 @@ impl HttpAnswer {
         Ok(HttpAnswer { head, body })
     }
 
-    /// Whether another request can follow. A body without a length ends with its connection.
+    /// Returns whether the connection can carry another request. A body without a length ends only
+    /// when the connection closes.
     pub fn keeps_connection(&self) -> bool {
         self.head.content_length().is_some()
     }
 }
 
-/// Whether the server has not closed an idle connection. A request to one that it has closed would
-/// have an unknown outcome.
+/// Returns whether an idle connection is still open. A request on a connection that the server has
+/// closed would have an unknown outcome.
 pub fn is_open(stream: &TcpStream) -> bool {
+    // An open, idle connection has nothing to read. A closed one returns end of file or an error.
     let peeked = stream
         .set_nonblocking(true)
         .and_then(|()| stream.peek(&mut [0]));

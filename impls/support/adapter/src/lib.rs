@@ -3,9 +3,9 @@
 //!
 //! # Start here
 //!
-//! To test your own system, you need no Rust: `tribunal adapter new` writes a manifest and a driver.
-//! In a harness of your own, [`Manifest::read`] checks such a manifest, and [`ManifestSystem`] makes
-//! a [`System`] of it, with the command and the [`Client`] of each node.
+//! To test your own system, you need no Rust: `tribunal adapter new` writes a manifest and a
+//! driver. In a harness of your own, [`Manifest::read`] checks such a manifest. [`ManifestSystem`]
+//! turns it into a [`System`], with the command and the [`Client`] of each node.
 //!
 //! ```
 //! use tribunal_adapter::Manifest;

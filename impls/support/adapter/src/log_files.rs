@@ -1,10 +1,11 @@
-//! Finds the files that an entry of `logs` stands for.
+//! Finds the files that an entry of a manifest's `logs` refers to. An entry is a path or a glob
+//! pattern.
 
 use std::path::{Path, PathBuf};
 
 use glob::Pattern;
 
-/// The files that a path or a pattern names now.
+/// Returns the existing files that a path or a pattern matches.
 pub fn matching(entry: &Path) -> Vec<PathBuf> {
     let mut files = find(entry);
     // A name such as `app[1].log` may be meant as it is written.
@@ -20,8 +21,8 @@ pub fn newest(entry: &Path) -> Option<PathBuf> {
     matching(entry).into_iter().max_by_key(modified)
 }
 
-/// The files next to the matching ones that have the names of rotated logs. For `app.log`, these are
-/// `app.log.1`, `app.log-20240101`, `app.log.old` and `app-2024-01-01.log`, also with `.gz`.
+/// Returns the rotated logs next to the matching files. For `app.log`, these are `app.log.1`,
+/// `app.log-20240101`, `app.log.old` and `app-2024-01-01.log`, also with `.gz`.
 pub fn rotated(entry: &Path) -> Vec<PathBuf> {
     let name = entry.file_name().unwrap_or_default().to_string_lossy();
     let mut names = vec![
@@ -40,7 +41,8 @@ pub fn rotated(entry: &Path) -> Vec<PathBuf> {
 }
 
 fn find(pattern: &Path) -> Vec<PathBuf> {
-    // The name of the run's folder may have characters that mean something in a pattern.
+    // Escape the part of the path that is an existing folder. The name of the run's folder may
+    // contain glob characters.
     let mut folders = pattern.ancestors().skip(1);
     let folder = folders.find(|it| it.is_dir()).unwrap_or(Path::new(""));
     let rest = pattern.strip_prefix(folder).unwrap_or(pattern);

@@ -1,4 +1,4 @@
-//! The sizes of a node's logs over time. They give each line a time, whatever its format.
+//! The sizes of a node's logs over time. They give each log line a time, whatever the log's format.
 //!
 //! The index is a text file in the node's folder. Each of its lines says that a log had a size at a
 //! time, in milliseconds since 1970: `1797754333123 4096 data/server.log`.
@@ -40,6 +40,7 @@ pub fn read(folder: &Path) -> BTreeMap<PathBuf, LogGrowth> {
             continue;
         };
         let LogGrowth(sizes) = logs.entry(log.to_owned()).or_default();
+        // A log that shrank was truncated or replaced, so its earlier sizes no longer apply.
         if sizes.last().is_some_and(|last| size.bytes < last.bytes) {
             sizes.clear();
         }
@@ -55,20 +56,21 @@ fn parse_entry(line: &str) -> Option<(LogSize, &Path)> {
         bytes: words.next()?.parse().ok()?,
     };
 
-    // A run's folder may come from anywhere, and its page must show no other file of this machine.
+    // Accept only paths below the node's folder. A run's folder may come from anywhere, and its
+    // HTML report must not show other files of this host.
     let log = Path::new(words.next()?);
     let is_name = |part| matches!(part, Component::Normal(_));
     log.components().all(is_name).then_some((size, log))
 }
 
 impl LogGrowth {
-    /// The time by which the log had this size. `None` if it was never seen to have it.
+    /// The time by which the log had reached this size. `None` if it was never seen to reach it.
     pub fn time_of(&self, bytes: u64) -> Option<u64> {
         let place = self.0.partition_point(|size| size.bytes < bytes);
         self.0.get(place).map(|size| size.unix_ms)
     }
 
-    /// The bytes that were written during this time.
+    /// The range of bytes that was written during this time.
     pub fn bytes_during(&self, unix_ms: Range<u64>) -> Range<u64> {
         self.size_before(unix_ms.start)..self.size_before(unix_ms.end)
     }

@@ -1,4 +1,5 @@
-//! Tells the kinds of line in a log apart, and shortens a line to its message.
+//! Groups log lines into kinds, and shortens a line to its message. Lines of one *kind* differ only
+//! in numbers and ids, so they probably come from the same statement.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -7,16 +8,18 @@ use serde_json::{Map, Value as Json};
 
 use crate::log_times::without_time;
 
-/// Lines that agree in this many bytes are of one kind.
+/// The length at which a kind is cut off. Lines that agree in this many bytes are of one kind.
 const KIND_BYTES_MAX: usize = 200;
 
-/// A shorter word of the letters a to f may be English, such as `facade`.
+/// The minimum length of a hexadecimal id. A shorter word of the letters a to f may be English,
+/// such as `facade`.
 const HEX_ID_MIN: usize = 8;
 
-/// A pattern with fewer words would match most lines, and one with more is hard to read.
+/// The number of words in a pattern. A pattern with fewer would match most lines, and one with more
+/// is hard to read.
 const PATTERN_WORDS: RangeInclusive<usize> = 2..=8;
 
-/// A longer word is data.
+/// The maximum length of a word in a pattern. A longer word is taken to be data.
 const WORD_BYTES_MAX: usize = 40;
 
 const COMPLAINTS: [&str; 9] = [
@@ -31,11 +34,11 @@ const COMPLAINTS: [&str; 9] = [
     "timed out",
 ];
 
-/// The fields of a line in JSON that a reader can do without.
+/// The fields of a JSON log line that are left out of its message.
 const ROUTINE_FIELDS: [&str; 5] = ["ts", "time", "timestamp", "caller", "logger"];
 
-/// Returns the words of a line without its numbers and ids, which are the same for each line that one
-/// statement of a program prints.
+/// Returns the words of a line without its numbers and ids. The result is the same for all lines
+/// that one statement of a program prints.
 pub fn kind_of(line: &str) -> String {
     let mut kind = String::new();
     let line = without_colours(line);
@@ -66,6 +69,7 @@ pub fn pattern_of(line: &str) -> Option<String> {
         }
 
         if words > 0 {
+            // Join two words with a space only if nothing else came between them in the line.
             let follows = is_adjacent && part.starts_with(word);
             pattern += if follows { " " } else { ".*" };
         }
@@ -79,29 +83,33 @@ pub fn pattern_of(line: &str) -> Option<String> {
     PATTERN_WORDS.contains(&words).then_some(pattern)
 }
 
+/// The `msg` or `message` field of a JSON log line.
 fn bare_message(fields: Map<String, Json>) -> Option<String> {
     let message = fields.get("msg").or_else(|| fields.get("message"))?;
     message.as_str().map(str::to_owned)
 }
 
-/// Such a word has no letter that is special in a regular expression.
+/// Returns whether a word can go into a pattern as it is: it is not data, and has no character that
+/// is special in a regular expression.
 fn is_fixed_word(word: &str) -> bool {
     let is_plain = |letter: char| letter.is_alphabetic() || matches!(letter, '-' | '_');
     word.len() <= WORD_BYTES_MAX && word.chars().all(is_plain) && !is_variable(word)
 }
 
+/// Returns whether a word is empty or may differ from line to line, as numbers and ids do.
 fn is_variable(word: &str) -> bool {
     let is_hex = word.len() >= HEX_ID_MIN && word.bytes().all(|byte| byte.is_ascii_hexdigit());
     word.is_empty() || is_hex || word.bytes().any(|byte| byte.is_ascii_digit())
 }
 
-/// Whether a line has a word with which programs report trouble.
+/// Returns whether a line has a word with which programs report trouble, such as `error`.
 pub fn is_complaint(line: &str) -> bool {
     let line = line.to_ascii_lowercase();
     COMPLAINTS.iter().any(|word| line.contains(word))
 }
 
-/// Returns a line without its time and its colours. A line in JSON begins with its level and its message.
+/// Returns a line without its time and its colours. For a JSON line, the result begins with the
+/// level and the message.
 pub fn message_of(line: &str) -> String {
     let line = &*without_colours(line);
     let from_json = serde_json::from_str(line).ok().and_then(message_of_fields);

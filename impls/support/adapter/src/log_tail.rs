@@ -1,5 +1,5 @@
-//! The end of a program's log, including the cause of a crash, which runtimes write above a stack
-//! trace or the state of other threads.
+//! Extracts the end of a program's log, and the cause of a crash. The cause may be far from the
+//! end, because runtimes write it above a stack trace or the state of other threads.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
@@ -9,14 +9,16 @@ use crate::{go_dump, rust_panic};
 
 const TAIL_BYTES: u64 = 1 << 20;
 
-/// Go prints about a kilobyte for each goroutine, and a busy server has tens of thousands.
+/// The number of bytes to read if a log ends in a dump of Go's stacks. Go prints about a kilobyte
+/// for each goroutine, and a busy server has tens of thousands.
 const GO_DUMP_BYTES: u64 = 32 << 20;
 
-/// Go adds a few lines about a signal to its message, and the value of a panic may have several.
+/// The maximum number of lines in a Go failure message. Go adds a few lines about a signal, and the
+/// value of a panic may have several.
 const GO_MESSAGE_LINES: usize = 10;
 
-/// All lines of another program's output. Unlike [`BufRead::lines`], it goes on after bytes that are
-/// not UTF-8.
+/// Returns all lines of another program's output. Unlike [`BufRead::lines`], it continues after
+/// bytes that are not UTF-8.
 pub fn lossy_lines(output: impl Read) -> impl Iterator<Item = io::Result<String>> {
     let lines = BufReader::new(output).split(b'\n');
     lines.map(|line| {
@@ -29,6 +31,7 @@ pub fn lossy_lines(output: impl Read) -> impl Iterator<Item = io::Result<String>
 /// The complete lines at the end of a log, from byte `start` on. Empty if the log cannot be read.
 pub fn lines_from(log: &Path, start: u64) -> Vec<String> {
     let tail = read_tail(log, start, TAIL_BYTES).unwrap_or_default();
+    // The message is above the stacks, so read further back.
     if go_dump::begins_in_stacks(&tail) {
         return read_tail(log, start, GO_DUMP_BYTES).unwrap_or(tail);
     }
@@ -42,7 +45,7 @@ fn read_tail(log: &Path, start: u64, bytes_max: u64) -> io::Result<Vec<String>> 
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
 
-    // The first line may be incomplete unless the part begins there.
+    // Skip the first line if the read began after `start`, because it may be incomplete.
     let text = String::from_utf8_lossy(&bytes);
     let lines = text.lines().skip(usize::from(from > start));
     Ok(lines.map(str::to_owned).collect())
@@ -51,14 +54,14 @@ fn read_tail(log: &Path, start: u64, bytes_max: u64) -> io::Result<Vec<String>> 
 /// Words with which programs say why they end.
 const ERROR_WORDS: [&str; 5] = ["ERROR", "FATAL", "Error:", "panic", "Cannot find"];
 
-/// How many earlier lines with these words are kept.
+/// The number of earlier lines with one of the `ERROR_WORDS` that are kept.
 const ERRORS_MAX: usize = 3;
 
-/// Stands for the lines that [`log_tail`] leaves out.
+/// The marker for the lines that [`log_tail`] leaves out.
 const GAP: &str = "…";
 
-/// The last `most` lines that are not blank. An earlier cause is added at the top, or the last lines
-/// that say why.
+/// Returns the last `most` lines that are not blank. If the cause of a crash comes earlier, it is
+/// added at the top. If there is no such cause, the last earlier error lines are added instead.
 pub fn log_tail(mut lines: Vec<String>, most: usize) -> Vec<String> {
     lines.retain(|line| !line.trim().is_empty());
     let cause = find_cause(&lines);
@@ -72,6 +75,7 @@ pub fn log_tail(mut lines: Vec<String>, most: usize) -> Vec<String> {
         // The last lines begin within the cause, so a gap would tear it apart.
         Some((first, _)) if first + 1 == from => vec![lines[first].clone()],
         Some((first, _)) if first < from => vec![lines[first].clone(), GAP.to_owned()],
+        // The cause is already among the last lines.
         Some(_) => Vec::new(),
         None => last_errors(lines),
     };
@@ -79,7 +83,7 @@ pub fn log_tail(mut lines: Vec<String>, most: usize) -> Vec<String> {
     kept
 }
 
-/// The last lines with a word of an error, and a gap after them.
+/// The last lines that contain one of the `ERROR_WORDS`, followed by a gap.
 fn last_errors(mut lines: Vec<String>) -> Vec<String> {
     lines.retain(|line| ERROR_WORDS.iter().any(|word| line.contains(word)));
     let mut errors = lines.split_off(lines.len().saturating_sub(ERRORS_MAX));
@@ -100,9 +104,11 @@ pub fn cause_in(lines: &[String]) -> Option<String> {
     Some(format!("{first}: {}", lines[last].trim()))
 }
 
-/// The two lines with the last cause and its position in the program. If a Go program has logged the
-/// cause itself, the second line is the header of its stacks, whose first frames are only the logger's.
+/// Returns the indices of the two lines that give the last cause and its position in the program.
+/// If a Go program has logged the cause itself, the second line is the header of its stacks,
+/// because their first frames are only the logger's.
 fn find_cause(lines: &[String]) -> Option<(usize, usize)> {
+    // Pairs line `at` with the next line that `fits`.
     let after = |at: usize, fits: fn(&str) -> bool| {
         let found = lines[at + 1..].iter().position(|line| fits(line))?;
         Some((at, at + 1 + found))
@@ -110,20 +116,22 @@ fn find_cause(lines: &[String]) -> Option<(usize, usize)> {
     let begins = |at: usize| match &*lines[at] {
         // Rust writes the message below the position.
         rust if rust_panic::find_report(rust).is_some() => after(at, |_| true),
+        // Python writes the exception below the indented frames.
         python if python.starts_with("  File \"") => after(at, |line| !line.starts_with(' ')),
         go if go_dump::is_runtime_message(go) => {
             Some((at, at + 1 + go_dump::find_frame(&lines[at + 1..])?))
         }
         _ if is_logged_above_go_stacks(lines, at) => after(at, go_dump::is_header),
-        // Java, JavaScript and C#. With several causes, the original one comes last.
+        // Java, JavaScript and C# write the exception above frames that begin with `at`. With
+        // several causes, the original cause comes last.
         frame if frame.starts_with([' ', '\t']) => None,
         _ => after(at, |_| true).filter(|(_, next)| lines[*next].trim_start().starts_with("at ")),
     };
     (0..lines.len()).rev().find_map(begins)
 }
 
-/// Whether this line is the last one before the stacks of a Go program, and no message of the runtime
-/// has begun above it.
+/// Returns whether line `at` is the last line before the stacks of a Go program, and is not part of
+/// a message of the runtime.
 fn is_logged_above_go_stacks(lines: &[String], at: usize) -> bool {
     let line = &lines[at];
     if line == GAP || go_dump::is_in_stack(line) || go_dump::is_header(line) {
@@ -134,7 +142,7 @@ fn is_logged_above_go_stacks(lines: &[String], at: usize) -> bool {
         return false;
     }
 
-    // A message above an earlier stack belongs to that one.
+    // Stop at a frame, because a message above an earlier stack belongs to that stack.
     let above = lines[..at].iter().rev().take(GO_MESSAGE_LINES);
     let mut message = above.take_while(|it| !it.starts_with('\t') || !it.contains(".go:"));
     !message.any(|it| go_dump::is_runtime_message(it))

@@ -11,28 +11,29 @@
 
 use tribunal_histories::datetime;
 
-/// Up to two words may come before the time, such as a level, a process or a thread.
+/// The number of words that may come before the time, such as a level, a process or a thread.
 const WORDS_BEFORE: usize = 2;
 
 const MONTHS: [&str; 12] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
 ];
 
-/// Offsets from UTC are multiples of 15 minutes.
+/// 15 minutes in milliseconds. Offsets from UTC are multiples of this.
 const ZONE_MS: f64 = 900_000.0;
 
-/// The time of a line in milliseconds since 1970. The default zone is UTC, and a missing year is
-/// the one that brings the time closest to `near`.
+/// Parses the time of a line, in milliseconds since 1970. The default zone is UTC. If the year is
+/// missing, it is chosen to bring the time closest to `near`.
 pub fn parse_time(line: &str, near: f64) -> Option<f64> {
     if let Some(at) = line.starts_with('{').then(|| from_json(line)).flatten() {
         return Some(at);
     }
+    // A time has up to four words, as in `20 Dec 2026 08:12:13`.
     let words = line.split_whitespace().take(WORDS_BEFORE + 4);
     let words: Vec<&str> = words.map(|word| word.trim_matches(['[', ']'])).collect();
     (0..=WORDS_BEFORE).find_map(|from| from_words(words.get(from..)?, near))
 }
 
-/// Returns the rest of a line that begins with a time, and otherwise the whole line.
+/// Returns the rest of a line after its leading time, or the whole line if it begins with no time.
 pub fn without_time(line: &str) -> &str {
     if parse_time(line, 0.0).is_none() {
         return line;
@@ -42,7 +43,7 @@ pub fn without_time(line: &str) -> &str {
     while let Some((word, next)) = rest.split_once(' ') {
         let has_digit = word.contains(|letter: char| letter.is_ascii_digit());
         let is_part = if is_after_time {
-            // The zone, and the id of a process.
+            // After the time of day, only a zone or a process id is still part of the prefix.
             word == "UTC" || has_digit && word.starts_with(['+', '['])
         } else {
             has_digit || MONTHS.contains(&word)
@@ -50,6 +51,7 @@ pub fn without_time(line: &str) -> &str {
         if !is_part {
             break;
         }
+        // A word with two colons is the time of day.
         is_after_time |= word.matches(':').count() >= 2;
         rest = next.trim_start();
     }
@@ -64,7 +66,7 @@ fn from_json(line: &str) -> Option<f64> {
         return from_iso(text);
     }
     let number: f64 = value.split([',', '}']).next()?.trim().parse().ok()?;
-    // In seconds, this would be the year 5138.
+    // Tell seconds from milliseconds by size: 1e11 seconds would be the year 5138.
     let is_seconds = number < 1e11;
     Some(if is_seconds { number * 1e3 } else { number })
 }
@@ -72,12 +74,15 @@ fn from_json(line: &str) -> Option<f64> {
 fn from_words(words: &[&str], near: f64) -> Option<f64> {
     let month = |word: &str| MONTHS.iter().position(|name| *name == word);
     match words {
+        // Redis: `20 Dec 2026 08:12:13`.
         [day, name, year, time, ..] if month(name).is_some() && !year.contains(':') => {
             from_iso(&format!("{year}-{}-{day} {time}", month(name)? + 1))
         }
+        // syslog: `Dec 20 08:12:13`.
         [name, day, time, ..] if month(name).is_some() => {
             in_some_year(&format!("{}-{day} {time}", month(name)? + 1), near)
         }
+        // glog: a letter for the level, and then `MMDD` or `YYMMDD`.
         [date, time, ..] if date.starts_with(['I', 'W', 'E', 'F']) && date.is_ascii() => {
             let pair = |index: usize| &date[2 * index + 1..][..2];
             match date.len() {
@@ -86,6 +91,7 @@ fn from_words(words: &[&str], near: f64) -> Option<f64> {
                 _ => None,
             }
         }
+        // ISO 8601 or Go's format, in one word or several.
         [date, time, rest @ ..] => {
             let zone = rest.first().unwrap_or(&"");
             from_iso(&format!("{} {time}{zone}", date.replace('/', "-"))).or_else(|| from_iso(date))
@@ -99,16 +105,20 @@ fn from_iso(text: &str) -> Option<f64> {
     datetime::parse_datetime(text).map(|micros| micros as f64 / 1e3)
 }
 
+/// Parses a time without a year, in the year that brings it closest to `near`.
 fn in_some_year(text: &str, near: f64) -> Option<f64> {
+    // The divisor is the length of an average year in milliseconds.
     let year = 1970 + (near / 31_556_952_000.0) as i64;
     let all = (year - 1..=year + 1).filter_map(|year| from_iso(&format!("{year}-{text}")));
     all.min_by(|one, other| (one - near).abs().total_cmp(&(other - near).abs()))
 }
 
-/// The offset of a node's clock from UTC, if its first line was written when the run `began`.
+/// Estimates the offset of a node's clock from UTC, assuming that its `first` line was written when
+/// the run `began`. Returns 0 if the difference does not look like a time zone.
 pub fn utc_offset(first: f64, began: f64) -> f64 {
     let away = first - began;
     let zone = (away / ZONE_MS).round() * ZONE_MS;
+    // A zone is at most 14 hours from UTC, and the difference must be within a minute of it.
     let fits = zone.abs() <= 56.0 * ZONE_MS && (away - zone).abs() < 60_000.0;
     if fits { zone } else { 0.0 }
 }

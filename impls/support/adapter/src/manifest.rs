@@ -22,22 +22,23 @@ pub const FILE: &str = "system.toml";
 
 const VERSION: u32 = 1;
 
-/// The folder within a run that has the files of a built-in description.
+/// The folder within a run that holds the files of a built-in manifest.
 pub(crate) const SHIPPED_FOLDER: &str = "system";
 
 /// The description of a system.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
-    /// The absolute path of the file, or the name of a built-in description.
+    /// The absolute path of the file, or the name of a built-in manifest.
     pub path: PathBuf,
-    /// Its folder. A built-in description with more files has them within the folder of each run.
+    /// The manifest's folder. If a built-in manifest has further files, they are written within the
+    /// folder of each run.
     pub here: PathBuf,
     /// The fields of the file.
     pub says: ManifestSchema,
 }
 
 impl Manifest {
-    /// Whether a system is given as a path instead of a name.
+    /// Returns whether a system is given as a path instead of a name.
     pub fn is_file(name: &str) -> bool {
         name.contains('/')
             || [".", ".."].contains(&name)
@@ -65,9 +66,9 @@ impl Manifest {
         Ok(Manifest { path, here, says })
     }
 
-    /// Reads the text of a manifest with `compose`, for a caller that has read its Compose file.
-    /// `services` has a table `[service.NAME]` for each service there. A chosen setting need not be
-    /// declared, because it may be a variable of that file.
+    /// Parses the text of a manifest that has the key `compose`, for a caller that has already read
+    /// the Compose file. `services` has a table `[service.NAME]` for each service in that file. A
+    /// chosen setting need not be declared, because it may be a variable of the Compose file.
     pub fn read_with_services(
         file: &Path,
         text: &str,
@@ -77,7 +78,8 @@ impl Manifest {
         let says =
             read_over(text, services, chosen).map_err(|mistake| mistake.in_file(file, text))?;
 
-        // Compose takes the folder of a link, not that of its target.
+        // Resolve only the folder: for a symbolic link, Compose uses the link's folder, not its
+        // target's.
         let unreadable = |error| format!("{}: {error}", file.display());
         let whole = std::path::absolute(file).map_err(unreadable)?;
         let here = whole
@@ -104,7 +106,7 @@ impl Manifest {
         Some(says.map(|says| Manifest { path, here, says }))
     }
 
-    /// Writes the other files of a built-in description into the folder of a run.
+    /// Writes the further files of a built-in manifest into the folder of a run.
     pub(crate) fn supply_files(&self, run: &Path) -> Result<(), String> {
         write_shipped_files(&self.path.to_string_lossy(), &run.join(&self.here))?;
         for service in &self.says.service_tables {
@@ -115,7 +117,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// The same manifest with other numbers of nodes for some of its services.
+    /// Returns a copy of the manifest with other node counts for some of its services.
     pub fn with_node_counts(&self, counts: &NodeCounts) -> Result<Manifest, String> {
         let mut manifest = self.clone();
         if self.says.stack().is_some() {
@@ -124,7 +126,8 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// Describes a mistake in a top-level field or table that only the caller can recognise.
+    /// Formats an error that the caller has found in a top-level field or table, with the field's
+    /// position.
     pub fn mistake(&self, field: &str, what: impl Display) -> String {
         let text = std::fs::read_to_string(&self.path).unwrap_or_default();
         let (line, column) = line_and_column(&text, field_offset(&text, field).unwrap_or(0));
@@ -139,6 +142,7 @@ impl Manifest {
     /// The optional capabilities that any of these services has.
     pub fn capabilities_of(services: &[Service<'_>]) -> &'static [Capability] {
         use Capability::{Leader, Membership, Upgrade};
+        // The result is a static slice, so every combination is spelt out.
         match (
             services.iter().any(|service| service.leader.is_some()),
             services
@@ -157,7 +161,7 @@ impl Manifest {
         }
     }
 
-    /// The same manifest with some settings changed.
+    /// Returns a copy of the manifest with some settings changed.
     pub(crate) fn with_settings(&self, changed: &Settings) -> Result<Manifest, String> {
         let mut chosen = self.says.settings.clone();
         chosen.extend(changed.clone());
@@ -173,6 +177,7 @@ impl Manifest {
             ..self.clone()
         };
 
+        // Parsing the text again has reset the node counts, so restore them.
         let services = self.says.services().filter_map(Service::in_stack);
         changed.with_node_counts(&services.map(|it| (it.name.clone(), it.count)).collect())
     }
@@ -191,7 +196,8 @@ impl Manifest {
         self.command_program(self.says.client_service(), command)
     }
 
-    /// The files of the programs that the nodes of a service run, as far as they exist.
+    /// The files of the programs that the nodes of a service run. Programs that are not found are
+    /// left out.
     pub fn program_files(&self, service: Service<'_>) -> Vec<PathBuf> {
         let Some(program) = service.program() else {
             return Vec::new();
@@ -212,7 +218,7 @@ impl Manifest {
         self.service_program(service, &name)
     }
 
-    /// The same manifest, in which every service has these limits in place of its own.
+    /// Returns a copy of the manifest in which these limits override those of every service.
     pub fn with_limits(&self, limits: &LimitsTable) -> Manifest {
         let mut manifest = self.clone();
         let says = &mut manifest.says;
@@ -231,7 +237,7 @@ impl Manifest {
         filled.collect()
     }
 
-    /// A command with the placeholders of a node replaced. Its program is empty if it is not found.
+    /// Fills in a command's placeholders for a node. The program is empty if it is not found.
     pub fn command_line(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
         let service = self.says.service_of(plan.node);
         let arguments = command.0[1..].iter();
@@ -249,8 +255,8 @@ impl Manifest {
         self.says.client_service().path_variable(&self.here)
     }
 
-    /// The folders that are searched for the programs of drivers and tests: those in the manifest,
-    /// with the newest version first. `PATH` comes last, or where the manifest has `$PATH`.
+    /// The folders that are searched for the programs of drivers and tests. The manifest's folders
+    /// come first, newest version first. `PATH` comes last, or where the manifest has `$PATH`.
     pub fn path(&self) -> Vec<PathBuf> {
         self.says.client_service().search_path(&self.here)
     }
@@ -324,6 +330,7 @@ fn read_over(
     compose_services: &str,
     chosen: &Settings,
 ) -> Result<ManifestSchema, TomlError> {
+    // Expand the raw TOML first, and then read it into the schema.
     let mut fields = toml_fields::parse(text)?;
     add_compose_services(&mut fields, compose_services)?;
     expand_shipped_services(&mut fields)?;
@@ -350,11 +357,13 @@ fn read_over(
     says.check().map_err(mistake)?;
 
     says.text = text.to_owned();
+    // Without a `level` of its own, the manifest takes the level that its client promises.
     let promised = says.client.promises();
     says.level = says.level.or(promised.map(str::to_owned));
     Ok(says)
 }
 
+/// The byte offset of the first key or table with this name, for the position in an error.
 fn field_offset(text: &str, field: &str) -> Option<usize> {
     let mut at = 0;
     for line in text.split_inclusive('\n') {

@@ -1,4 +1,5 @@
-//! Implements the traits for the system of a manifest.
+//! Implements `System` and its related traits for a third-party system that a manifest describes.
+//! The harness uses them to start and probe the nodes, and to create clients.
 
 mod changes;
 mod node;
@@ -36,7 +37,7 @@ use crate::system::{
 
 const DRIVER_LOG: &str = "driver.log";
 
-/// The folder within a run that has the modules for a driver in Python.
+/// The folder within a run that holds the helper modules for a Python driver.
 const HELPERS: &str = ".python";
 
 /// The environment variable in which a driver finds the name of the workload.
@@ -49,9 +50,9 @@ pub struct ManifestSystem {
     nodes: NodeManifests,
     /// The program of the driver, if the run has one.
     driver: Option<PathBuf>,
-    /// Set when a run has a folder.
+    /// The run's driver. `prepare` sets it once the run has a folder.
     running: OnceLock<Arc<Driver>>,
-    /// The last answer to `leader`, or the first yes.
+    /// The last result of the `leader` probe. Once a probe has succeeded, the success is kept.
     leader_probe: Mutex<Option<Result<(), String>>>,
     has_own_operations: bool,
     workload: Option<String>,
@@ -100,7 +101,8 @@ impl ManifestSystem {
         }
     }
 
-    /// Tells the driver the name of the workload, because a `read` of a set and of a register look alike.
+    /// Passes the name of the workload to the driver, because a `read` of a set and a `read` of a
+    /// register look alike.
     #[must_use]
     pub fn with_workload(self, name: &str) -> ManifestSystem {
         ManifestSystem {
@@ -109,7 +111,7 @@ impl ManifestSystem {
         }
     }
 
-    /// A node with its service, at the version that it runs now.
+    /// Returns a node with its service, as its current settings describe it.
     fn node<'a>(&'a self, plan: &'a NodePlan) -> ServiceNode<'a> {
         ServiceNode::new(self.nodes.of(plan.node), plan)
     }
@@ -118,6 +120,7 @@ impl ManifestSystem {
         self.manifest.says.services()
     }
 
+    /// Returns whether clients connect to this node.
     fn has_clients(&self, node: NodeNumber) -> bool {
         let service = self.manifest.says.service_of(node).in_stack();
         service.is_none_or(|service| service.duty == Duty::Clients)
@@ -127,7 +130,10 @@ impl ManifestSystem {
         self.probe_term(probe, plan).await.map(drop)
     }
 
+    /// Runs a probe within its time limit, and returns the term that the node reports, if any.
     async fn probe_term(&self, probe: &NodeProbe, plan: &NodePlan) -> Result<Option<u64>, String> {
+        // If the nodes share `localhost`, each has its own ports, and the probe must use this
+        // node's.
         let ports = self.manifest.says.localhost_ports();
         let moved = ports.map(|ports| probe.for_node(ports, plan.node));
         let probe = moved.as_ref().unwrap_or(probe);
@@ -143,7 +149,8 @@ impl ManifestSystem {
         })
     }
 
-    /// The address of a node for the driver. A certificate has the name that the manifest gives.
+    /// The address at which the driver reaches a node. Named nodes go by their host names, because
+    /// a certificate has the name that the manifest gives.
     fn address(&self, plan: &NodePlan) -> String {
         if self.manifest.says.localhost_ports().is_some() {
             return plan.client_listen.to_string();
@@ -162,6 +169,7 @@ impl ManifestSystem {
         let arguments = table.command.0[1..].iter();
         let environment = table.environment.iter();
         let environment = environment.map(|(name, value)| (name.clone(), value.fill(here)));
+        // A built-in driver (`speaks`) receives its connection details through a variable.
         let access = table.speaks.as_ref().map(|access| Access {
             port: self.ports().first().copied(),
             ..access.clone()
@@ -237,7 +245,7 @@ fn node_timeouts(service: Service<'_>) -> NodeTimeouts {
     NodeTimeouts {
         start: service.limits.start.map_or(default.start, |limit| limit.0),
         restart: service.limits.restart.map_or(restart, |limit| limit.0),
-        // Each probe reports its own timeout, so this one must be longer.
+        // Each probe reports its own timeout, so the limit for the whole status must be longer.
         status: default.status + probing,
     }
 }
@@ -279,6 +287,7 @@ impl System for ManifestSystem {
                 status.leads = answer.is_ok();
                 status.epoch = answer.clone().unwrap_or_default().unwrap_or(0);
 
+                // Keep a success, so that `troubles` complains only if no node has ever led.
                 let mut last = self.leader_probe.lock();
                 if *last != Some(Ok(())) {
                     *last = Some(
@@ -316,7 +325,7 @@ impl System for ManifestSystem {
     }
 
     fn manners(&self, plan: &NodePlan) -> ProcessOptions {
-        // These options stay those of the first version.
+        // Use the original manifest: these options do not change with a node's settings.
         ServiceNode::new(&self.manifest, plan).process_options()
     }
 
@@ -406,6 +415,7 @@ impl System for ManifestSystem {
     }
 
     fn setup_commands(&self, plans: &[NodePlan]) -> Vec<CommandLine> {
+        // With several services, the setup is per service; see `service_setup_commands`.
         if self.stack().is_some() {
             return Vec::new();
         }
@@ -469,6 +479,7 @@ impl System for ManifestSystem {
     }
 }
 
+/// A client for a run without a driver. All its operations fail.
 struct UnpreparedClient(NodeNumber);
 
 impl Client for UnpreparedClient {
@@ -519,7 +530,7 @@ command = ["sh"]
         }
     }
 
-    /// What a node says of itself, and how long it may take to.
+    /// Probes a node of this manifest. Returns the node's status and its time limits.
     async fn status(text: &str) -> (Result<(), String>, NodeTimeouts) {
         let folder = tempfile::tempdir().unwrap();
         let system = system_of(text, folder.path()).unwrap();

@@ -1,7 +1,7 @@
 //! Runs a model: a program that answers each line of JSON with one line of JSON.
 //!
-//! A search waits for every reply, so the exchange blocks, and needs no second thread in between.
-//! A watchdog kills a model that does not reply, which ends the wait.
+//! A search waits for every reply, so the exchange blocks and needs no second thread. A watchdog
+//! kills a model that does not reply, which ends the wait.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -23,10 +23,11 @@ use crate::python_helpers;
 use crate::start_limit::start_limit;
 use crate::system::CommandLine;
 
-/// The time for each reply after the first.
+/// The time limit for each reply after the first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The watchdog counts its own ticks, so a harness that was suspended blames no model.
+/// The watchdog's interval. It counts ticks rather than real time, so that a model is not blamed
+/// while the harness is suspended.
 const TICK: Duration = Duration::from_millis(250);
 
 const LINE_BYTES_MAX: u64 = 64 << 20;
@@ -45,12 +46,15 @@ pub struct ModelProcess {
     log: Option<JoinHandle<Vec<String>>>,
 }
 
+/// The state that a model's handle shares with its watchdog.
 #[derive(Debug)]
 struct Watched {
-    /// `None` once it has been waited for, when its id may belong to another process.
+    /// The model's process. `None` once it has been waited for, because its id may then belong to
+    /// another process.
     child: Mutex<Option<Child>>,
-    /// Counts requests and replies, so it is odd while a request is open.
+    /// The number of requests plus replies. It is odd while a request is open.
     messages: AtomicU64,
+    /// True if the watchdog has killed the model.
     is_late: AtomicBool,
     start_limit: Duration,
 }
@@ -66,17 +70,19 @@ impl ModelProcess {
         let cannot_start =
             |error| format!("cannot be started: {}: {error}", command.program.display());
         let mut command = command.clone();
-        // Python has imported its helper by the time it replies.
+        // The helpers' folder is removed on return. Python has imported them by the time it
+        // replies.
         let _helpers = python_helpers::supply_briefly(&mut command).map_err(cannot_start)?;
         let mut process = ModelProcess::spawn(&command, folder).map_err(cannot_start)?;
 
-        // A script may print something before its helper redirects that.
+        // Skip lines until one looks like JSON, because a script may print before its helper
+        // redirects the output.
         process.exchange(hello, |line| line.starts_with(b"{\""))?;
         let reply = process.parse_reply()?;
         Ok((process, reply))
     }
 
-    /// Sends one line, and returns the reply. After an error, the process is of no use.
+    /// Sends one line, and returns the reply. After an error, the process is unusable.
     pub fn request<R: DeserializeOwned>(&mut self, request: &str) -> Result<R, String> {
         self.exchange(request, |line| !line.trim_ascii().is_empty())?;
         self.parse_reply()
@@ -115,7 +121,7 @@ impl ModelProcess {
         self.line.clear();
         self.line.extend(request.as_bytes());
         self.line.push(b'\n');
-        // If the model has ended, the read shows that.
+        // If the model has ended, the read below reports it.
         let _ = self.input.write_all(&self.line);
 
         loop {
@@ -143,7 +149,7 @@ impl ModelProcess {
         })
     }
 
-    /// How the model ended, and why according to its standard error.
+    /// Describes how the model ended, with the cause from its standard error.
     fn describe_end(&mut self) -> String {
         let how = self.watched.end();
         if self.watched.is_late.load(Relaxed) {
@@ -169,8 +175,9 @@ impl Drop for ModelProcess {
 }
 
 impl Watched {
-    /// The time for the reply to the open request.
+    /// The time limit for the reply to the open request.
     fn reply_limit(&self) -> Duration {
+        // The first reply includes the time to start the program.
         if self.messages.load(Relaxed) <= 1 {
             self.start_limit
         } else {
@@ -178,13 +185,14 @@ impl Watched {
         }
     }
 
-    /// Kills the model and its children, and tells how it ended.
+    /// Kills the model and its children, and describes how it ended.
     fn end(&self) -> String {
         let Some(mut child) = self.child.lock().take() else {
             return "ended".to_owned();
         };
 
-        // An interpreter closes its output a moment before it exits with its own status.
+        // An interpreter closes its output just before it exits. Wait, so that the kill does not
+        // replace its exit status.
         if self.messages.load(Relaxed) % 2 == 1 && !self.is_late.load(Relaxed) {
             thread::sleep(TICK);
         }
@@ -196,7 +204,8 @@ impl Watched {
     }
 }
 
-/// Kills the model when one request has been open for too long. Ends with the model.
+/// The watchdog. Kills the model when a request has been open for too long, and returns when the
+/// model is gone.
 fn watch(watched: &Weak<Watched>) {
     let (mut last, mut waited) = (0, Duration::ZERO);
     loop {
@@ -207,6 +216,7 @@ fn watch(watched: &Weak<Watched>) {
 
         let messages = watched.messages.load(Relaxed);
         waited += TICK;
+        // Restart the count after any progress, and while no request is open.
         if messages != last || messages % 2 == 0 {
             (last, waited) = (messages, Duration::ZERO);
         }

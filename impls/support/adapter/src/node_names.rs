@@ -1,9 +1,9 @@
 //! The names of the nodes that this process runs: `n1`, or `app-1` in a system of several services.
 //!
-//! A name is needed wherever a node is printed or parsed, also in `Display` and `serde`, which take
-//! no context. A process runs one system at a time, so the command that runs it declares its names.
-//! A plan only lends them to its own thread while it is built. Code that reads saved runs takes the
-//! names from their files.
+//! A name is needed wherever a node is printed or parsed, including `Display` and `serde`, which
+//! take no context. So the names are global. A process runs one system at a time, and the command
+//! that runs it *declares* its names. While a plan is being built, it only *lends* names to its own
+//! thread. Code that reads saved runs takes the names from their files.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::system::NodeNumber;
 static DECLARED: RwLock<Option<Arc<Stack>>> = RwLock::new(None);
 
 thread_local! {
-    /// The names of the innermost [`with_names`], which hide the declared ones.
+    /// The names of each active [`with_names`], innermost last. They hide the declared names.
     static LENT: RefCell<Vec<Option<Arc<Stack>>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Takes lent names back, also in a panic.
+/// A guard that removes the lent names when it is dropped, even in a panic.
 struct Loan;
 
 impl Drop for Loan {
@@ -29,19 +29,21 @@ impl Drop for Loan {
     }
 }
 
-/// Like [`declare`], for this work on this thread only.
+/// Like [`declare`], but only for the duration of `work`, and only on this thread.
 pub fn with_names<T>(stack: Option<Arc<Stack>>, work: impl FnOnce() -> T) -> T {
     LENT.with_borrow_mut(|lent| lent.push(stack));
     let _loan = Loan;
     work()
 }
 
-/// Names the nodes after these services from now on, or else `n1`, `n2` and so on.
+/// Names the nodes after these services for the whole process. With `None`, the names are `n1`,
+/// `n2` and so on.
 pub fn declare(stack: Option<Arc<Stack>>) {
     *DECLARED.write() = stack;
 }
 
-/// The services that were lent or declared last.
+/// The services that name the nodes: the last that were lent to this thread, or else the declared
+/// services.
 pub fn declared_stack() -> Option<Arc<Stack>> {
     let lent = LENT.with_borrow(|lent| lent.last().cloned());
     lent.unwrap_or_else(|| DECLARED.read().clone())
@@ -64,6 +66,7 @@ pub fn parse_node(name: &str) -> Option<NodeNumber> {
     }
 
     let digits = name.strip_prefix('n')?;
+    // `parse` would also accept `n+1` and `n01`.
     let plain = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
     digits.parse().ok().filter(|_| plain)
 }

@@ -1,8 +1,8 @@
-//! Runs a checker of the user's: a command that reads a history, prints an explanation, and exits
-//! with 0, 1 or 2.
+//! Runs a user's checker: a command that reads a history, prints an explanation, and exits with 0,
+//! 1 or 2.
 //!
 //! An interpreter also exits with 1 after an exception, and with 2 if it finds no script. It exits
-//! with 0 after an exception in a thread. None of these may pass for a verdict.
+//! with 0 after an exception in a thread. None of these may be mistaken for a verdict.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -17,7 +17,8 @@ use crate::process_group::kill_group;
 use crate::system::CommandLine;
 use crate::{python_helpers, rust_panic};
 
-/// An explanation goes into a report, so only its beginning is kept.
+/// The number of bytes that are kept of each output. An explanation goes into a report, so only its
+/// beginning is kept.
 const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 
 /// The beginnings of the lines with which Python, Java and Ruby report an exception that did not end
@@ -29,7 +30,7 @@ const EXCEPTION_REPORTS: [&str; 4] = [
     "#<Thread:",
 ];
 
-/// The number of lines that are kept of such a report, which is enough for a stack trace.
+/// The number of lines that are kept of an exception's report, which is enough for a stack trace.
 const REPORT_LINES: usize = 100;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -37,18 +38,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The verdict of a checker, with everything that it printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckerAnswer {
-    /// It exited with 0.
+    /// The checker exited with 0.
     Valid(String),
-    /// It exited with 1.
+    /// The checker exited with 1.
     Invalid(String),
-    /// It exited with 2.
+    /// The checker exited with 2.
     Unknown(String),
-    /// It was killed before it had a verdict.
+    /// The checker was killed before it had a verdict.
     Stopped,
 }
 
-/// Runs a checker in `folder`, until it ends or `must_stop` is true for the time so far. An error
-/// continues a sentence that begins with "the checker".
+/// Runs a checker in `folder` until it ends, or until `must_stop` returns true for the elapsed
+/// time. An error continues a sentence that begins with "the checker".
 pub fn run(
     command: &CommandLine,
     folder: &Path,
@@ -66,7 +67,7 @@ struct CheckerOutput {
     status: ExitStatus,
     stdout: String,
     stderr: String,
-    /// The first exception on standard error, if it exited with 0.
+    /// The first exception on standard error. Only looked for if the checker exited with 0.
     exception: Option<String>,
 }
 
@@ -81,6 +82,8 @@ impl CheckerOutput {
 
         let errors: Vec<String> = self.stderr.lines().map(str::to_owned).collect();
         let crash = cause_in(&errors);
+        // A crash may exit with 1 or 2 too, so these codes count only with an explanation and no
+        // stack trace.
         let is_explained = crash.is_none() && !self.stdout.is_empty();
         match self.status.code() {
             Some(0) => return Ok(CheckerAnswer::Valid(self.stdout)),
@@ -99,7 +102,8 @@ impl CheckerOutput {
     }
 }
 
-/// The output goes to files: a pipe would fill up, or stay open in a child of the checker.
+/// Runs the checker, and returns its output, or `None` if it was stopped. The output goes to files,
+/// because a pipe would fill up, or stay open in a child of the checker.
 fn spawn_and_wait(
     command: &CommandLine,
     folder: &Path,
@@ -137,7 +141,8 @@ fn spawn_and_wait(
     Ok(None)
 }
 
-/// Searches the whole file, since the other threads may have written much more.
+/// Finds the first exception in standard error. Searches the whole file, because other threads may
+/// have written much more afterwards.
 fn first_exception(mut file: &File) -> io::Result<Option<String>> {
     file.rewind()?;
     let mut report = Vec::new();
@@ -163,7 +168,7 @@ fn beginning_of(file: File) -> io::Result<String> {
     text_from(file, 0)
 }
 
-/// A stack trace comes last.
+/// Reads the end of a file, where a stack trace would be.
 fn end_of(file: File) -> io::Result<String> {
     let from = file.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX);
     text_from(file, from)
@@ -173,7 +178,8 @@ fn text_from(mut file: File, from: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     file.seek(io::SeekFrom::Start(from))?;
     file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
-    // The indentation of the first line stays: Python begins a syntax error with it.
+    // Keep the indentation of the first line, because Python begins a syntax error with an indented
+    // line.
     Ok(String::from_utf8_lossy(bytes.trim_ascii_end()).into_owned())
 }
 

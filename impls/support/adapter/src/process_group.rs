@@ -8,7 +8,7 @@ pub fn new_process_group(command: &mut Command) -> &mut Command {
     std::os::unix::process::CommandExt::process_group(command, 0)
 }
 
-/// On Windows, processes in a new group ignore Ctrl-C.
+/// Gives a command its own process group. On Windows, processes in a new group ignore Ctrl-C.
 #[cfg(windows)]
 pub fn new_process_group(command: &mut Command) -> &mut Command {
     /// CREATE_NEW_PROCESS_GROUP, from winbase.h.
@@ -24,10 +24,10 @@ pub(crate) fn kill_group(child: &mut Child) {
     unsafe { libc::killpg(child.id() as libc::pid_t, libc::SIGKILL) };
 }
 
-/// Windows cannot kill a group.
+/// Kills only the child, because Windows cannot kill a group.
 #[cfg(windows)]
 pub(crate) fn kill_group(child: &mut Child) {
-    // It may have ended already.
+    // The child may have ended already.
     let _ = child.kill();
 }
 

@@ -9,10 +9,11 @@ use tokio::time::timeout;
 use crate::command::new_command;
 use crate::system::CommandLine;
 
-/// Printing a version takes milliseconds, or a second with a JVM or through ssh.
+/// The time limit for printing a version. That takes milliseconds, or a second with a JVM or
+/// through ssh.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A version fits on a line of a terminal.
+/// The maximum length of a version, so that it fits on a line of a terminal.
 const VERSION_CHARS_MAX: usize = 120;
 
 /// Programs that only run the script in their first argument. Their names may end with a version.
@@ -23,15 +24,17 @@ pub(crate) const SHELLS: [&str; 2] = ["sh", "bash"];
 /// The program that the nodes of a system run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProgramInfo {
-    /// Its file, if it is on this machine.
+    /// The program's file, if it is on this host.
     pub path: Option<PathBuf>,
-    /// The version that it reports, or why it did not; `None` if nobody knows how to ask it.
+    /// The version that the program reports, or the reason why it did not. `None` if there is no
+    /// command to ask it.
     pub version: Option<Result<String, String>>,
 }
 
 /// The script that a command runs, or else its program.
 pub(crate) fn main_file(command: &CommandLine) -> PathBuf {
-    // With `-c` and `-m`, the following arguments are no script.
+    // The script is the first argument that is not a flag. `-c` and `-m` end the search, because no
+    // script follows them.
     let is_switch =
         |word: &&String| word.starts_with('-') && !["-c", "-m"].contains(&word.as_str());
     let script = command.arguments.iter().find(|word| !is_switch(word));
@@ -46,7 +49,7 @@ pub(crate) fn main_file(command: &CommandLine) -> PathBuf {
     }
 }
 
-/// Whether a command only starts another program: it is a shell, or Tribunal itself.
+/// Returns whether a command only starts another program: it is a shell, or Tribunal itself.
 pub(crate) fn is_wrapper(command: &CommandLine) -> bool {
     is_one_of(command, &SHELLS) || std::env::current_exe().is_ok_and(|own| own == command.program)
 }

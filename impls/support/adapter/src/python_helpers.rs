@@ -1,4 +1,5 @@
-//! The Python modules that drivers, models and checkers import without having a copy.
+//! Supplies the Python helper modules that drivers, models and checkers import, so that users need
+//! no copy of them.
 
 use std::io;
 use std::path::Path;
@@ -8,7 +9,8 @@ use crate::system::CommandLine;
 pub(crate) const DRIVER: &str = include_str!("../templates/tribunal_driver.py");
 const MODEL: &str = include_str!("../templates/tribunal_model.py");
 
-/// Python runs a module with this name at its start, also for a script that imports nothing of ours.
+/// The name and source of the module that Python runs at startup, even for a script that imports
+/// none of the helpers.
 const STARTUP: (&str, &str) = (
     "sitecustomize.py",
     include_str!("../templates/sitecustomize.py"),
@@ -16,8 +18,8 @@ const STARTUP: (&str, &str) = (
 
 const SEARCH_PATH: &str = "PYTHONPATH";
 
-/// Writes the modules into `folder`, and puts that at the end of the command's search path. So a
-/// copy of the user's still comes first.
+/// Writes the modules into `folder`, and appends that to the command's search path. A user's own
+/// copy therefore still comes first.
 pub(crate) fn supply(command: &mut CommandLine, folder: &Path) -> io::Result<()> {
     std::fs::create_dir_all(folder)?;
     std::fs::write(folder.join("tribunal_driver.py"), DRIVER)?;
@@ -41,7 +43,8 @@ pub(crate) fn supply_briefly(command: &mut CommandLine) -> io::Result<tempfile::
     let (name, source) = STARTUP;
     std::fs::write(folder.path().join(name), source)?;
 
-    // The order of a set of strings would differ in each process, and with it what a seed draws.
+    // Fix the hash seed. Otherwise, the order of a set of strings would differ in each process, and
+    // so would the random choices from one seed.
     let fixed = [("PYTHONHASHSEED", "0"), ("PYTHONDONTWRITEBYTECODE", "1")];
     let fixed = fixed.map(|(name, value)| (name.to_owned(), value.to_owned()));
     command.environment.extend(fixed);

@@ -1,14 +1,15 @@
 //! Finds a Python that has the modules of a driver.
 //!
 //! The first `python3` in `PATH` often belongs to pyenv or conda, and does not see the modules that
-//! `apt` has installed for the system's own.
+//! `apt` has installed for the system's Python.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::manifest::Manifest;
 
-/// Exits with 0 if all modules among its arguments exist. Importing them could take seconds.
+/// A script that exits with 0 if all modules in its arguments exist. It does not import them, which
+/// could take seconds.
 const HAS_MODULES: &str =
     "import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))";
 
@@ -17,6 +18,7 @@ const HAS_MODULES: &str =
 pub(crate) fn find_python(manifest: &Manifest, name: &str) -> Result<PathBuf, String> {
     let client = &manifest.says.client;
     let first = manifest.program(name, &client.needs)?;
+    // A name with a slash is a path, so there are no other candidates.
     let folders = manifest.path().into_iter().filter(|_| !name.contains('/'));
     let others = folders.map(|folder| folder.join(name));
     let others = others.filter(|python| python.is_file() && *python != first);

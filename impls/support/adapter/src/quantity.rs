@@ -1,8 +1,8 @@
 //! Parses a number with a unit, such as `1.5s` or `64 MiB`.
 
-/// Parses a quantity and rounds it to the smallest unit. `units` have their sizes in that unit, and
-/// `same` compares their names. Returns `None` if the text is not a quantity, or if it is too
-/// large. Avoids floating-point numbers, so that the result is the same on every machine.
+/// Parses a quantity and rounds it to the smallest unit. `units` gives the size of each unit in the
+/// smallest, and `same` compares their names. Returns `None` if the text is not a quantity, or is
+/// too large. Avoids floating-point numbers, so that the result is the same on every host.
 pub fn parse(text: &str, units: &[(&str, u64)], same: fn(&str, &str) -> bool) -> Option<u64> {
     let text = text.trim();
     let at = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
@@ -10,6 +10,7 @@ pub fn parse(text: &str, units: &[(&str, u64)], same: fn(&str, &str) -> bool) ->
     let mut units = units.iter();
     let (_, length) = units.find(|(name, _)| same(unit.trim_start(), name))?;
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    // Read `1.5` as 15 with a scale of 10, and round the quotient to the nearest integer.
     let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
     let scale = 10_u128.checked_pow(fraction.len() as u32)?;
     let scaled = digits.checked_mul((*length).into())?;

@@ -1,15 +1,18 @@
-//! The line with which Rust's runtime reports a panic (`default_hook` in `std::panicking`).
+//! Recognises the line with which Rust's runtime reports a panic (`default_hook` in
+//! `std::panicking`).
 
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-/// The id of the thread came with Rust 1.91. Before 1.73, the message stood in quotes before the place.
-/// A program's own hook may leave out the thread, and escape the end of the line.
+/// The pattern of a panic report. Rust 1.91 added the id of the thread. Before 1.73, the message
+/// came in quotes before the location. A program's own hook may leave out the thread, and escape
+/// the newline.
 const REPORT: &str =
     r"(thread '.*' (\(\d+\) )?)?panicked at .+:\d+:\d+:(\s*$|\\n)|thread '.*' panicked at '";
 
-/// The position in a line at which such a report begins. The runtime itself writes nothing before it.
+/// Returns the position in a line at which a panic report begins. The runtime itself writes nothing
+/// before it.
 pub fn find_report(line: &str) -> Option<usize> {
     static PATTERN: LazyLock<Regex> = LazyLock::new(|| Regex::new(REPORT).expect("a test uses it"));
 

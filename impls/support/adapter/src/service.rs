@@ -4,7 +4,8 @@
 //! Code that deals with a node asks [`ManifestSchema::service_of`] instead of reading the tables of
 //! the manifest. A [`Service`] borrows from these tables, so the two always agree.
 
-// Tables are taken apart without `..` here, so a new key compiles only when it has its place.
+// Tables are destructured without `..` in this module, so a new key compiles only once it is
+// handled here.
 #![deny(unused_variables)]
 
 use std::collections::BTreeMap;
@@ -27,44 +28,44 @@ mod search_path;
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Service<'a> {
-    /// Its name, unless it is the `[node]` of its manifest.
+    /// The service's name, or `None` for the `[node]` of a manifest.
     pub name: Option<&'a str>,
-    /// Its nodes: their default number, and their names or addresses.
+    /// The service's nodes: their default number, and their names or addresses.
     pub nodes: &'a Nodes,
-    /// Where they run, and how they are started and stopped there.
+    /// The place where the nodes run, and the way to start and stop them there.
     pub placement: Placement<'a>,
     /// The ports for clients and peers; the clients' port comes first.
     pub ports: &'a [u16],
-    /// The check for whether a node is ready.
+    /// The probe that checks whether a node is ready.
     pub ready: &'a NodeProbe,
-    /// The check for whether a node leads.
+    /// The probe that checks whether a node leads.
     pub leader: Option<&'a NodeProbe>,
-    /// The command that prints the state of a node, which must be the same at all of them in the end.
+    /// The command that prints the state of a node. In the end, all nodes must print the same.
     pub digest: Option<&'a Command<Template>>,
-    /// Whether a node may refuse all clients while others serve.
+    /// True if a node may refuse all clients while other nodes serve them.
     pub has_standbys: bool,
-    /// The command that prints the version of its program.
+    /// The command that prints the version of the service's program.
     pub version: Option<&'a Command<Template>>,
     /// The command that installs missing programs.
     pub needs: &'a str,
-    /// Its time limits.
+    /// The service's time limits.
     pub limits: &'a LimitsTable,
-    /// The faults that it promises to survive.
+    /// The faults that the service claims to survive.
     pub contract: &'a Contract,
-    /// Its own faults, by name.
+    /// The faults that the manifest defines for this service, by name.
     pub faults: &'a BTreeMap<Name, FaultTable>,
-    /// The commands that run once, when all its nodes are ready.
+    /// The commands that run once, when all nodes of the service are ready.
     pub setup: &'a CommandList,
     /// The commands by which an operator maintains a running node, by name.
     pub maintenance: &'a BTreeMap<Name, Command<Template>>,
-    /// Its next version.
+    /// The upgrade to the service's next version.
     pub upgrade: Option<&'a UpgradeTable>,
 }
 
-/// Where the nodes of a service run, with everything that is possible only there.
+/// The place where the nodes of a service run, with the options that apply only there.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Placement<'a> {
-    /// On this machine, as processes of the harness.
+    /// On this host, as processes of the harness.
     Local(LocalNodes<'a>),
     /// Elsewhere, controlled by commands.
     Remote(RemoteNodes<'a>),
@@ -140,7 +141,7 @@ impl ManifestSchema {
             test: _,
             text: _,
             compose_services: _,
-            // These stand in place of `[node]`.
+            // These describe named services, which replace `[node]`.
             service_tables: _,
             stack: _,
         } = self;
@@ -156,7 +157,7 @@ impl ManifestSchema {
         } = node;
         let ClusterTable { hosts, setup } = cluster;
 
-        // Reading a manifest refuses the tables that its placement has no use for.
+        // Tables that do not apply to the placement were refused when the manifest was read.
         let placement = match runs {
             Deployment::Here(program) => Placement::Local(LocalNodes {
                 program,
@@ -200,11 +201,11 @@ impl ServiceTable {
             maintenance,
             upgrade,
             membership,
-            // These give it its place in the stack.
+            // These only decide the service's place in the stack.
             nodes: _,
             depends_on: _,
             once: _,
-            // Its keys have been copied.
+            // The keys of the built-in service that `from` names have already been copied.
             from: _,
         } = &self.own;
         let NodeTable {
@@ -247,12 +248,12 @@ impl ServiceTable {
 }
 
 impl<'a> Service<'a> {
-    /// Its place among the services of its manifest, unless it is the `[node]` there.
+    /// The service's entry in the stack of its manifest, or `None` for a `[node]`.
     pub fn in_stack(self) -> Option<&'a StackService> {
         self.nodes.in_stack().map(|(_, service)| service)
     }
 
-    /// The header of its table, for messages.
+    /// The header of the service's table, for messages.
     pub fn table_name(self) -> String {
         match self.name {
             Some(name) => format!("[service.{name}]"),
@@ -260,12 +261,12 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// Whether its nodes run elsewhere.
+    /// Returns whether the service's nodes run elsewhere.
     pub fn is_remote(self) -> bool {
         matches!(self.placement, Placement::Remote(_))
     }
 
-    /// The process of each node, if they run here.
+    /// The process of each node, if the nodes run on this host.
     pub fn program(self) -> Option<&'a Program> {
         match self.placement {
             Placement::Local(local) => Some(local.program),
@@ -273,7 +274,7 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// The commands that change its members, if it has any.
+    /// The commands that change the service's members, if it has any.
     pub fn membership(self) -> Option<&'a MembershipTable> {
         match self.placement {
             Placement::Local(local) => local.membership,
@@ -281,17 +282,18 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// Its own fault with this name.
+    /// The fault with this name that the manifest defines for the service.
     pub fn fault(self, name: &str) -> Option<&'a FaultTable> {
         find_named(self.faults, name)
     }
 
-    /// The command that maintains a node in the way with this name.
+    /// The maintenance command with this name.
     pub(crate) fn maintenance_command(self, name: &str) -> Option<&'a Command<Template>> {
         find_named(self.maintenance, name)
     }
 
-    /// The command for an action on a node. Local nodes have commands only for their own faults.
+    /// The command for an action on a node. Local nodes have commands only for the faults that the
+    /// manifest defines.
     pub(crate) fn admin_command(self, action: AdminCommand<'_>) -> Option<&'a Command<Template>> {
         let commands = match self.placement {
             Placement::Local(_) => None,
@@ -309,8 +311,8 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// Whether the nodes of both are started, probed and stopped in the same way: whether they have
-    /// the same keys under `[node]`.
+    /// Returns whether both services start, probe and stop their nodes in the same way, which means
+    /// that they have the same keys under `[node]`.
     pub(crate) fn runs_like(self, other: Service<'_>) -> bool {
         let Service {
             placement,
@@ -343,7 +345,8 @@ impl<'a> Service<'a> {
             && (has_standbys, version, needs) == (other.has_standbys, other.version, other.needs)
     }
 
-    /// Checks that its promises about damage can be tested. The error says how to correct them.
+    /// Checks that the service's claims about damage can be tested. The error says how to correct
+    /// them.
     pub(crate) fn check_contract(self) -> Result<(), String> {
         let contract = self.contract;
         let has_damage = self.program().is_some_and(|it| !it.damage.is_empty());

@@ -55,7 +55,7 @@ pub(crate) fn apply_settings(fields: &mut DeTable<'_>, chosen: &Settings) -> Res
             if let Some(value_chosen) = chosen.get(&**name) {
                 *value.get_mut() = DeValue::String(value_chosen.clone().into());
             }
-            // Other types are refused later, with their position.
+            // Values that are not strings are refused later, with their position.
             if let DeValue::String(value) = value.get_ref() {
                 settings.insert(name.to_string(), value.to_string());
             }

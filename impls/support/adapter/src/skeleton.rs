@@ -30,11 +30,13 @@ const GO_DRIVER: &str = include_str!("../templates/go/driver/main.go");
 const GO_MODEL: &str = include_str!("../templates/go/model/main.go");
 const GO_HELPER: &str = include_str!("../templates/go/tribunal/tribunal.go");
 
-/// `go run` names no file, so the manifest lists those that the folder of a run must keep.
+/// The manifest's line for the sources of a Go model. `go run` names no file, so the manifest lists
+/// the files that the folder of a run must keep.
 const GO_MODEL_SOURCES: &str =
     "files = [\"go.mod\", \"model\", \"tribunal\"]  # each run keeps a copy\n";
 
-/// The edit that breaks the service with a model: the text in `server.py`, and its replacement.
+/// The edit that seeds a bug in the server of the skeleton with a model: a text in `server.py`, and
+/// its replacement.
 pub const MODEL_MISTAKE: [&str; 2] = [r#""book", "cancel""#, r#""book""#];
 
 const CARGO: &str = r#"[package]
@@ -109,7 +111,7 @@ pub fn write_with_model(
     )
 }
 
-/// Like [`write`], with a copy of a system that comes with this program.
+/// Like [`write`], but writes a copy of a built-in system.
 pub fn write_copy(folder: &Path, name: &str, original: &str) -> io::Result<Vec<&'static str>> {
     let found = shipped::MANIFESTS
         .iter()
@@ -175,7 +177,7 @@ fn model_in(language: Language) -> Program {
                 ("model/common/lines.rs", RUST_LINES),
             ],
         },
-        // These two share their helper with the driver.
+        // In JavaScript and Go, the model shares its helper with the driver.
         Language::JavaScript => Program {
             command: r#"["node", "{here}/model.mjs"]"#,
             files: vec![("model.mjs", JS_MODEL)],
@@ -187,7 +189,7 @@ fn model_in(language: Language) -> Program {
     }
 }
 
-/// Writes files in which `NAME` stands for the name of the system.
+/// Writes files, and replaces `NAME` in them with the name of the system.
 fn write_named(
     folder: &Path,
     name: &str,

@@ -1,7 +1,8 @@
 //! The nodes of a system of several services: their numbers, their names, and their order.
 //!
-//! A node is a number, as in any other system. Those that get clients come first, and those that
-//! run only once come last. So both "the nodes with clients" and "the nodes that last" begin at 1.
+//! A node is a number, as in any other system. The nodes that serve clients come first, and the
+//! nodes that run only once come last. So both the nodes with clients and the *lasting* nodes,
+//! which run all the time, begin at 1.
 //!
 //! ```text
 //!     1       2      3     4       5        6
@@ -23,27 +24,27 @@ pub struct Stack {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StackService {
-    /// Its name in the manifest.
+    /// The service's name in the manifest.
     pub name: String,
-    /// What it does in a run.
+    /// The service's role in a run.
     pub duty: Duty,
-    /// The services that must be ready before it starts.
+    /// The services that must be ready before this service starts.
     pub depends_on: Vec<String>,
-    /// Its number of nodes; at least one.
+    /// The number of nodes; at least one.
     pub count: u8,
     first: NodeNumber,
-    /// Whether its nodes are `n1`, `n2` and so on.
+    /// True if the nodes are named `n1`, `n2` and so on.
     is_numbered: bool,
 }
 
-/// What a service does in a run. The nodes are numbered in this order.
+/// The role of a service in a run. The nodes are numbered in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
-    /// It answers the clients.
+    /// The service serves the clients.
     Clients,
-    /// It runs all the time, and only other services use it, if any does.
+    /// The service runs all the time, and is used only by other services, if at all.
     Backend,
-    /// It runs to its end during the start. No fault hits it.
+    /// The service runs to completion during the start. No fault hits it.
     Once,
 }
 
@@ -60,18 +61,19 @@ impl StackService {
         }
     }
 
-    /// Its name, unless it stands for the `[node]` of a manifest or for a built-in system.
+    /// The service's name, or `None` if it represents the `[node]` of a manifest or a built-in
+    /// system.
     pub fn own_name(&self) -> Option<&str> {
         (!self.is_numbered).then_some(&self.name)
     }
 
-    /// The header of the table with its keys, for messages.
+    /// The header of the service's table, for messages.
     pub fn table_name(&self) -> String {
         self.own_name()
             .map_or("[node]".to_owned(), |name| format!("[service.{name}]"))
     }
 
-    /// Its nodes.
+    /// The numbers of the service's nodes.
     pub fn nodes(&self) -> RangeInclusive<NodeNumber> {
         self.first..=self.first + self.count - 1
     }
@@ -86,7 +88,7 @@ impl StackService {
         self.nodes().nth(usize::from(position).checked_sub(1)?)
     }
 
-    /// The names of its nodes. An only node has the name of the service.
+    /// The names of the service's nodes. A single node has the name of the service.
     pub fn node_names(&self) -> Vec<String> {
         if self.is_numbered {
             return self.nodes().map(|node| format!("n{node}")).collect();
@@ -100,7 +102,7 @@ impl StackService {
 }
 
 impl Stack {
-    /// The most nodes of all services together.
+    /// The maximum number of nodes in all services together.
     pub const NODES_MAX: u8 = 64;
 
     /// Numbers the nodes of these services. The error says why they cannot form a system.
@@ -126,7 +128,8 @@ impl Stack {
         Ok(stack)
     }
 
-    /// The stack of a system that names no service: it has one, with the system's name.
+    /// Creates the stack of a system that names no services. It has a single service, with the
+    /// system's name.
     pub fn of_nodes(name: &str, count: u8) -> Stack {
         let only = StackService {
             is_numbered: true,
@@ -137,7 +140,7 @@ impl Stack {
         }
     }
 
-    /// A service `app-1` would be mistaken for the first node of `app`.
+    /// Refuses names that clash: a service `app-1` would be mistaken for the first node of `app`.
     fn check_names(&self) -> Result<(), String> {
         for service in self.services.iter().filter(|it| it.count > 1) {
             let mut names = service.node_names().into_iter();
@@ -171,7 +174,7 @@ impl Stack {
         self.services.iter().find(|it| it.nodes().contains(&node))
     }
 
-    /// The number of nodes with this duty or an earlier one. They are the first ones.
+    /// The number of nodes with this duty or an earlier duty. These nodes have the lowest numbers.
     pub fn count_through(&self, duty: Duty) -> u8 {
         let services = self.services.iter().filter(|it| it.duty <= duty);
         services.map(|it| it.count).sum()
@@ -192,8 +195,8 @@ impl Stack {
         })
     }
 
-    /// The nodes that a name stands for: one node, or all of a service. The error lists the names
-    /// of what runs all the time.
+    /// Resolves a name to one node, or to all nodes of a service. The error lists the services and
+    /// nodes that run all the time.
     pub fn lasting_nodes(&self, name: &str) -> Result<Vec<NodeNumber>, String> {
         match (self.service(name), self.node(name)) {
             (Some(service), _) if service.duty == Duty::Once => {
@@ -211,6 +214,7 @@ impl Stack {
             known.push(service.name.clone());
             known.extend(service.node_names());
         }
+        // A single node has the name of its service.
         known.dedup();
 
         let known: Vec<&str> = known.iter().map(String::as_str).collect();

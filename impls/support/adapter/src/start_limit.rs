@@ -1,15 +1,15 @@
-//! The time that a driver or a model has for its answer to `hello`.
+//! The time limit for a driver or a model to respond to `hello`.
 
 use std::time::Duration;
 
 use crate::command::is_go;
 use crate::system::CommandLine;
 
-/// Enough for an interpreter to load its libraries on a busy machine.
+/// The usual limit, which is enough for an interpreter to load its libraries on a busy host.
 const USUAL: Duration = Duration::from_secs(15);
 
-/// `go run` compiles first. With an empty cache, Go's own library takes 20 s of processor time, and
-/// the client of a database takes several times that.
+/// The limit for `go run`, which compiles first. With an empty cache, Go's own library takes 20 s
+/// of processor time, and the client of a database takes several times that.
 const WITH_COMPILING: Duration = Duration::from_secs(300);
 
 pub(crate) fn start_limit(command: &CommandLine) -> Duration {

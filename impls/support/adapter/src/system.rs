@@ -1,5 +1,6 @@
 //! The interface between the harness and a system: how to start a node, whether it is ready, which
-//! node leads, and how to perform one operation. Built-in and third-party systems use the same one.
+//! node leads, and how to perform one operation. Built-in and third-party systems use the same
+//! interface.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -14,8 +15,8 @@ use crate::program_info::ProgramInfo;
 use crate::settings::Settings;
 use crate::stack::Stack;
 
-/// The file that a node leaves in its folder when it notices that the nodes flood each other. It
-/// has the sign of that in words.
+/// The file that a node leaves in its folder when it notices that the nodes flood each other. The
+/// file describes the evidence in words.
 pub const FLOOD_FILE: &str = "flood.txt";
 
 /// A future that a trait object can return.
@@ -29,18 +30,18 @@ pub type NodeNumber = u8;
 pub struct NodePlan {
     /// The node.
     pub node: NodeNumber,
-    /// Its address for peers.
+    /// The address on which the node listens for peers.
     pub peer_listen: SocketAddr,
-    /// Its address for clients.
+    /// The address on which the node listens for clients.
     pub client_listen: SocketAddr,
-    /// The addresses at which it reaches the other nodes. These belong to links that the harness
-    /// controls, not to the nodes themselves.
+    /// The addresses at which the node reaches the other nodes. They belong to links that the
+    /// harness controls, not to the nodes themselves.
     pub peers: BTreeMap<NodeNumber, SocketAddr>,
-    /// Its data folder, which is kept across restarts.
+    /// The node's data folder, which is kept across restarts.
     pub data: PathBuf,
-    /// The name of this cluster, which is unique on the machine.
+    /// The name of this cluster, which is unique on the host.
     pub cluster: String,
-    /// The file for its trace, if it should write one.
+    /// The file for the node's trace, if it should write one.
     pub trace: Option<PathBuf>,
 }
 
@@ -50,7 +51,8 @@ impl NodePlan {
         self.data.ancestors().nth(3).unwrap_or(&self.data)
     }
 
-    /// This plan with the addresses at which clients reach the other nodes. No partition cuts them.
+    /// Returns a copy of this plan whose `peers` are the other nodes' addresses for clients. No
+    /// partition cuts those.
     pub fn seen_by_clients(&self, plans: &[NodePlan]) -> NodePlan {
         let others = plans.iter().filter(|other| other.node != self.node);
         NodePlan {
@@ -65,7 +67,7 @@ impl NodePlan {
 pub struct CommandLine {
     /// The program.
     pub program: PathBuf,
-    /// Its arguments.
+    /// The program's arguments.
     pub arguments: Vec<String>,
     /// Additional environment variables.
     pub environment: BTreeMap<String, String>,
@@ -76,30 +78,31 @@ pub struct CommandLine {
 pub struct NodeStatus {
     /// Term, ballot or epoch.
     pub epoch: u64,
-    /// Whether it leads in that epoch.
+    /// True if the node leads in that epoch.
     pub leads: bool,
-    /// How long it has led, if the system reports it.
+    /// The time for which the node has led, if the system reports it.
     pub led_for: Option<Duration>,
-    /// The position up to which it has applied decisions.
+    /// The position up to which the node has applied decisions.
     pub applied: u64,
-    /// A digest of its state at `applied`, if the system supports that.
+    /// A digest of the node's state at `applied`, if the system supports that.
     pub digest: Option<u64>,
-    /// The position up to which its log is compacted; 0 if it has no log.
+    /// The position up to which the node's log is compacted; 0 if it has no log.
     pub compacted: u64,
     /// The members of the cluster, if they can change.
     pub members: Option<Members>,
-    /// The open transactions that it knows, if the system supports that.
+    /// The open transactions that the node knows of, if the system supports that.
     pub transactions: Option<Transactions>,
-    /// The time of day on its clock, since 1970, if the system supports that.
+    /// The time of day on the node's clock, since 1970, if the system supports that.
     pub time_of_day: Option<Duration>,
 }
 
 /// The open transactions that a node knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transactions {
-    /// The number of undecided transactions that it coordinates.
+    /// The number of undecided transactions that the node coordinates.
     pub undecided: u64,
-    /// The transactions that it has prepared without knowing the outcome, with their coordinators.
+    /// The transactions that the node has prepared without knowing the outcome, with their
+    /// coordinators.
     pub in_doubt: BTreeMap<String, NodeNumber>,
 }
 
@@ -110,7 +113,7 @@ pub struct Members {
     pub voters: BTreeSet<NodeNumber>,
     /// The members that receive decisions without voting.
     pub learners: BTreeSet<NodeNumber>,
-    /// Whether the node knows of a later change that is not committed.
+    /// True if the node knows of a later change that is not committed.
     pub is_changing: bool,
 }
 
@@ -119,13 +122,13 @@ pub struct Members {
 pub enum Capability {
     /// Nodes can compact their logs. Their status has the position.
     Compaction,
-    /// The members of the cluster can change. The status of the nodes has them, or else the system
-    /// has [`MemberCommands`].
+    /// The members of the cluster can change. Either the nodes report the members in their status,
+    /// or the system has [`MemberCommands`].
     Membership,
     /// Leadership can be moved to another node.
     Transfer,
-    /// Clients can read the data of one node, which can be stale. The answer has its position in
-    /// the order of all writes.
+    /// Clients can read the data of one node, which can be stale. The response includes its
+    /// position in the order of all writes.
     LocalReads,
     /// The status of the nodes shows which one leads.
     Leader,
@@ -158,48 +161,48 @@ pub enum Administration {
     Transfer(NodeNumber),
 }
 
-/// An action on a node or on the whole cluster, for which the system's description has a command.
+/// An action on a node or on the whole cluster, for which the system's manifest has a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AdminCommand<'a> {
     /// Start the node with its existing data.
     Start,
-    /// Shut it down.
+    /// Shut the node down.
     Stop,
-    /// Kill it.
+    /// Kill the node.
     Kill,
-    /// Pause it.
+    /// Pause the node.
     Pause,
-    /// Continue it.
+    /// Resume the paused node.
     Resume,
-    /// Print its log.
+    /// Print the node's log.
     Logs,
-    /// Install a fault from the system's description.
+    /// Install the manifest's fault with this name.
     Install(&'a str),
-    /// Heal it.
+    /// Heal the manifest's fault with this name.
     Heal(&'a str),
 }
 
-/// Other properties of a node's process.
+/// Options for a node's process, apart from its command line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessOptions {
-    /// The signal that shuts it down, such as `SIGINT`; SIGTERM if there is none.
+    /// The signal that shuts the process down, such as `SIGINT`; SIGTERM if there is none.
     pub stop: Option<String>,
-    /// The user that it sees instead of root.
+    /// The user that the process sees itself as, instead of root.
     pub user: Option<String>,
-    /// Log files, in addition to its output.
+    /// Log files, in addition to the process's output.
     pub logs: Vec<PathBuf>,
-    /// Whether it is restarted when it ends with a failure.
+    /// True if the process is restarted when it ends with a failure.
     pub restarts: bool,
 }
 
 /// Time limits for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeTimeouts {
-    /// From the start of all nodes until the cluster serves.
+    /// The limit from the start of all nodes until the cluster serves.
     pub start: Duration,
-    /// From the restart of one until it is ready.
+    /// The limit from the restart of a node until it is ready.
     pub restart: Duration,
-    /// For a request for its status.
+    /// The limit for a request for a node's status.
     pub status: Duration,
 }
 
@@ -214,7 +217,7 @@ impl Default for NodeTimeouts {
     }
 }
 
-/// The output after which a node should end itself.
+/// The output after which a node should crash itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashPlace<'a> {
     /// The output.
@@ -234,12 +237,12 @@ pub struct CrashKinds {
     pub records: Vec<String>,
 }
 
-/// How soon other nodes suspect a failed one.
+/// The bound on the time until other nodes suspect a failed node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DetectionBound {
-    /// The time after which all others suspect it, if nothing slows them down.
+    /// The time after which all other nodes suspect the failed node, if nothing slows them down.
     pub within: Duration,
-    /// Whether a node's opinion about another one does not depend on third nodes.
+    /// True if a node's opinion of another node does not depend on third nodes.
     pub pairwise: bool,
 }
 
@@ -252,7 +255,8 @@ pub trait Versions: Send + Sync {
     /// Checks whether a node can change its version, or returns why not.
     fn may_change(&self, node: NodeNumber) -> Result<(), String>;
 
-    /// Gives a node that is down the other version. [`System::command`] then starts that one.
+    /// Switches a node that is down to the other version. [`System::command`] then starts that
+    /// version.
     fn change(&self, plan: &NodePlan) -> Result<(), String>;
 }
 
@@ -277,32 +281,34 @@ pub trait StartChanges: Send + Sync {
     /// Checks whether a node could start with these settings, or returns why not.
     fn check_settings(&self, node: NodeNumber, settings: &Settings) -> Result<(), String>;
 
-    /// Checks whether further arguments of its command would reach the server, or returns why not.
+    /// Checks whether further arguments to a node's command would reach the server, or returns why
+    /// not.
     fn check_arguments(&self, node: NodeNumber) -> Result<(), String>;
 
-    /// Gives a node that is down these settings from now on. [`System::command`] then has them.
+    /// Gives these settings to a node that is down, for all later starts. [`System::command`] then
+    /// uses them.
     fn change_settings(&self, plan: &NodePlan, settings: &Settings) -> Result<(), String>;
 
-    /// Writes the files of the description again that a node has lost with its data.
+    /// Restores the manifest's files that a node has lost with its data.
     fn restore_files(&self, plan: &NodePlan) -> Result<(), String>;
 }
 
 /// A kind of system under test.
 pub trait System: Send + Sync {
-    /// Its name on the command line.
+    /// The system's name on the command line.
     fn name(&self) -> &str;
 
     /// The command that starts a node.
     fn command(&self, plan: &NodePlan) -> CommandLine;
 
-    /// Notes that the next start of a node is a restart. Returns whether [`System::command`] differs
-    /// for that.
+    /// Records that the next start of a node is a restart. Returns whether [`System::command`]
+    /// differs for a restart.
     fn end_first_start(&self, plan: &NodePlan) -> Result<bool, String> {
         let _ = plan;
         Ok(false)
     }
 
-    /// The programs that its nodes run, if they are files on this machine.
+    /// The programs that the nodes run, if they are files on this host.
     fn programs(&self) -> Vec<PathBuf> {
         Vec::new()
     }
@@ -320,7 +326,7 @@ pub trait System: Send + Sync {
     /// The status of a running node, or an error while it is not ready.
     fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>>;
 
-    /// The exit code of a node that has ended itself on request, if the system supports that.
+    /// The exit code of a node that has crashed itself on request, if the system supports that.
     fn crash_code(&self) -> Option<i32> {
         None
     }
@@ -330,7 +336,7 @@ pub trait System: Send + Sync {
         CrashKinds::default()
     }
 
-    /// Asks a node to end itself after an output. With `None`, withdraws the request.
+    /// Asks a node to crash itself after an output. With `None`, withdraws the request.
     fn crash_at<'a>(
         &'a self,
         _plan: &'a NodePlan,
@@ -340,7 +346,7 @@ pub trait System: Send + Sync {
         Box::pin(async move { Err(ClientError::Protocol(why.to_owned())) })
     }
 
-    /// Its optional capabilities.
+    /// The system's optional capabilities.
     fn capabilities(&self) -> &[Capability] {
         &[]
     }
@@ -357,15 +363,15 @@ pub trait System: Send + Sync {
         Box::pin(async { Err(ClientError::NotSupported) })
     }
 
-    /// How soon a failed node is suspected in a cluster of this size, if nodes report whom they
-    /// suspect.
+    /// The time within which a failed node is suspected in a cluster of this size, if nodes report
+    /// their suspects.
     fn detects(&self, nodes: NodeNumber) -> Option<DetectionBound> {
         let _ = nodes;
         None
     }
 
-    /// The fixed ports of its nodes, which then all have their own addresses. Empty if each node
-    /// receives a port for peers and one for clients.
+    /// The fixed ports of the nodes, each of which then has its own address. Empty if each node is
+    /// assigned a port for peers and a port for clients.
     fn ports(&self) -> &[u16] {
         &[]
     }
@@ -376,34 +382,35 @@ pub trait System: Send + Sync {
         self.ports()
     }
 
-    /// Its services, if it has several kinds of node.
+    /// The system's services, if it has several kinds of node.
     fn stack(&self) -> Option<&Stack> {
         None
     }
 
-    /// The file that describes it, if there is one. Errors at the start of nodes refer to it.
+    /// The file that describes the system, if there is one. Errors at the start of nodes refer to
+    /// it.
     fn described_in(&self) -> Option<&Path> {
         None
     }
 
-    /// Other properties of a node's process.
+    /// The options for a node's process, apart from its command line.
     fn manners(&self, plan: &NodePlan) -> ProcessOptions {
         let _ = plan;
         ProcessOptions::default()
     }
 
-    /// The time limits for its nodes.
+    /// The time limits for the nodes.
     fn patience(&self) -> NodeTimeouts {
         NodeTimeouts::default()
     }
 
-    /// Like [`System::patience`], for one node. That has the longest limits of all nodes.
+    /// The time limits for one node. [`System::patience`] has the longest limits of all nodes.
     fn patience_with(&self, node: NodeNumber) -> NodeTimeouts {
         let _ = node;
         self.patience()
     }
 
-    /// Whether its nodes run elsewhere, so that only an [`AdminCommand`] controls them.
+    /// Returns whether the nodes run elsewhere, so that only an [`AdminCommand`] controls them.
     fn is_elsewhere(&self) -> bool {
         false
     }
@@ -413,8 +420,8 @@ pub trait System: Send + Sync {
         Box::pin(async move { self.status(plan).await.map(drop) })
     }
 
-    /// Patterns such as `wal/*` for files in a node's data folder that it can do without. They can
-    /// be damaged while it is down.
+    /// Patterns such as `wal/*` for the files in a node's data folder whose loss the node can
+    /// survive. They can be damaged while the node is down.
     fn damageable(&self) -> Vec<String> {
         Vec::new()
     }
@@ -431,7 +438,7 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// Whether a fault from its description is installed on each node instead of once.
+    /// Returns whether a fault from the manifest is installed on each node, rather than once.
     fn is_of_nodes(&self, fault: &str) -> bool {
         let _ = fault;
         false
@@ -454,7 +461,7 @@ pub trait System: Send + Sync {
     }
 
     /// Starts the programs of the clients, so that their mistakes show before any node starts. They
-    /// may need what [`System::prepare_commands`] have created. Errors are for the user.
+    /// may need the files that [`System::prepare_commands`] have created. Errors are for the user.
     fn start_clients(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
@@ -472,7 +479,7 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// The command that maintains a running node in the way with this name, if there is one.
+    /// The maintenance command with this name for a running node, if there is one.
     fn maintenance_command(&self, name: &str, plan: &NodePlan) -> Option<CommandLine> {
         let _ = (name, plan);
         None
@@ -484,33 +491,34 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// Its versions, if it has [`Capability::Upgrade`].
+    /// The system's versions, if it has [`Capability::Upgrade`].
     fn versions(&self) -> Option<&dyn Versions> {
         None
     }
 
-    /// Other starts of its nodes, if a manifest has their command.
+    /// The ways to start a single node differently, if a manifest has the nodes' command.
     fn start_changes(&self) -> Option<&dyn StartChanges> {
         None
     }
 
-    /// The commands that change its members, if it needs commands for that.
+    /// The commands that change the system's members, if it needs commands for that.
     fn member_commands(&self) -> Option<&dyn MemberCommands> {
         None
     }
 
-    /// Problems of the harness's side, such as a restarted driver. They say nothing about the system.
+    /// Problems on the harness's side, such as a restarted driver. They say nothing about the
+    /// system.
     fn troubles(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Describes the first answer that was received but could not be read, if there was one. Its
+    /// Describes the first response that was received but could not be read, if there was one. Its
     /// operation has an unknown outcome, so the run cannot be valid.
     fn unreadable_answer(&self) -> Option<String> {
         None
     }
 
-    /// Why the run cannot continue because the client side is broken, if it is.
+    /// The reason why the run cannot continue, if the client side is broken.
     fn gives_up(&self) -> Option<String> {
         None
     }
@@ -529,7 +537,7 @@ pub trait System: Send + Sync {
 pub struct ClientOptions {
     /// The time limit for one operation.
     pub timeout: Duration,
-    /// Whether to send an operation with an unknown outcome again until `timeout`, with the same
+    /// True if an operation with an unknown outcome is sent again until `timeout`, with the same
     /// session and serial number.
     pub retry: bool,
 }
@@ -548,24 +556,24 @@ pub struct Invocation {
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Completion {
-    /// It took effect. The value is for the history.
+    /// The operation took effect. The value is for the history.
     Ok(Value),
-    /// It did not take effect, and never will.
+    /// The operation did not take effect, and never will.
     Fail(String),
-    /// It did not take effect because of the data: a cas found a different value, or a transaction
-    /// had a conflict. The system was available.
+    /// The operation did not take effect because of the data: a cas found a different value, or a
+    /// transaction had a conflict. The system was available.
     Refused(String),
-    /// Unknown: it may have taken effect, or may do so later.
+    /// The outcome is unknown: the operation may have taken effect, or may do so later.
     Info(String),
 }
 
-/// The words in an error by which a client says that it has waited in vain. Python and Rust use
-/// them in their own errors.
+/// The words that mark a client's error as a timeout. Python and Rust use them in their own errors.
 pub(crate) const TIMED_OUT: &str = "timed out";
 
 impl Completion {
-    /// Whether the operation failed because an answer did not come. A client can know that a
-    /// transaction never commits, although the node has refused nothing: it may hang.
+    /// Returns whether the operation failed because no response came. Such a failure is not a
+    /// refusal: a client can know that a transaction will never commit, although the node may
+    /// simply hang.
     pub fn is_timeout(&self) -> bool {
         matches!(self, Completion::Fail(why) if why.contains(TIMED_OUT))
     }
@@ -576,7 +584,7 @@ pub trait Client: Send {
     /// Performs one operation. All errors are part of the completion.
     fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion>;
 
-    /// The last node that it contacted, for the history.
+    /// The last node that the client contacted, for the history.
     fn node(&self) -> NodeNumber;
 
     /// The node that gave the last response, if a client follows redirects without moving there.
@@ -592,7 +600,7 @@ pub enum ClientError {
     /// There is no connection, or it broke.
     #[error("cannot reach the node")]
     Io(#[from] std::io::Error),
-    /// The adapter does not understand the answer.
+    /// The adapter does not understand the response.
     #[error("unexpected response from the node: {0}")]
     Protocol(String),
     /// The node is not ready, for this reason.
@@ -604,7 +612,7 @@ pub enum ClientError {
     /// The system does not support the request.
     #[error("the system does not support this request")]
     NotSupported,
-    /// The node did not answer in time.
+    /// The node did not respond in time.
     #[error("no response within {0:?}")]
     Timeout(Duration),
 }

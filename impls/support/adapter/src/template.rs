@@ -1,4 +1,5 @@
-//! Texts with placeholders for the names and addresses of nodes.
+//! Texts with placeholders for the names and addresses of nodes. A manifest uses them in its
+//! commands, files and environment variables.
 //!
 //! | placeholder | value |
 //! |---|---|
@@ -21,9 +22,10 @@
 //! | `{here}` | the folder of the manifest |
 //! | `{tribunal}` | this program |
 //!
-//! After a colon, a list takes the name, numbers, address, port, host and folders of the listed node.
-//! Within a service, lists and numbers mean the nodes of that service: `{node}` is `app-2`, and its
-//! `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain text.
+//! The text after a list's colon may use the name, numbers, address, port, host and folders of the
+//! listed node. Within a service, lists and numbers refer to the nodes of that service: `{node}` is
+//! `app-2`, and its `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain
+//! text.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -37,7 +39,7 @@ use crate::toml_fields::parsed_from_text;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
     tokens: Vec<Token>,
-    /// Whether it stands within `{split:…}`.
+    /// True if the whole text is enclosed in `{split:…}`.
     is_split: bool,
 }
 
@@ -62,16 +64,17 @@ enum Token {
     Tribunal,
 }
 
+/// A placeholder that repeats a text for several nodes, such as `{peers:…}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct NodeList {
-    /// The service whose nodes it has, unless that is the node's own.
+    /// The service whose nodes are listed, or `None` for the node's own service.
     service: Option<String>,
     skips_self: bool,
     between: String,
     of: Template,
 }
 
-/// The placeholders, besides the address, that can be those of another node.
+/// The placeholders, apart from the address, that can refer to another node, as in `{host@n2}`.
 pub const NODE_PLACEHOLDERS: [&str; 7] =
     ["node", "number", "index", "port", "host", "data", "folder"];
 
@@ -83,14 +86,14 @@ const ANYWHERE: &str = "{here}";
 pub struct TemplateContext<'a> {
     /// The node that the text is for, if there is one.
     pub plan: Option<&'a NodePlan>,
-    /// The manifest's folder. A relative one is within the folder of the run.
+    /// The manifest's folder. A relative path is within the folder of the run.
     pub here: &'a Path,
     /// The addresses of nodes that run elsewhere.
     pub nodes: Option<&'a Nodes>,
 }
 
 impl TemplateContext<'_> {
-    /// The address of the node for a port; the default is its first port.
+    /// The host and port at which the node is reached. The default `port` is its first port.
     pub fn reach(&self, port: Option<u16>) -> Option<(String, u16)> {
         let plan = self.plan?;
         let place = self.nodes.and_then(|nodes| nodes.place(plan.node));
@@ -117,7 +120,7 @@ impl TemplateContext<'_> {
             .collect()
     }
 
-    /// The nodes of a service with their addresses; without a name, those of the node's own.
+    /// The nodes of a service with their addresses. Without a name, the service is the node's own.
     fn addresses_in(&self, service: Option<&str>, plan: &NodePlan) -> Vec<(NodeNumber, String)> {
         let mut nodes = self.addresses(plan);
         if let Some((stack, own)) = self.nodes.and_then(Nodes::in_stack) {
@@ -178,7 +181,7 @@ impl TemplateContext<'_> {
         position.unwrap_or(node)
     }
 
-    /// The address of a node: the one in the manifest if it runs elsewhere, otherwise `ip`.
+    /// The address of a node: its address in the manifest if it runs elsewhere, and otherwise `ip`.
     pub(crate) fn address(&self, node: NodeNumber, ip: IpAddr) -> String {
         let place = self.nodes.and_then(|nodes| nodes.place(node));
         place.map_or_else(|| ip.to_string(), |place| place.text.clone())
@@ -186,7 +189,7 @@ impl TemplateContext<'_> {
 }
 
 impl Template {
-    /// Parses a text; an error if it has an unknown placeholder.
+    /// Parses a text. An unknown placeholder is an error.
     pub fn parse(text: &str) -> Result<Template, String> {
         let mut tokens = Vec::new();
         let mut plain = String::new();
@@ -217,13 +220,13 @@ impl Template {
         })
     }
 
-    /// Whether it is the same for every node.
+    /// Returns whether the text is the same for every node.
     pub fn is_for_all(&self) -> bool {
         let same = |token: &Token| matches!(token, Token::Text(_) | Token::Here | Token::Tribunal);
         self.tokens.iter().all(same)
     }
 
-    /// Whether it depends on a single node.
+    /// Returns whether the text depends on the node that it is filled in for.
     pub fn is_for_one(&self) -> bool {
         let about_one = |token: &Token| match token {
             Token::Node | Token::Number | Token::Address | Token::Host => true,
@@ -235,7 +238,7 @@ impl Template {
         self.tokens.iter().any(about_one)
     }
 
-    /// The highest node that it names, as in `{n3}`.
+    /// The highest node that the text names, as in `{n3}`.
     pub fn highest_node(&self) -> Option<NodeNumber> {
         let named = self.tokens.iter().filter_map(|token| match token {
             Token::AddressOf(node) | Token::OfNode(node, _) => Some(*node),
@@ -244,7 +247,7 @@ impl Template {
         named.max()
     }
 
-    /// The services that it names, as in `{peers@etcd}`.
+    /// The services that the text names, as in `{peers@etcd}`.
     pub fn services(&self) -> impl Iterator<Item = &str> {
         self.tokens.iter().filter_map(|token| match token {
             Token::AddressOfService(name) => Some(name.as_str()),
@@ -253,7 +256,7 @@ impl Template {
         })
     }
 
-    /// Whether it has the host name of a node.
+    /// Returns whether the text uses the host name of a node.
     pub fn has_host(&self) -> bool {
         self.tokens.iter().any(|token| match token {
             Token::Each(list) => list.of.has_host(),
@@ -267,7 +270,7 @@ impl Template {
         self.expand(context, context.own_node().as_ref())
     }
 
-    /// The arguments that it gives in a command: one, or any number for `{split:…}`.
+    /// Returns the arguments that the text gives in a command: one, or any number for `{split:…}`.
     pub fn fill_arguments(&self, context: TemplateContext<'_>) -> Vec<String> {
         if !self.is_split {
             return vec![self.fill(context)];
@@ -300,7 +303,8 @@ impl Template {
                 tokens: vec![token.clone()],
                 is_split: false,
             };
-            // A space in the name of a folder separates nothing.
+            // Split only literal text, so that a space in a folder's name does not separate
+            // arguments.
             let can_split = matches!(token, Token::Text(_));
             extend_words(words, &part.expand(context, listed), can_split);
         }
@@ -312,6 +316,8 @@ impl Template {
         self.fill(TemplateContext { plan, here, nodes })
     }
 
+    /// Replaces all placeholders. `listed` is the node that `{node}` and its like refer to, with
+    /// its address.
     fn expand(
         &self,
         context: TemplateContext<'_>,
@@ -359,7 +365,8 @@ impl Template {
                     let each = nodes.map(|listed| list.of.expand(context, Some(&listed)));
                     each.collect::<Vec<String>>().join(&list.between)
                 }
-                // The manifest's checks refuse this case.
+                // The placeholder needs a node, and there is none. The manifest's checks refuse
+                // this case.
                 (_, None, _) | (_, _, None) => String::new(),
             };
         }
@@ -367,7 +374,7 @@ impl Template {
     }
 }
 
-/// Continues the last word with a text, in which each space begins a new word if `can_split`.
+/// Appends a text to the last word. If `can_split`, each space in the text begins a new word.
 fn extend_words(words: &mut Vec<String>, text: &str, can_split: bool) {
     for character in text.chars() {
         if can_split && character.is_whitespace() {
@@ -378,14 +385,17 @@ fn extend_words(words: &mut Vec<String>, text: &str, can_split: bool) {
     }
 }
 
-/// Parses the part at the beginning of a text that begins with a brace. Returns its length too.
+/// Parses the token at the start of a text that begins with a brace. Returns the token and its
+/// length.
 fn parse_token(text: &str) -> Result<(Token, usize), String> {
     let word = |text: &str| {
         let end = text.find(|c: char| !c.is_ascii_lowercase() && !c.is_ascii_digit());
         end.filter(|end| *end > 0)
     };
+    // Anything that does not look like a placeholder leaves the brace as plain text.
     let brace = Ok((Token::Text("{".to_owned()), 1));
 
+    // `{{word}}` is the escape for `{word}`.
     if let Some(inner) = text.strip_prefix("{{") {
         return match word(inner) {
             Some(end) if inner[end..].starts_with("}}") => {
@@ -399,6 +409,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
     let Some(end) = word(inner) else {
         return brace;
     };
+    // The general form is `{name@service(separator):text}`, and only the name is required.
     let (name, behind) = inner.split_at(end);
     let (service, behind) = split_service(behind);
     let (separator, behind) = split_separator(behind);
@@ -443,7 +454,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         {
             Token::OfNode(node, Template::parse(&format!("{{{name}}}"))?)
         }
-        // Such as an address for mail.
+        // Any other text with an `@`, such as an email address, is plain text.
         (_, Some(_)) => return brace,
     };
     Ok((token, head + 1))
@@ -467,7 +478,8 @@ fn split_separator(text: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// The inside of `{split:…}`, if that is the whole text. Elsewhere it may be a shell's `${split:-1}`.
+/// Returns the inside of `{split:…}`, if that is the whole text. Anywhere else, it may be a shell's
+/// `${split:-1}`.
 fn strip_split(text: &str) -> Option<&str> {
     let rest = text.strip_prefix("{split:")?;
     match rest.split_at(closing_brace(rest)?) {
@@ -476,7 +488,7 @@ fn strip_split(text: &str) -> Option<&str> {
     }
 }
 
-/// Whether a token can stand within a list of nodes.
+/// Returns whether a token is allowed within a list of nodes.
 fn is_listed(token: &Token) -> bool {
     matches!(
         token,
@@ -524,7 +536,7 @@ fn parse_placeholder(name: &str) -> Result<Token, String> {
     Ok(found)
 }
 
-/// `text` begins after the opening brace.
+/// Finds the matching closing brace. `text` begins after the opening brace.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0;
     for (at, character) in text.char_indices() {
@@ -545,7 +557,7 @@ parsed_from_text!(Template, Template::parse);
 pub struct GlobalTemplate(Template);
 
 impl GlobalTemplate {
-    /// Parses a text; an error if it has an unknown placeholder, or one for a node.
+    /// Parses a text. An unknown placeholder is an error, and so is a placeholder for a node.
     pub fn parse(text: &str) -> Result<GlobalTemplate, String> {
         let template = Template::parse(text)?;
         match template.is_for_all() {
@@ -580,7 +592,7 @@ pub use self::{GlobalTemplate as Common, TemplateContext as Surroundings};
 mod tests {
     use super::*;
 
-    /// The arguments for n2, with `|` between them.
+    /// Fills in a text for n2, and returns the arguments with `|` between them.
     fn filled(text: &str) -> Result<String, String> {
         let plan = NodePlan {
             node: 2,

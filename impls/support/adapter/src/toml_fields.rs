@@ -1,7 +1,8 @@
 //! Reads TOML files into structs, with the position of errors, and writes structs as TOML.
 //!
-//! The deserializer of the crate `toml` is compiled for every type of field, which took a tenth of
-//! the whole build. Here, one type represents all values that are read. Writing goes through JSON.
+//! The deserializer of the crate `toml` is compiled again for every type of field, which took a
+//! tenth of the whole build. So this module has its own deserializer, in which one type represents
+//! all values. Writing goes through JSON.
 
 use std::fmt::{self, Display};
 use std::path::Path;
@@ -23,7 +24,7 @@ pub fn write(of: &impl Serialize) -> serde_json::Result<String> {
     serde_json::Deserializer::from_str(&serde_json::to_string(of)?).deserialize_map(LineWriter)
 }
 
-/// Reads a text: a description of the expected text, and its parser.
+/// A visitor for strings. It holds a description of the expected text, and the text's parser.
 pub(crate) struct TextVisitor<T>(pub &'static str, pub fn(&str) -> Option<T>);
 
 impl<T> Visitor<'_> for TextVisitor<T> {
@@ -74,6 +75,8 @@ impl<'de> Visitor<'de> for LineWriter {
 pub fn parse(text: &str) -> Result<DeTable<'_>, TomlError> {
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map(|span| span.start);
+        // The parser notices an unclosed bracket or quote too late, so prefer the place where it
+        // was opened, unless the parser's error comes first.
         let opened = find_unclosed(text).filter(|(place, _)| at.is_none_or(|at| *place <= at));
         let Some((place, by)) = opened else {
             let what = error.message().to_owned();
@@ -100,7 +103,7 @@ pub fn read_value<'de, T: Deserialize<'de>>(value: Spanned<DeValue<'de>>) -> Res
     read_with_seed(std::marker::PhantomData, value)
 }
 
-/// Every value is read here, so that its mistakes get its position.
+/// Reads a value, and adds its position to any error. Every value passes through this function.
 fn read_with_seed<'de, S: DeserializeSeed<'de>>(
     seed: S,
     value: Spanned<DeValue<'de>>,
@@ -127,11 +130,12 @@ pub fn check_fields(fields: &DeTable<'_>, known: &[&str]) -> Result<(), TomlErro
 /// The keys of a struct that derives `Deserialize`.
 pub(crate) fn field_names<T: for<'de> Deserialize<'de>>() -> &'static [&'static str] {
     let mut names: &[&str] = &[];
-    // It stops as soon as it has seen the names.
+    // The deserialization fails on purpose, as soon as it has seen the names.
     let _ = T::deserialize(NameReader(&mut names));
     names
 }
 
+/// A deserializer that only records the field names of a struct.
 struct NameReader<'a>(&'a mut &'static [&'static str]);
 
 impl<'de> Deserializer<'de> for NameReader<'_> {
@@ -175,7 +179,7 @@ pub struct TomlError {
 }
 
 impl TomlError {
-    /// Describes it in one line, with its position in a file.
+    /// Formats the error as one line, with its position in a file.
     pub fn in_file(&self, path: &Path, text: &str) -> String {
         let (line, column) = line_and_column(text, self.at.unwrap_or(0));
         let what = self.what.replace('\n', " ");
@@ -373,7 +377,7 @@ mod tests {
         ports: Vec<u16>,
     }
 
-    /// Right or wrong, and where: as toml itself has it.
+    /// Accepts and refuses the same texts as the crate `toml`, with the same positions.
     #[test]
     fn it_is_what_toml_reads() {
         for text in [
@@ -420,7 +424,7 @@ mod tests {
             error.in_file(Path::new("x.toml"), text),
             "x.toml:2:10: `[` is not closed, expected `]`"
         );
-        // What is wrong before that comes first.
+        // An earlier syntax error takes precedence.
         let error = read::<Every>("nodes = = 3\nfaults = [").unwrap_err();
         assert_eq!(error.at, Some(8));
     }

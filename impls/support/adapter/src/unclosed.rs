@@ -22,6 +22,7 @@ pub fn find_unclosed(text: &str) -> Option<(usize, char)> {
                 1
             }
             b']' | b'}' => {
+                // A closing bracket that was never opened is left for the parser to report.
                 let (place, by) = open.pop()?;
                 if closer_of(by) != char::from(byte) {
                     return Some((place, by));
@@ -34,7 +35,7 @@ pub fn find_unclosed(text: &str) -> Option<(usize, char)> {
     open.pop()
 }
 
-/// The character that closes it.
+/// The character that closes this bracket or quote.
 pub fn closer_of(opened: char) -> char {
     match opened {
         '[' => ']',
@@ -43,7 +44,7 @@ pub fn closer_of(opened: char) -> char {
     }
 }
 
-/// The length of the string that begins here, if it ends.
+/// The length of the string at the start of `text`, or `None` if it is not closed.
 fn string_length(text: &[u8]) -> Option<usize> {
     let quote = text[0];
     let is_long = text.starts_with(&[quote; 3]);

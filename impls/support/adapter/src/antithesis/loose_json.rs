@@ -1,14 +1,14 @@
-//! Reads what the SDKs write as JSON, also where a strict parser gives up: at `NaN` and `-inf`, at
-//! deep nesting, at half of a surrogate pair, and at the end of a line that is cut off.
+//! Parses the JSON that the SDKs write, even where a strict parser gives up: at `NaN` and `-inf`,
+//! at deep nesting, at half of a surrogate pair, and at the end of a line that is cut off.
 //!
-//! This module only finds the borders of values, and `serde_json` reads each of them. So an odd value
-//! hides no other one.
+//! This module only finds the boundaries of values, and `serde_json` parses each value. So a
+//! malformed value does not hide the others.
 
 use serde_json::Value as Json;
 
 const PUNCTUATION: &[u8] = b"{}[],:";
 
-/// The fields of an object, as far as they are there.
+/// The fields of a JSON object, as far as they could be read.
 #[derive(Default)]
 pub struct LooseObject<'a> {
     /// Names without their quotes, and the text of each value.
@@ -27,6 +27,7 @@ impl<'a> LooseObject<'a> {
 
     /// The text of a field's value.
     pub fn field(&self, name: &str) -> Option<&'a str> {
+        // If a name occurs twice, the last value wins.
         let found = self.fields.iter().rfind(|(own, _)| *own == name);
         found.map(|(_, value)| *value)
     }
@@ -36,6 +37,8 @@ impl<'a> LooseObject<'a> {
         self.field(name).map_or(Json::Null, parse_value)
     }
 
+    /// Collects fields until the object ends, and returns the text after it. `None` if it is
+    /// malformed or cut off.
     fn read_fields(&mut self, mut tokens: Tokens<'a>) -> Option<&'a str> {
         tokens.expect("{")?;
         loop {
@@ -55,8 +58,8 @@ impl<'a> LooseObject<'a> {
     }
 }
 
-/// Reads a value. Words that JSON does not know become strings, and so does the whole value if that
-/// is not enough.
+/// Parses a value. Bare words that are not JSON, such as `NaN`, become strings. If parsing still
+/// fails, the whole value becomes a string.
 pub fn parse_value(text: &str) -> Json {
     let with_quoted_words = |_| serde_json::from_str(&quote_unknown_words(text));
     let parsed = serde_json::from_str(text).or_else(with_quoted_words);
@@ -76,7 +79,8 @@ fn quote_unknown_words(text: &str) -> String {
     quoted
 }
 
-/// The strings, punctuation and other words of a text. They end before a string without an end.
+/// An iterator over the strings, punctuation and other words of a text. It stops at an unterminated
+/// string.
 struct Tokens<'a>(&'a str);
 
 impl<'a> Tokens<'a> {
@@ -84,7 +88,7 @@ impl<'a> Tokens<'a> {
         self.next().filter(|token| *token == wanted)
     }
 
-    /// The text of the next value, with everything in its brackets.
+    /// Consumes the next value, including everything in its brackets, and returns its text.
     fn next_value(&mut self) -> Option<&'a str> {
         let start = self.0.trim_ascii_start();
         let mut depth = 0_usize;

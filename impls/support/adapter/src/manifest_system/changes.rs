@@ -1,5 +1,7 @@
-//! Nodes that run with other settings than the manifest's: the first node, and those that were
-//! restarted, upgraded, added as members, or started by a script.
+//! Tracks the nodes that run with other settings than the manifest's: the first node, and nodes
+//! that were restarted, upgraded, added as members, or started by a script.
+//!
+//! A node's *stage* is the set of these facts. Each stage selects its own version of the manifest.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,7 +25,7 @@ struct NodeStage {
     is_first: bool,
     is_upgraded: bool,
     has_joined: bool,
-    /// Whether its next start is a restart.
+    /// True if the node's next start is a restart.
     has_started: bool,
 }
 
@@ -68,10 +70,11 @@ impl NodeStage {
 /// The manifest for each stage of each service, and the stage of each node.
 #[derive(Debug)]
 pub(super) struct NodeManifests {
+    /// The manifest without changed settings.
     first: Manifest,
-    /// The manifests that differ from the first one, by their changed settings.
+    /// The manifests that differ from `first`, by their changed settings.
     changed: FrozenMap<Settings, Box<Manifest>>,
-    /// The settings from a script, which outrank those of any stage.
+    /// The settings that a script chose for each node. They override those of any stage.
     chosen: Mutex<BTreeMap<NodeNumber, Settings>>,
     stages: Mutex<BTreeMap<NodeNumber, NodeStage>>,
 }
@@ -98,7 +101,8 @@ impl NodeManifests {
         Ok(manifests)
     }
 
-    /// Reads the manifest for each stage of a service, so that no later change of a stage can fail.
+    /// Parses the manifest for every stage of a service in advance, so that no later change of
+    /// stage can fail.
     fn read_stages(&self, service: Service<'_>, chosen: &Settings) -> Result<(), String> {
         for stage in NodeStage::all() {
             let mut settings = stage.settings_of(service);
@@ -124,7 +128,7 @@ impl NodeManifests {
         self.chosen.lock().get(&node).cloned().unwrap_or_default()
     }
 
-    /// The manifest with which a node runs now.
+    /// The manifest with which a node currently runs.
     pub fn of(&self, node: NodeNumber) -> &Manifest {
         self.at_stage(node, self.stage(node))
     }
@@ -163,6 +167,7 @@ impl Versions for ManifestSystem {
             ));
         }
 
+        // Refuse a change of version that would make no difference to the node.
         let other = NodeStage {
             is_upgraded: !stage.is_upgraded,
             ..stage
@@ -198,7 +203,7 @@ impl Versions for ManifestSystem {
 }
 
 impl ManifestSystem {
-    /// Returns whether the node has other settings for a restart.
+    /// Switches a node to its settings for restarts. Returns false if it has none.
     pub(super) fn use_restart_settings(&self, plan: &NodePlan) -> Result<bool, String> {
         let program = self.node(plan).service.program();
         if program.is_none_or(|it| it.on_restart.is_empty()) {
@@ -214,12 +219,13 @@ impl ManifestSystem {
         self.write_changed_files(plan, &before)
     }
 
+    /// Writes the files of a node whose names or texts are not in `before`.
     pub(super) fn write_changed_files(
         &self,
         plan: &NodePlan,
         before: &[(String, String)],
     ) -> Result<(), String> {
-        // Some servers keep their state in their configuration, so other files stay as they are.
+        // Leave unchanged files alone, because some servers keep state in their configuration.
         let mut changed = self.node(plan).files();
         changed.retain(|file| !before.contains(file));
         write_files(plan, changed)
@@ -230,6 +236,7 @@ impl ManifestSystem {
         table.expect("only a system with this table offers its commands")
     }
 
+    /// Builds a membership command for the node of `plan`, to be sent to the member `via`.
     fn member_command(
         &self,
         command: &Command<MemberWord>,

@@ -26,18 +26,19 @@ impl<'a> ServiceNode<'a> {
         }
     }
 
-    /// The system has checked that the program exists.
+    /// Fills in a command for this node. `ManifestSystem` has already checked that the program
+    /// exists.
     pub fn command_line(self, command: &Command<Template>) -> CommandLine {
         self.manifest.command_line(command, self.plan)
     }
 
-    /// The command that starts it, if it runs here.
+    /// The command that starts the node, if it runs on this host.
     pub fn start_command(self) -> Option<CommandLine> {
         let program = self.service.program()?;
         Some(self.with_environment(program, &program.command))
     }
 
-    /// The commands that run before its first start.
+    /// The commands that run before the node's first start.
     pub fn prepare_commands(self) -> Vec<CommandLine> {
         let Some(program) = self.service.program() else {
             return Vec::new();
@@ -48,7 +49,7 @@ impl<'a> ServiceNode<'a> {
             .collect()
     }
 
-    /// The names and texts of the files in its folder.
+    /// The names and texts of the files in the node's folder.
     pub fn files(self) -> Vec<(String, String)> {
         let files = self.service.program().into_iter().flat_map(|it| &it.files);
         let files = files.map(|(name, text)| (name.0.clone(), self.fill(text)));
@@ -68,7 +69,7 @@ impl<'a> ServiceNode<'a> {
         }
     }
 
-    /// Finds the program that it runs, and asks for its version.
+    /// Finds the program that the node runs, and asks for its version.
     pub async fn program_info(self) -> ProgramInfo {
         let line = self.service.version.map(|it| self.command_line(it));
         let path = self.main_program(line.as_ref());
@@ -87,8 +88,9 @@ impl<'a> ServiceNode<'a> {
         ProgramInfo { path, version }
     }
 
-    /// The file that it runs, if it runs here. Of the other programs that it starts, the one that
-    /// is asked for its version counts instead, or the first one if the command is only a wrapper.
+    /// The file of the node's main program, if the node runs on this host. If the version command
+    /// runs one of the node's other `programs`, that program counts. Otherwise, a start command
+    /// that is only a wrapper is represented by the first of the other programs.
     fn main_program(self, asked: Option<&CommandLine>) -> Option<PathBuf> {
         let others = self.service.program()?.programs.iter();
         let others = others.flat_map(|name| self.manifest.service_program(self.service, name));

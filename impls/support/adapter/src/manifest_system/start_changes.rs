@@ -1,4 +1,5 @@
-//! A start of one node with other settings, further arguments or an empty data folder.
+//! Lets a fault script start one node with other settings, further arguments or an empty data
+//! folder.
 
 use std::path::Path;
 
@@ -17,6 +18,7 @@ impl StartChanges for ManifestSystem {
         find_programs(&self.manifest.with_settings(settings)?)?;
 
         let usual = self.manifest.says.service_of(node);
+        // Refuse each changed setting that would make no difference to this node.
         for (name, value) in settings {
             let changed = self
                 .manifest
@@ -55,7 +57,8 @@ impl StartChanges for ManifestSystem {
     }
 }
 
-/// The words of a command that starts a shell, and the texts of the files that they name.
+/// Returns the text of a node's shell script, or `None` if its command starts no shell. The text
+/// joins the command's arguments, and the contents of those that name files.
 fn shell_script(program: &Program, here: &Path) -> Option<String> {
     let mut words = program
         .command

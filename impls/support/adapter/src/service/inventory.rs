@@ -1,5 +1,5 @@
-//! Lists the commands, programs and texts of a service, for the checks that must see all of them:
-//! that each program exists, and whether host names must resolve.
+//! Lists the commands, programs and texts of a service. Two checks need the complete list: that
+//! each program exists, and whether host names must resolve.
 
 use super::{LocalNodes, Placement, RemoteNodes, Service};
 use crate::manifest_schema::{Command, Commands, FaultTable, MemberWord, MembershipTable, Program};
@@ -9,13 +9,13 @@ use crate::template::Template;
 /// Everything in a service that names a program or has placeholders.
 #[derive(Default)]
 pub(crate) struct Inventory<'a> {
-    /// The commands, beginning with the one that starts a node.
+    /// The commands, beginning with the command that starts a node.
     pub commands: Vec<&'a Command<Template>>,
     /// Other programs that these commands start.
     pub programs: Vec<&'a str>,
     /// The commands that change the members.
     pub member_commands: Vec<&'a Command<MemberWord>>,
-    /// The checks of a node.
+    /// The probes of a node.
     pub probes: Vec<&'a NodeProbe>,
     /// The environment variables and files that a node receives.
     texts: Vec<&'a Template>,
@@ -64,7 +64,7 @@ impl<'a> Service<'a> {
 }
 
 impl<'a> Inventory<'a> {
-    /// Whether a command, a probe, a variable or a file has the host name of a node.
+    /// Returns whether a command, a probe, a variable or a file uses the host name of a node.
     pub fn has_host(&self) -> bool {
         self.texts().any(Template::has_host)
     }
@@ -106,7 +106,8 @@ impl<'a> Inventory<'a> {
             files,
             // Only the harness reads these paths, and it connects to none of them.
             logs: _,
-            // These count where a text has `{set:…}`.
+            // These settings only take effect through `{set:…}` in a text, and the texts are listed
+            // anyway.
             on_first_node: _,
             on_restart: _,
             // These have no program and no placeholder.

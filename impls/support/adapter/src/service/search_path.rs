@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use super::Service;
 
-/// The entry of `path` that stands for the folders of the environment variable.
+/// The entry of `path` that represents the folders of the environment variable `PATH`.
 const USUAL_PATH: &str = "$PATH";
 
 impl<'a> Service<'a> {
-    /// The folders that are searched for programs: those in the manifest, with the newest version
-    /// first. `PATH` comes last, or where the manifest has `$PATH`.
+    /// The folders that are searched for programs. The manifest's folders come first, newest
+    /// version first. `PATH` comes last, or where the manifest has `$PATH`.
     pub(crate) fn search_path(self, here: &Path) -> Vec<PathBuf> {
         let named = self.path_patterns();
         let usual = std::env::var_os("PATH").unwrap_or_default();
@@ -48,6 +48,7 @@ impl<'a> Service<'a> {
     }
 }
 
+/// All numbers in a path, by which folders such as `9.6/bin` and `15/bin` sort by version.
 fn version_numbers(path: &Path) -> Vec<u64> {
     let text = path.to_string_lossy().into_owned();
     let numbers = text.split(|c: char| !c.is_ascii_digit());

@@ -1,6 +1,7 @@
-//! etcd through its JSON gateway, in which keys and values are base64.
+//! The built-in driver for etcd. It uses the JSON gateway, in which keys and values are base64.
 //!
-//! Source: etcd.io/docs/v3.4/dev-guide/api_grpc_gateway, also for where 3.3 has it.
+//! Source: etcd.io/docs/v3.4/dev-guide/api_grpc_gateway, which also gives the gateway's path in
+//! etcd 3.3.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -17,14 +18,14 @@ mod watcher;
 
 const PORT: u16 = 2379;
 
-/// A client whose reads ask a quorum.
+/// Creates a client whose reads go through a quorum.
 pub fn client(access: Access, address: &str) -> OpHandler {
     let mut at = Gateway::new(host_port(address, access.port.unwrap_or(PORT)));
     let token = encode(&Value::Text(lock_token()));
     let mut watcher = Watcher::default();
     Box::new(move |op| match (&*op.f, &op.value) {
         ("acquire" | "release", _) => lock_or_unlock(&mut at, op, &token),
-        // A watch changes nothing, so each of its errors is a failure.
+        // A watch changes nothing, so each of its errors is a definite failure.
         ("watch", Value::Int(from)) => match watcher.watch(&mut at, &op.key, *from) {
             Err(OpError::Unknown(why)) => Err(OpError::Failed(why)),
             done => done,
@@ -33,30 +34,34 @@ pub fn client(access: Access, address: &str) -> OpHandler {
     })
 }
 
-/// A client whose reads are answered by the node alone.
+/// Creates a client whose reads the node answers by itself, so they may be stale.
 pub fn stale_client(access: Access, address: &str) -> OpHandler {
     let mut at = Gateway::new(host_port(address, access.port.unwrap_or(PORT)));
     Box::new(move |op| perform(&mut at, op, true))
 }
 
-/// A lock is a key: its holder creates it, and deletes it again.
+/// Acquires or releases a lock. A lock is a key that holds its owner's token: the owner creates the
+/// key, and deletes it again.
 fn lock_or_unlock(at: &mut Gateway, op: &DriverOp, token: &str) -> Result<Value, OpError> {
     let key = encode(&op.key);
     let change = match &*op.f {
         "acquire" => json!({ "requestPut": { "key": key, "value": token } }),
         _ => json!({ "requestDeleteRange": { "key": key } }),
     };
+    // To acquire, the key must not exist. To release, it must hold this client's token.
     let holder = (op.f != "acquire").then_some(token);
     change_if(at, &key, holder, change).map(Value::Bool)
 }
 
-/// Makes a change if a key has this value, or does not exist. Returns whether it was made.
+/// Makes a change if a key has this value or, for `None`, does not exist. Returns whether the
+/// change was made.
 fn change_if(
     at: &mut Gateway,
     key: &str,
     value: Option<&str>,
     change: Json,
 ) -> Result<bool, OpError> {
+    // A key that does not exist has version 0.
     let compare = match value {
         None => json!({ "key": key, "target": "VERSION", "result": "EQUAL", "version": 0 }),
         Some(value) => json!({ "key": key, "target": "VALUE", "result": "EQUAL", "value": value }),
@@ -73,7 +78,7 @@ fn perform(at: &mut Gateway, op: &DriverOp, serializable: bool) -> Result<Value,
             let body = json!({ "key": key, "serializable": serializable });
             Ok(decode(&at.post("kv/range", &body)?["kvs"][0]["value"]))
         }
-        // The revision grows with every write, whatever the key.
+        // A write to any key raises the revision, so the revision serves as a unique id.
         ("generate", _) => revision_of(&at.post("kv/put", &put(&Value::Null))?),
         ("store", value) => revision_of(&at.post("kv/put", &put(value))?),
         ("erase", _) => match at.post("kv/deleterange", &json!({ "key": key }))? {
@@ -94,7 +99,7 @@ fn perform(at: &mut Gateway, op: &DriverOp, serializable: bool) -> Result<Value,
     }
 }
 
-/// Whether a node holds itself for the leader.
+/// Returns whether a node believes that it is the leader.
 pub fn is_leader(address: &str) -> bool {
     let status = Gateway::new(host_port(address, PORT)).post("maintenance/status", &json!({}));
     status.is_ok_and(|status| {
@@ -103,7 +108,8 @@ pub fn is_leader(address: &str) -> bool {
     })
 }
 
-/// Carries out a command of an operator: its name, the address of a node, and more arguments.
+/// Executes an operator's command. `words` holds its name, the address of a node, and further
+/// arguments.
 pub fn administer(words: &[String]) -> Result<(), OpError> {
     let at = |address: &str| Gateway::new(host_port(address, PORT));
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -122,12 +128,12 @@ pub fn administer(words: &[String]) -> Result<(), OpError> {
     }
 }
 
-/// Prints the revision of a node's own store, and each key in it. The hash of `HashKV` would also depend
-/// on how far each node is with a compaction.
+/// Prints the revision of a node's own store, and each key in it. `HashKV` is not used, because its
+/// hash also depends on how far each node has got with a compaction.
 fn print_state(at: &mut Gateway) -> Result<(), OpError> {
     const KEYS_PER_REQUEST: u32 = 200;
 
-    // As the end of a range, a zero byte stands for all later keys.
+    // Start at the smallest key. As the end of a range, a zero byte means all later keys.
     let mut from = vec![0];
     let mut limit = KEYS_PER_REQUEST;
     loop {
@@ -138,7 +144,8 @@ fn print_state(at: &mut Gateway) -> Result<(), OpError> {
             "serializable": true,
         });
         let answer = match at.post("kv/range", &range) {
-            // The gateway of some versions passes on no more than 4 MiB.
+            // The gateway of some versions passes on no more than 4 MiB, so retry with smaller
+            // pages.
             Err(OpError::Unknown(why)) if why.contains("larger than max") && limit > 1 => {
                 limit /= 2;
                 continue;
@@ -159,11 +166,12 @@ fn print_state(at: &mut Gateway) -> Result<(), OpError> {
             println!("revision {}", revision_of(&answer)?);
             return Ok(());
         }
+        // Appending a zero byte gives the smallest key after the last key of this page.
         from.push(0);
     }
 }
 
-/// Discards all revisions before the current one.
+/// Discards all revisions before the current revision.
 fn compact(at: &mut Gateway) -> Result<(), OpError> {
     let read = at.post("kv/range", &json!({ "key": encode(&Value::Null) }))?;
     let body = json!({ "revision": read["header"]["revision"], "physical": true });
@@ -172,13 +180,13 @@ fn compact(at: &mut Gateway) -> Result<(), OpError> {
 
 fn compact_to(at: &mut Gateway, body: &Json) -> Result<(), OpError> {
     match at.post("kv/compaction", body) {
-        // Another compaction has come as far.
+        // Another compaction has already reached this revision.
         Err(OpError::Unknown(why)) if why.contains("has been compacted") => Ok(()),
         done => done.map(drop),
     }
 }
 
-/// Removes the member with this URL for peers, unless it is gone.
+/// Removes the member with this peer URL, unless it is already gone.
 fn remove_member(at: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
     if let Some(id) = find_member(at, peer_url)? {
         at.post("cluster/member/remove", &json!({ "ID": id }))?;
@@ -186,7 +194,7 @@ fn remove_member(at: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
     Ok(())
 }
 
-/// Adds a member with this URL for peers, unless there is one.
+/// Adds a member with this peer URL, unless it already exists.
 fn add_member(at: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
     if find_member(at, peer_url)?.is_none() {
         at.post("cluster/member/add", &json!({ "peerURLs": [peer_url] }))?;
@@ -194,9 +202,9 @@ fn add_member(at: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
     Ok(())
 }
 
-/// Returns the id of a member.
+/// Returns the id of the member with this peer URL.
 fn find_member(at: &mut Gateway, peer_url: &str) -> Result<Option<Json>, OpError> {
-    // Before etcd 3.5, a node lists the members that it knows. A read brings it up to date.
+    // Before etcd 3.5, a node lists only the members that it knows of. A read brings it up to date.
     at.post("kv/range", &json!({ "key": encode(&Value::Null) }))?;
 
     let list = at.post("cluster/member/list", &json!({}))?;
@@ -209,7 +217,7 @@ fn encode(value: &Value) -> String {
     STANDARD.encode(value.to_string())
 }
 
-/// The value of a key, which is null if the answer has none.
+/// Decodes the value of a key. The result is null if the response has no value.
 fn decode(value: &Json) -> Value {
     match value.as_str() {
         Some(text) => parse_stored(STANDARD.decode(text).unwrap_or_default()),
@@ -217,13 +225,13 @@ fn decode(value: &Json) -> Value {
     }
 }
 
-/// The revision of the change that an answer confirms.
+/// The revision of the change that a response confirms.
 fn revision_of(answer: &Json) -> Result<Value, OpError> {
     let revision = revision_in(&answer["header"]["revision"]).map(Value::Int);
     revision.ok_or_else(|| OpError::Unknown("the response has no revision".to_owned()))
 }
 
-/// The gateway writes numbers of 64 bits as texts.
+/// Parses a revision. The gateway writes 64-bit numbers as strings.
 fn revision_in(field: &Json) -> Option<i64> {
     field.as_str()?.parse().ok()
 }

@@ -25,7 +25,7 @@ mod postgres;
 pub mod protocols;
 mod redis;
 
-/// PostgreSQL with transactions of one level, which stands last in its manifest.
+/// Builds the manifest of PostgreSQL for one isolation level, which is appended as its last line.
 macro_rules! of_postgres {
     ($name:literal, $isolation:literal) => {
         concat!(
@@ -79,7 +79,7 @@ pub const MANIFESTS: &[(&str, &str)] = &[
     ),
 ];
 
-/// The first of [`MANIFESTS`]. Their number is part of this type, so it stays.
+/// The first entries of [`MANIFESTS`]. Their number is part of this type, so it must not change.
 pub const SYSTEMS: [(&str, &str); 14] = *MANIFESTS.first_chunk().unwrap();
 
 /// The names and texts of the files next to a manifest, such as a driver in Python.
@@ -122,9 +122,10 @@ pub fn files_of(system: &str) -> &'static [(&'static str, &'static str)] {
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long an answer may take: less than a client waits.
+/// The time limit for a server's response. It is shorter than a client's timeout.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// One line from the harness to the driver.
 #[derive(Deserialize)]
 struct RequestLine {
     #[serde(rename = "type")]
@@ -147,28 +148,30 @@ struct DriverOp {
     f: String,
     key: Value,
     value: Value,
-    /// Its handler may note the host that has performed it.
+    /// The host that performed the operation, if the handler records it.
     #[serde(skip)]
     answered_by: OnceCell<String>,
 }
 
 #[derive(Debug)]
 enum OpError {
-    /// It did not take effect, and never will.
+    /// The operation did not take effect, and never will.
     Failed(String),
-    /// The system is well, and the answer is no.
+    /// The system works, and its response is a refusal.
     Refused,
-    /// Nobody knows.
+    /// The operation may or may not have taken effect.
     Unknown(String),
 }
 
 /// Performs operations at a node, one after the other.
 type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 
-/// Runs as the driver of a system until its input ends. With the arguments `leads` and an address,
-/// returns whether that node leads instead. For etcd, `remove` and `add` with the address of a member
-/// and a URL for peers change the members, `compact` and `defragment` with an address maintain it, and
-/// `digest` prints its keys.
+/// Runs as the driver of a system until its input ends.
+///
+/// With the arguments `leads` and an address, returns whether that node leads instead.
+///
+/// For etcd, `remove` and `add` with the address of a member and a peer URL change the members.
+/// `compact` and `defragment` with an address maintain a node, and `digest` prints its keys.
 ///
 /// # Errors
 ///
@@ -197,7 +200,7 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Answers the harness until the input ends. Each client has a thread of its own.
+/// Serves the harness's requests until the input ends. Each client has a thread of its own.
 fn serve_requests(protocol: &'static protocols::ClientProtocol) -> io::Result<()> {
     let access: Access = match std::env::var(VARIABLE) {
         Ok(text) => serde_json::from_str(&text)?,
@@ -226,7 +229,7 @@ fn serve_requests(protocol: &'static protocols::ClientProtocol) -> io::Result<()
             }
             "invoke" => {
                 if let Some(ask) = clients.get(&client) {
-                    // Its thread lives until the client is closed.
+                    // The client's thread lives until the client is closed.
                     let _ = ask.send(line.asked);
                 }
             }
@@ -236,7 +239,7 @@ fn serve_requests(protocol: &'static protocols::ClientProtocol) -> io::Result<()
     Ok(())
 }
 
-/// Whether the node of a system at this address holds itself for the leader.
+/// Returns whether the node at this address believes that it is the leader.
 pub fn leads(system: &str, address: &str) -> bool {
     match system {
         "redis" => redis::is_leader(address),
@@ -251,18 +254,19 @@ fn serve_client(mut perform: OpHandler, asked: Receiver<DriverOp>) {
             Ok(value) => json!({ "type": "ok", "id": id, "value": value }),
             Err(OpError::Refused) => json!({ "type": "fail", "id": id }),
             Err(OpError::Failed(why)) => json!({ "type": "fail", "id": id, "error": why }),
-            // Also for a read: a failure would be a refusal, and a node that hangs refuses nothing.
+            // Even a read ends with `info`: `fail` would count as a refusal, and a node that hangs
+            // has refused nothing.
             Err(OpError::Unknown(why)) => json!({ "type": "info", "id": id, "error": why }),
         };
         if let Some(host) = asked.answered_by.get() {
             answer["answered_by"] = json!(host);
         }
-        // One write is one line, whoever else writes.
+        // A single write keeps the line whole, even if other threads print too.
         println!("{answer}");
     }
 }
 
-/// What no other client of any process calls itself: a lock is its holder's.
+/// Returns a token that no other client of any process has. It identifies the holder of a lock.
 fn lock_token() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -271,7 +275,7 @@ fn lock_token() -> String {
     format!("{}-{since}-{next}", std::process::id())
 }
 
-/// Where a node is whose address may have a port of its own.
+/// Splits a node's address into host and port. `port` is the default if the address has none.
 fn host_port(address: &str, port: u16) -> HostPort {
     match NodeAddress::parse(address) {
         Some(place) => (place.host, place.port.unwrap_or(port)),
@@ -289,8 +293,8 @@ fn connect((host, port): &HostPort) -> Result<TcpStream, OpError> {
             }
         }
         if opened.as_ref().is_err_and(is_out_of_fds) {
-            // Ours, and not the node's: a driver that ends is known to say
-            // nothing of the system.
+            // The shortage is the driver's problem, not the node's. Exit, because the harness knows
+            // that a driver's exit says nothing about the system.
             eprintln!("too many open files: raise the limit for the clients");
             std::process::exit(255);
         }
@@ -302,7 +306,7 @@ fn connect((host, port): &HostPort) -> Result<TcpStream, OpError> {
     opened.map_err(|error| OpError::Failed(format!("no connection: {error}")))
 }
 
-/// Describes why an answer did not come, in words that tell a timeout from a refusal.
+/// Describes why no response came, in words that tell a timeout from a refusal.
 fn no_answer(error: &io::Error) -> String {
     match error.kind() {
         // The kind depends on the operating system.
@@ -316,8 +320,8 @@ fn no_answer(error: &io::Error) -> String {
     }
 }
 
-/// Parses a value that a server has stored. One that is no JSON has been damaged, and becomes a text
-/// that no client wrote, so that the checker sees it.
+/// Parses a value that a server has stored. A value that is not JSON has been damaged. It becomes a
+/// text that no client wrote, so that the checker notices it.
 fn parse_stored(bytes: impl AsRef<[u8]>) -> Value {
     let bytes = bytes.as_ref();
     let as_text = |_| Value::Text(String::from_utf8_lossy(bytes).into_owned());

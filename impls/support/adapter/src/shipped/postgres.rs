@@ -1,7 +1,8 @@
-//! PostgreSQL, and whatever speaks its protocol: one table has a row for each key.
+//! The built-in driver for PostgreSQL, and for any server that speaks its protocol. One table has a
+//! row for each key.
 //!
-//! A register's value is JSON. A list is its elements with a comma behind each, so that
-//! one statement appends to it, whatever it holds.
+//! A register's value is stored as JSON. A list is stored as its elements with a comma after each,
+//! so that a single statement can append to any list.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +15,17 @@ use connection::{PgConnection, PgError, QueryResult};
 mod connection;
 mod login;
 
-/// The port, the user and the database where nobody says.
+/// The default port. `DEFAULT_NAME` is the default user and the default database.
 const PORT: u16 = 5432;
 const DEFAULT_NAME: &str = "postgres";
 
 const CONFLICT: &str = "it had a conflict with another transaction";
 
-/// Somebody may be creating it as well, or may have, or nobody may here.
+/// The statement that creates the table after each login. The server may refuse it harmlessly:
+/// another client may be creating the table too, or this node may not allow it.
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS tribunal (key text PRIMARY KEY, value text)";
 
-/// A client of one node, which keeps its connection until that breaks.
+/// Creates a client of one node, which keeps its connection until the connection breaks.
 pub fn client(access: Access, address: &str) -> OpHandler {
     let at = host_port(address, access.port.unwrap_or(PORT));
     let mut open: Option<PgConnection> = None;
@@ -33,13 +35,15 @@ pub fn client(access: Access, address: &str) -> OpHandler {
             None => log_in(&access, &at)?,
         };
         let done = match transaction(&mut connection, &access, op) {
-            // The refusal of a cas says that the key held another value, which a conflict does not show.
+            // A conflict counts as a refusal, except for a cas. A refused cas means that the key
+            // held another value, which a conflict does not show.
             Err(OpError::Failed(why)) if why == CONFLICT && op.f != "cas" => Err(OpError::Refused),
             done => done,
         };
+        // Keep the connection only if its transaction has certainly ended.
         let is_over = match &done {
             Ok(_) => true,
-            // Who does not know what came of it does not know what comes next.
+            // After an unknown outcome, the state of the connection is unknown too.
             Err(OpError::Unknown(_)) => false,
             Err(_) => connection.query("ROLLBACK").is_ok(),
         };
@@ -59,6 +63,7 @@ fn log_in(access: &Access, at: &HostPort) -> Result<PgConnection, OpError> {
     }
 }
 
+/// Performs one operation in a transaction of its own.
 fn transaction(on: &mut PgConnection, access: &Access, op: &DriverOp) -> Result<Value, OpError> {
     let level = access.isolation.as_sql();
     execute(on, &format!("BEGIN ISOLATION LEVEL {level}"))?;
@@ -68,7 +73,7 @@ fn transaction(on: &mut PgConnection, access: &Access, op: &DriverOp) -> Result<
     }
 
     match on.query("COMMIT") {
-        // What was refused before is not committed, and no error.
+        // If an earlier statement was refused, `COMMIT` rolls back without an error.
         Ok(QueryResult { tag: done, .. }) if done == "ROLLBACK" => {
             Err(OpError::Failed("it was rolled back".to_owned()))
         }
@@ -86,7 +91,8 @@ fn conflict() -> OpError {
     OpError::Failed(CONFLICT.to_owned())
 }
 
-/// Has a statement carried out before the COMMIT, without which nothing lasts.
+/// Executes a statement before the `COMMIT`. Any error is a definite failure, because nothing takes
+/// effect without the `COMMIT`.
 fn execute(on: &mut PgConnection, statement: &str) -> Result<QueryResult, OpError> {
     on.query(statement).map_err(|error| match error {
         PgError::Refused(state, _) if is_rolled_back(&state) => conflict(),
@@ -94,13 +100,13 @@ fn execute(on: &mut PgConnection, statement: &str) -> Result<QueryResult, OpErro
     })
 }
 
-/// Whether a transaction met another one, and lost: all of class 40, but for the state in
-/// which a server does not know what came of it.
+/// Returns whether a SQLSTATE means that the transaction lost a conflict. That is all of class 40
+/// except 40003, with which the server says that the outcome is unknown.
 fn is_rolled_back(state: &str) -> bool {
     state.starts_with("40") && state != "40003"
 }
 
-/// Does what is asked, but for the COMMIT.
+/// Executes the statements of an operation, without the `COMMIT`.
 fn perform(on: &mut PgConnection, op: &DriverOp) -> Result<Value, OpError> {
     let key = quoted(&op.key);
     match (&*op.f, &op.value) {
@@ -129,7 +135,7 @@ fn perform(on: &mut PgConnection, op: &DriverOp) -> Result<Value, OpError> {
     }
 }
 
-/// One part of a transaction, with what it read.
+/// Executes one micro-operation of a transaction, and returns it with the value that it read.
 fn micro_op(on: &mut PgConnection, op: &Value) -> Result<Value, OpError> {
     let parts = match op {
         Value::List(parts) => &parts[..],
@@ -154,8 +160,8 @@ fn micro_op(on: &mut PgConnection, op: &Value) -> Result<Value, OpError> {
     }
 }
 
-/// A transaction whose reads are one search for rows by what they hold: that is its key, or
-/// there is no such row.
+/// Performs a transaction whose reads are a single search for rows by their value. In this
+/// workload, a row either holds its own key as its value, or does not exist.
 fn scan(on: &mut PgConnection, micros: &[Value]) -> Result<Value, OpError> {
     let sought = |op: &Value| match op {
         Value::List(parts) if parts.first() == Some(&"r".into()) => parts.get(1).cloned(),
@@ -181,6 +187,7 @@ fn read(on: &mut PgConnection, key: &str) -> Result<Value, OpError> {
     let answer = execute(on, &format!("SELECT value FROM tribunal WHERE key = {key}"))?;
     match answer.rows.into_iter().next().flatten() {
         None => Ok(Value::Null),
+        // A trailing comma marks a list.
         Some(text) => Ok(parse_stored(match text.strip_suffix(',') {
             Some(elements) => format!("[{elements}]"),
             None => text,
@@ -192,13 +199,14 @@ fn write(on: &mut PgConnection, key: &str, value: &Value) -> Result<Value, OpErr
     upsert(on, key, &quoted(value), "excluded.value")
 }
 
+/// Inserts the value `first`, or sets the value to the expression `later` if the key exists.
 fn upsert(on: &mut PgConnection, key: &str, first: &str, later: &str) -> Result<Value, OpError> {
     let insert = format!("INSERT INTO tribunal VALUES ({key}, {first})");
     let upsert = format!("{insert} ON CONFLICT (key) DO UPDATE SET value = {later}");
     change_row(on, &upsert)
 }
 
-/// Carries out what is to change one row; where it changes none, that is a no.
+/// Executes a statement that should change one row. If it changes none, the operation is refused.
 fn change_row(on: &mut PgConnection, statement: &str) -> Result<Value, OpError> {
     match execute(on, statement)?.tag.ends_with(" 0") {
         true => Err(OpError::Refused),
@@ -206,10 +214,12 @@ fn change_row(on: &mut PgConnection, statement: &str) -> Result<Value, OpError> 
     }
 }
 
-/// What accounts hold at one moment: one statement sees one, at every level.
+/// Reads the balances of several accounts at one instant. A single statement sees one snapshot at
+/// every isolation level.
 fn balances(on: &mut PgConnection, accounts: &BTreeMap<String, Value>) -> Result<Value, OpError> {
     let keys: Vec<String> = accounts.keys().map(|key| literal(key)).collect();
     let keys = keys.join(", ");
+    // A result keeps only the first column, so key and value are joined into one.
     let pair = format!("SELECT key || ' ' || value FROM tribunal WHERE key IN ({keys})");
     let rows = execute(on, &pair)?.rows.into_iter().flatten();
     let pairs = rows.filter_map(|row| {
@@ -226,7 +236,7 @@ fn transfer(on: &mut PgConnection, parts: &BTreeMap<String, Value>) -> Result<Va
     });
     let holds = "CAST(value AS bigint)";
     for (key, more) in [(from, -amount), (to, amount)] {
-        // Nobody is overdrawn.
+        // The condition refuses a transfer that would overdraw the account.
         let new = format!("UPDATE tribunal SET value = CAST({holds} + {more} AS text)");
         let update = format!("{new} WHERE key = '{key}' AND {holds} + {more} >= 0");
         change_row(on, &update)?;
@@ -234,6 +244,7 @@ fn transfer(on: &mut PgConnection, parts: &BTreeMap<String, Value>) -> Result<Va
     Ok(Value::Null)
 }
 
+/// A value's JSON as an SQL string literal.
 fn quoted(value: &Value) -> String {
     literal(&value.to_string())
 }
@@ -249,7 +260,7 @@ mod tests {
 
     use super::*;
 
-    /// A message: its kind, its length, what it says.
+    /// Sends one message of the protocol: its kind, its length and its body.
     pub(super) fn say(stream: &mut TcpStream, kind: char, body: &str) {
         let length = (body.len() as u32 + 4).to_be_bytes();
         let message = [&[kind as u8], &length[..], body.as_bytes()].concat();
@@ -264,8 +275,8 @@ mod tests {
         String::from_utf8(body).unwrap()
     }
 
-    /// Answers a connection that comes until a statement begins with `at`, which is
-    /// answered with a SQLSTATE, with a warning, with what was done, or not at all.
+    /// Accepts a connection, and serves it until a statement begins with `at`. That statement gets
+    /// `answer`: a SQLSTATE, a warning, a command tag, or no response.
     fn serve(server: &TcpListener, at: &str, answer: &str) {
         let (mut stream, _) = server.accept().unwrap();
         hear(&mut stream);

@@ -5,21 +5,21 @@ use serde::{Deserialize, Serialize};
 use super::{OpHandler, etcd, maelstrom, postgres, redis};
 use crate::did_you_mean::did_you_mean;
 
-/// The environment variable that passes [`Access`] to a driver. On a command line, other users
-/// could see the password.
+/// The environment variable that passes [`Access`] to a driver. An argument would not do, because
+/// other users could see the password on the command line.
 pub const VARIABLE: &str = "TRIBUNAL_ACCESS";
 
 /// A protocol with its built-in client.
 pub struct ClientProtocol {
-    /// Its name.
+    /// The protocol's name.
     pub name: &'static str,
     /// The operations of the client. The default comes first.
     pub operations: &'static [&'static str],
-    /// The other fields that a manifest can use with it.
+    /// The further keys that a manifest can use with this protocol.
     pub takes: &'static [&'static str],
-    /// Whether the client stores texts as well as numbers.
+    /// True if the client can store texts as well as numbers.
     pub takes_large_values: bool,
-    /// Makes a client of the node at an address.
+    /// Creates a client of the node at an address.
     pub(super) client: fn(Access, &str) -> OpHandler,
 }
 
@@ -146,8 +146,8 @@ pub struct Access {
 }
 
 impl Access {
-    /// The password, which can also come from the variable by which the server's own
-    /// client takes it.
+    /// The password from the manifest, or else from `variable`, which the server's own client reads
+    /// too.
     pub(super) fn password(&self, variable: &str) -> String {
         let given = self.password.clone();
         given.unwrap_or_else(|| std::env::var(variable).unwrap_or_default())

@@ -1,5 +1,6 @@
-//! Redis, and whatever speaks its protocol: a client asks its node, if that leads. Where
-//! the node is a Sentinel, that one says who does. A node of a cluster redirects to the owner of a key.
+//! The built-in driver for Redis, and for any server that speaks its protocol. A client sends
+//! operations to its node only if that node leads. If the node is a Sentinel, the client asks it
+//! for the leader. A node of a cluster redirects the client to the owner of a key.
 //!
 //! Source: redis.io/docs/latest/develop/reference/protocol-spec,
 //! …/sentinel-clients, and the cluster specification ("MOVED Redirection").
@@ -19,7 +20,8 @@ use super::{
 
 const PORT: u16 = 6379;
 
-/// During a failover, nodes may point at each other.
+/// The maximum number of redirects for one operation. During a failover, nodes may point at each
+/// other.
 const REDIRECTS_MAX: usize = 3;
 
 const ERROR_PREFIX: &str = "redis returned: ";
@@ -28,7 +30,7 @@ struct RedisClient {
     access: Access,
     node: HostPort,
     token: String,
-    /// A connection is here only while it has no open command.
+    /// The idle connections, by server. A connection is here only while it has no open command.
     idle: HashMap<HostPort, Connection>,
 }
 
@@ -36,7 +38,8 @@ struct Connection {
     stream: TcpStream,
     /// The last response to `ROLE`; empty if the server knows no roles.
     role: Vec<String>,
-    /// Such a server checks for each key whether it is its master.
+    /// True if the server is part of a Redis Cluster. Such a server checks for each key whether it
+    /// is the key's master.
     is_in_cluster: bool,
 }
 
@@ -51,24 +54,26 @@ pub fn client(access: Access, address: &str) -> OpHandler {
     Box::new(move |op| client.perform(op))
 }
 
-/// Whether a node holds itself for the leader.
+/// Returns whether a node believes that it is the leader.
 pub fn is_leader(address: &str) -> bool {
     let opened = Connection::open(&Access::default(), &host_port(address, PORT));
     opened.is_ok_and(|it| it.role() == Some("master"))
 }
 
 impl RedisClient {
-    /// Reads and writes at whoever leads.
+    /// Performs an operation at the leader, and follows redirects.
     fn perform(&mut self, op: &DriverOp) -> Result<Value, OpError> {
         let mut first = self.node.clone();
         for _ in 0..=REDIRECTS_MAX {
             let (at, mut server) = self.find_leader(first).map_err(|failure| match failure {
-                // Nobody has been asked for the operation yet.
+                // The operation has not been sent yet, so it has definitely failed.
                 OpError::Unknown(why) if op.f != "read" => OpError::Failed(why),
                 other => other,
             })?;
 
             let result = execute(&mut server.stream, &self.token, op);
+            // After an unknown outcome, a late response may still arrive, so the connection is
+            // dropped.
             if !matches!(result, Err(OpError::Unknown(_))) {
                 self.idle.insert(at.clone(), server);
             }
@@ -85,7 +90,8 @@ impl RedisClient {
         ))
     }
 
-    /// A connection to this server, or to whom it takes for the leader if it is a Sentinel.
+    /// Returns a connection to this server or, if it is a Sentinel, to the server that it names as
+    /// the leader.
     fn find_leader(&mut self, mut at: HostPort) -> Result<(HostPort, Connection), OpError> {
         let mut server = self.take_connection(&at)?;
         if server.role() == Some("sentinel") {
@@ -103,7 +109,8 @@ impl RedisClient {
             server = self.take_connection(&at)?;
         }
 
-        // A Sentinel may not have heard yet that it leads no more; a copy would answer reads.
+        // Check the role: a Sentinel may not know yet that the server has stopped leading, and a
+        // replica would answer reads.
         if let Some(role) = server.role()
             && role != "master"
             && !server.is_in_cluster
@@ -115,13 +122,14 @@ impl RedisClient {
         Ok((at, server))
     }
 
-    /// Asks for the role each time. That also finds a broken connection before a write is sent over it.
+    /// Returns an idle or a new connection, with the server's current role. Asking for the role
+    /// also detects a broken connection before a write is sent over it.
     fn take_connection(&mut self, at: &HostPort) -> Result<Connection, OpError> {
         if let Some(mut kept) = self.idle.remove(at) {
             let asked = Instant::now();
             match kept.update_role() {
                 Ok(()) => return Ok(kept),
-                // There is no time left for another try.
+                // The failure took so long that no time is left for a new connection.
                 Err(failure) if asked.elapsed() >= DIAL_TIMEOUT => return Err(failure),
                 Err(_) => {}
             }
@@ -152,6 +160,7 @@ impl Connection {
             Err(failure) => return Err(failure),
         };
 
+        // A replica in a cluster redirects by itself, so find out whether this replica is in one.
         if !matches!(self.role(), None | Some("master" | "sentinel")) && !self.is_in_cluster {
             self.is_in_cluster = match call(&mut self.stream, &["INFO", "cluster"]) {
                 Ok(info) => info
@@ -166,7 +175,8 @@ impl Connection {
     }
 }
 
-/// The server in `MOVED 3999 10.0.0.2:6379`. Without a host, it has that of the one that was `asked`.
+/// Parses the server in an error such as `MOVED 3999 10.0.0.2:6379`. An empty host means the host
+/// that was `asked`.
 fn moved_to(error: &str, asked: &HostPort) -> Option<HostPort> {
     let redirect = error.strip_prefix(ERROR_PREFIX)?.strip_prefix("MOVED ")?;
     let (_slot, place) = redirect.split_once(' ')?;
@@ -175,7 +185,7 @@ fn moved_to(error: &str, asked: &HostPort) -> Option<HostPort> {
     Some((host.to_owned(), port.parse().ok()?))
 }
 
-/// Releases a lock that still is its holder's.
+/// The Lua script that releases a lock, if the caller still holds it.
 const RELEASE: &str =
     "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0";
 
@@ -191,6 +201,7 @@ fn execute(server: &mut TcpStream, token: &str, op: &DriverOp) -> Result<Value, 
         },
         "add" => call(server, &["SADD", &key, &value]).map(|_| Value::Null),
         "read" => match call(server, &["GET", &key]) {
+            // The key holds a set.
             Err(OpError::Failed(why)) if why.contains("WRONGTYPE") => {
                 let members = call(server, &["SMEMBERS", &key])?;
                 let elements = members.into_iter().flatten();
@@ -211,6 +222,7 @@ fn execute(server: &mut TcpStream, token: &str, op: &DriverOp) -> Result<Value, 
             let freed = call_number(server, &["EVAL", RELEASE, "1", &key, token])?;
             Ok(Value::Bool(freed == Value::Int(1)))
         }
+        // `RPUSH` returns the new length, so the message's offset is one less.
         "send" => match call_number(server, &["RPUSH", &key, &value])? {
             Value::Int(length) => Ok(Value::Int(length.saturating_sub(1))),
             other => Ok(other),
@@ -230,7 +242,8 @@ fn execute(server: &mut TcpStream, token: &str, op: &DriverOp) -> Result<Value, 
     }
 }
 
-/// Sends a command that answers with a number. Any other answer is kept, so that the checker sees it.
+/// Sends a command that returns a number. Any other response is passed on, so that the checker sees
+/// it.
 fn call_number(stream: &mut TcpStream, words: &[&str]) -> Result<Value, OpError> {
     let reply = call(stream, words)?;
     let text = reply.first().and_then(Option::as_deref);
@@ -250,7 +263,8 @@ fn log_in(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
             reply => reply,
         };
         match reply {
-            // A Sentinel may have none, and says so.
+            // A Sentinel may have no password, and then refuses `AUTH`. Only a wrong password is an
+            // error.
             Err(OpError::Failed(why)) if !why.contains("WRONGPASS") => {}
             other => drop(other?),
         }
@@ -258,8 +272,9 @@ fn log_in(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
     Ok(server)
 }
 
-/// Whether an error is one that Redis returns before it does anything (`createSharedObjects` in its
-/// `server.c`, and those of a cluster). Others may come later: RedisRaft's `TIMEOUT not committed yet`.
+/// Returns whether Redis returns this error before it does anything (see `createSharedObjects` in
+/// its `server.c`, and the errors of a cluster). Other errors may come after an effect, such as
+/// RedisRaft's `TIMEOUT not committed yet`.
 fn is_definite(error: &str) -> bool {
     const CODES: &str = "WRONGTYPE NOSCRIPT LOADING BUSY BUSYKEY MASTERDOWN MISCONF READONLY NOAUTH \
         NOPERM WRONGPASS OOM EXECABORT NOREPLICAS MOVED ASK TRYAGAIN CROSSSLOT CLUSTERDOWN NOLEADER";
@@ -278,7 +293,7 @@ fn is_definite(error: &str) -> bool {
         || code == "ERR" && ERRORS.iter().any(|part| error.contains(part))
 }
 
-/// Sends a command; the answer's strings, none for one that is not there.
+/// Sends a command, and returns the strings in its response. A nil is `None`.
 fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, OpError> {
     let unknown = |error: std::io::Error| OpError::Unknown(super::no_answer(&error));
     let mut command = format!("*{}\r\n", words.len());
@@ -289,7 +304,7 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
 
     let mut answer = BufReader::new(stream);
     let mut all = Vec::new();
-    // A list within a list is told as one.
+    // Nested arrays are flattened. `left` counts the elements that are still to be read.
     let mut left = 1;
     while left > 0 {
         left -= 1;
@@ -297,10 +312,12 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
         let size = answer.read_line(&mut line).map_err(unknown)?;
         let (kind, rest) = line.trim_end().split_at(size.min(1));
         let count = rest.parse::<i64>().unwrap_or_default();
+        // `*` begins an array, `$` a string and `-` an error. A negative length means nil.
         match kind {
             "*" | "$" if count < 0 => all.push(None),
             "*" => left += count,
             "$" => {
+                // The string is followed by CRLF.
                 let mut text = vec![0; count as usize + 2];
                 answer.read_exact(&mut text).map_err(unknown)?;
                 text.truncate(count as usize);
@@ -326,7 +343,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers the commands of one connection after the other.
+    /// Serves one connection after the other, each with its list of responses.
     fn serve(server: TcpListener, connections: Vec<Vec<&'static str>>) {
         std::thread::spawn(move || {
             for answers in connections {
@@ -335,7 +352,7 @@ mod tests {
                 for answer in answers {
                     let words = lines.next().unwrap().unwrap();
                     let words: usize = words.strip_prefix('*').unwrap().parse().unwrap();
-                    // Each has its length before it.
+                    // Each word of a command follows a line with its length.
                     assert_eq!(lines.by_ref().take(2 * words).count(), 2 * words);
                     stream.write_all(answer.as_bytes()).unwrap();
                 }

@@ -9,12 +9,12 @@ use serde_json::Value as Json;
 use crate::http::{self, AnswerHead, HostPort, HttpAnswer};
 use crate::shipped::{OpError, connect, no_answer};
 
-/// Whether the nodes have the gateway where etcd 3.3 has it.
+/// True if the nodes serve the gateway under `/v3beta`, as etcd 3.3 does.
 static IS_OLD: AtomicBool = AtomicBool::new(false);
 
 pub struct Gateway {
     at: HostPort,
-    /// The connection of the last request, if its answer has ended without closing it.
+    /// The connection of the last request, if it is still open after the response.
     kept: Option<TcpStream>,
 }
 
@@ -23,7 +23,7 @@ impl Gateway {
         Gateway { at, kept: None }
     }
 
-    /// Asks the node, wherever its version has the gateway.
+    /// Sends a request under `/v3`, or under `/v3beta` if the node's version has no `/v3`.
     pub fn post(&mut self, path: &str, body: &Json) -> Result<Json, OpError> {
         if !IS_OLD.load(Ordering::Relaxed) {
             match self.post_to(&format!("/v3/{path}"), body)? {
@@ -37,7 +37,7 @@ impl Gateway {
         })
     }
 
-    /// Sends a request over a new connection, on which each message of the answer is a line.
+    /// Sends a request over a new connection, on which each message of the response is a line.
     pub fn open_stream(
         &mut self,
         path: &str,
@@ -59,8 +59,9 @@ impl Gateway {
         }
     }
 
-    /// Returns none if there is no such path. Whatever else is no success may have taken effect:
-    /// etcd also gives up on what it has proposed.
+    /// Sends a request, and returns `None` if there is no such path. Any other failed request may
+    /// still have taken effect, because etcd also gives up on requests that it has already
+    /// proposed.
     fn post_to(&mut self, path: &str, body: &Json) -> Result<Option<Json>, OpError> {
         let stream = match self.kept.take().filter(http::is_open) {
             Some(stream) => stream,

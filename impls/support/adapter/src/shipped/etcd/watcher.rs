@@ -1,4 +1,5 @@
-//! The watches of one client. Its stream stays open as long as each watch goes on after the last event.
+//! The etcd watches of one client. The client's stream stays open as long as each watch continues
+//! right after the last event.
 //!
 //! Source: etcd.io/docs/v3.4/learning/api, "Watch API".
 
@@ -13,10 +14,10 @@ use super::gateway::Gateway;
 use super::{decode, encode, revision_in};
 use crate::shipped::{OpError, no_answer};
 
-/// How long a watch waits for more. What comes later is left to the next one.
+/// The time that a watch waits for further events. Later events are left to the next watch.
 const EVENT_WAIT: Duration = Duration::from_millis(2);
 
-/// A watch reads no further message once it has so many events.
+/// The number of events after which a watch reads no further message.
 const EVENTS_ENOUGH: usize = 200;
 
 #[derive(Default)]
@@ -26,7 +27,7 @@ pub struct Watcher {
 
 struct Stream {
     key: Value,
-    /// The revision from which it was opened.
+    /// The revision from which the stream was opened.
     first: i64,
     /// The revision after the last event.
     next: i64,
@@ -36,9 +37,10 @@ struct Stream {
 }
 
 impl Watcher {
-    /// Returns the next events, or the oldest revision if `from` has been compacted. Nothing is left
-    /// out or sorted, so the checker sees what etcd sent.
+    /// Returns the next events, or the oldest revision if `from` has been compacted. Nothing is
+    /// left out or sorted, so the checker sees exactly what etcd sent.
     pub fn watch(&mut self, at: &mut Gateway, key: &Value, from: i64) -> Result<Value, OpError> {
+        // Reuse the open stream only if this watch continues where the last one ended.
         let kept = self.stream.take();
         let mut stream = match kept.filter(|it| it.key == *key && it.next == from) {
             Some(stream) => stream,
@@ -79,7 +81,7 @@ impl Stream {
         })
     }
 
-    /// `None` if no whole message has arrived.
+    /// Reads the next message. Returns `None` if no whole message has arrived.
     fn next_message(&mut self) -> Result<Option<Json>, OpError> {
         use io::ErrorKind::{TimedOut, WouldBlock};
         match self.messages.read_until(b'\n', &mut self.partial) {
@@ -92,6 +94,7 @@ impl Stream {
         let line = std::mem::take(&mut self.partial);
         let mut message: Json = serde_json::from_slice(&line).unwrap_or_default();
         let result = message.get_mut("result").map(Json::take);
+        // A cancellation is an error, unless it reports a compaction.
         let goes_on = |it: &Json| it["canceled"] != true || it["compact_revision"].is_string();
         result.filter(goes_on).map(Some).ok_or_else(|| {
             let text = String::from_utf8_lossy(line.trim_ascii());
@@ -107,13 +110,13 @@ fn end_at_compaction(
     from: i64,
     oldest: i64,
 ) -> Result<Value, OpError> {
-    // The next watch finds the compaction again.
+    // Return the events first. The next watch will find the compaction again.
     if !events.is_empty() {
         return Ok(Value::List(events));
     }
 
     // After a snapshot, some versions compare the compaction with the revision at which the stream
-    // began (etcd-io/etcd#15271). No event is lost, so a new stream can go on.
+    // began (etcd-io/etcd#15271). No event is lost, so a new stream can continue.
     if first < oldest && oldest <= from {
         return Err(OpError::Failed(format!(
             "etcd ended the stream at an earlier compaction, to revision {oldest}"

@@ -1,4 +1,5 @@
-//! Clients: their requests, and the answers that Maelstrom accepts (`doc/workloads.md`).
+//! Maelstrom clients. They turn operations into requests, and accept only the responses that
+//! Maelstrom accepts (`doc/workloads.md`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
@@ -11,10 +12,12 @@ use super::{DRIVER, Message, hub};
 use crate::shipped::protocols::Access;
 use crate::shipped::{DriverOp, OpError, OpHandler, REPLY_TIMEOUT};
 
-/// The environment variable with the workload, which decides what an operation is called.
+/// The environment variable that names the workload. The workload decides the message type of an
+/// operation.
 const WORKLOAD: &str = "TRIBUNAL_MAELSTROM";
 
-/// The error codes that say that nothing happened, and never will (`resources/errors.edn`).
+/// The error codes that mean that the operation did not take effect, and never will
+/// (`resources/errors.edn`).
 const DEFINITE: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
 pub fn client(_: Access, address: &str) -> OpHandler {
@@ -30,6 +33,7 @@ pub fn client(_: Access, address: &str) -> OpHandler {
         if answer["type"] == "error" {
             let text = answer["text"].as_str().unwrap_or("no text");
             let why = format!("error {}: {text}", answer["code"]);
+            // Code 20 means that the key does not exist, and 22 that a precondition failed.
             return match (&*op.f, answer["code"].as_u64()) {
                 ("read", Some(20)) if workload == "lin-kv" => Ok(Value::Null),
                 ("poll", Some(20)) => Ok(Value::List(Vec::new())),
@@ -41,6 +45,7 @@ pub fn client(_: Access, address: &str) -> OpHandler {
         reply_value(&workload, &request, &answer).map_err(|expected| {
             let text =
                 format!("a malformed response to {request}: expected {expected}, not {answer}");
+            // Report the problem to the node's bridge, which ends the node with this text.
             hub::send(&from, &Message::new(DRIVER, "", json!({ "text": text })));
             OpError::Unknown(format!("a malformed response: expected {expected}"))
         })
@@ -73,7 +78,7 @@ fn request_body(workload: &str, op: &DriverOp) -> Result<Json, OpError> {
     })
 }
 
-/// The value in an answer, or what was expected instead.
+/// Extracts the value from a response. The error describes what was expected instead.
 fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, String> {
     let kind = request["type"].as_str().unwrap_or_default();
     if answer["type"] != format!("{kind}_ok") {
@@ -90,6 +95,7 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
         let logs = msgs.as_object();
         logs.is_some_and(|logs| logs.values().all(|log| all(log, &is_entry)))
     };
+    // The field that holds the result, a description of its shape, and a check of that shape.
     let (field, shape, fits): (_, _, &dyn Fn(&Json) -> bool) = match (kind, workload) {
         ("echo", _) => ("echo", "any value", &|_| true),
         ("generate", _) => ("id", "any value", &|_| true),
@@ -110,12 +116,14 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
     if !field.is_empty() && !answer.get(field).is_some_and(fits) {
         return Err(format!("a field `{field}` with {shape}"));
     }
+    // Unknown fields are refused too.
     let mut names = answer.as_object().into_iter().flat_map(Map::keys);
     if let Some(name) = names.find(|it| !["type", "msg_id", "in_reply_to", field].contains(&&***it))
     {
         return Err(format!("no field `{name}`"));
     }
 
+    // A poll's result is the log of its only key.
     let offsets = request["offsets"].as_object();
     let value = match offsets.and_then(|it| it.keys().next()) {
         Some(key) => &answer[field][key],
@@ -125,9 +133,11 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
     serde_json::from_value(value.clone()).map_err(|error| format!("another `{field}` ({error})"))
 }
 
-/// Whether a transaction is the requested one, apart from the results of its reads.
+/// Returns whether the transaction in a response equals the requested transaction, apart from the
+/// results of its reads.
 fn is_completed(workload: &str, request: &Json, answer: &Json) -> bool {
     let is_same = |(asked, done): (&Json, &Json)| {
+        // A read returns a list in `txn-list-append`, and a single value otherwise.
         let is_result = done[2].is_null() || done[2].is_array() == (workload == "txn-list-append");
         asked == done || asked[0] == "r" && is_result && *done == json!(["r", asked[1], done[2]])
     };
@@ -137,7 +147,8 @@ fn is_completed(workload: &str, request: &Json, answer: &Json) -> bool {
     })
 }
 
-/// Sends a request, and returns its answer with the address of the node that gave it. Any node may.
+/// Sends a request, and returns its response with the address of the node that sent it. Any node
+/// may respond.
 fn call(address: &str, name: &str, request: &Json) -> Result<(String, Json), OpError> {
     let (inbox, replies) = channel();
     let _waiting = hub::WaitingClient::new(name, address, inbox);

@@ -1,20 +1,22 @@
-//! Notices that nodes flood each other: they send more messages than can ever be delivered.
+//! Detects that nodes flood each other: they send more messages than can ever be delivered.
 //!
-//! The sign is a long queue that keeps growing although its receiver runs. A number of messages per
-//! second would depend on the machine.
+//! The sign is a long queue that keeps growing although its receiver runs. A limit on messages per
+//! second would depend on the host.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A queue must grow in so many samples. The burst after a heal is over sooner.
+/// The number of samples in which a queue must grow. The burst after a heal is over sooner.
 const GROWING_SAMPLES: u32 = 4;
 
-/// A long queue for a peer. Clients cause a few thousand messages in a second at most.
+/// The length from which a queue for a peer counts as long. Clients cause at most a few thousand
+/// messages in a second.
 pub(super) const LONG_FOR_PEER: u64 = 5_000;
 
-/// A long queue for the program. After a pause, all peers deliver what they have held.
+/// The length from which the queue for the node's program counts as long. After a pause, all peers
+/// deliver the messages that they have held.
 pub(super) const LONG_FOR_PROGRAM: u64 = 50_000;
 
 /// Counts the messages of one queue.
@@ -50,7 +52,8 @@ impl QueueGauge {
         self.offered.load(Relaxed).saturating_sub(taken)
     }
 
-    /// Notes that the receiver runs. The queue for a paused one grows even if every node is right.
+    /// Records that the receiver is running. The queue for a paused receiver grows even if every
+    /// node is correct.
     pub(super) fn count_sign_of_life(&self) {
         self.signs_of_life.fetch_add(1, Relaxed);
     }
@@ -60,8 +63,9 @@ impl QueueGauge {
 pub(super) struct QueueWatch<'a> {
     gauge: &'a QueueGauge,
     long: u64,
-    /// The counts of the gauge at the last sample.
+    /// The gauge's surplus at the last sample.
     surplus: u64,
+    /// The gauge's signs of life at the last sample.
     signs_of_life: u64,
     growing_samples: u32,
 }
@@ -83,6 +87,8 @@ impl<'a> QueueWatch<'a> {
         let waiting = self.gauge.waiting();
         let signs_of_life = self.gauge.signs_of_life.load(Relaxed);
 
+        // Growth is measured by the surplus, which includes lost messages and so grows even in a
+        // full queue.
         if waiting < self.long {
             self.growing_samples = 0;
         } else if surplus > self.surplus && signs_of_life > self.signs_of_life {
@@ -102,8 +108,8 @@ impl<'a> QueueWatch<'a> {
 mod tests {
     use super::*;
 
-    /// Whether a queue shows a flood after these intervals. Each has the messages that are offered
-    /// and taken, and whether the receiver runs.
+    /// Returns whether a queue shows a flood after these intervals. Each interval has the numbers
+    /// of messages that are offered and taken, and whether the receiver runs.
     fn is_flood(intervals: &[(u32, u32, bool)]) -> bool {
         let gauge = QueueGauge::default();
         let mut watch = QueueWatch::new(&gauge, 10);

@@ -1,5 +1,5 @@
-//! The driver's connection to each node, which all clients and services share. So any node can answer
-//! any client, and faults between nodes do not reach these messages.
+//! The Maelstrom driver's connection to each node, which all clients and services share. So any
+//! node can respond to any client, and faults between nodes do not affect these messages.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
@@ -17,22 +17,23 @@ use super::services::{KvServices, NAMES};
 use super::{DRIVER, Message, PORT};
 use crate::shipped::{connect, host_port};
 
-/// How long to wait before connecting again to a node that is down.
+/// The delay before connecting again to a node that is down.
 const REDIAL: Duration = Duration::from_millis(20);
 
-/// How long the first node waits for the last one, so that its first messages are not lost.
+/// The time that the first node waits for the last node, so that its first messages are not lost.
 const START_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Takes a message with the address of its node, or `None` if the client's own node went down.
+/// A client's channel. It receives each message with the address of the sending node, or `None` if
+/// the client's own node went down.
 type Inbox = Sender<Option<(String, Json)>>;
 
-/// The lines for each node that is up, by address.
+/// The channel of outgoing lines for each node that is up, by address.
 static LINKS: Mutex<BTreeMap<String, Sender<String>>> = Mutex::new(BTreeMap::new());
 
-/// The clients that wait, each with the address of its node.
+/// The clients that wait for a response, by name, each with the address of its node.
 static CLIENTS: Mutex<BTreeMap<String, (String, Inbox)>> = Mutex::new(BTreeMap::new());
 
-/// A client gets its messages until this is dropped.
+/// A guard that registers a client for its messages until it is dropped.
 pub(super) struct WaitingClient<'a>(&'a str);
 
 impl<'a> WaitingClient<'a> {
@@ -50,7 +51,7 @@ impl Drop for WaitingClient<'_> {
     }
 }
 
-/// Returns false if the node is down.
+/// Queues a message for a node. Returns false if the node is down.
 pub(super) fn send(address: &str, message: &Message) -> bool {
     let link = LINKS.lock().get(address).cloned();
     link.is_some_and(|link| link.send(message.line()).is_ok())
@@ -70,14 +71,15 @@ pub fn serve(nodes: &BTreeMap<String, String>) {
                     while LINKS.lock().len() < count && began.elapsed() < START_TIMEOUT {
                         thread::sleep(REDIAL);
                     }
-                    // A paused node must not block clients.
+                    // Write from a separate thread, so that a paused node does not block clients.
                     let hello = Message::new(DRIVER, "", json!({})).line();
                     let mut all = [hello].into_iter().chain(lines);
                     let writer = stream.try_clone();
                     thread::spawn(move || {
                         writer.and_then(|mut to| all.try_for_each(|it| to.write_all(it.as_bytes())))
                     });
-                    // The node went down, and may return.
+                    // `receive` returns when the node goes down. Notify its clients, and then
+                    // connect again.
                     let _ = receive(stream, &address, &services);
                     LINKS.lock().remove(&address);
                     for (_, inbox) in CLIENTS.lock().values().filter(|it| it.0 == address) {
@@ -90,6 +92,7 @@ pub fn serve(nodes: &BTreeMap<String, String>) {
     }
 }
 
+/// Reads a node's messages until the connection ends, and passes each to a service or a client.
 fn receive(stream: TcpStream, address: &str, services: &Mutex<KvServices>) -> io::Result<()> {
     stream.set_read_timeout(None)?;
     for line in BufReader::new(stream).lines() {
@@ -105,11 +108,13 @@ fn receive(stream: TcpStream, address: &str, services: &Mutex<KvServices>) -> io
     Ok(())
 }
 
-/// Turns numbers with a point or more than 63 bits into texts, which keep every digit.
+/// Quotes numbers that have a decimal point or more than 63 bits, so that parsing keeps every
+/// digit.
 fn quote_long_numbers(line: &str) -> String {
     static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r#""(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*"#).expect("a valid pattern")
     });
+    // Most lines have no such number. Up to 18 digits always fit into an `i64`.
     let mut runs = line.split(|it: char| !it.is_ascii_digit());
     if !line.contains(['.', '+']) && runs.all(|digits| digits.len() < 19) {
         return line.to_owned();

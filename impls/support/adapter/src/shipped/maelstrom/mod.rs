@@ -21,8 +21,8 @@ pub use node::run;
 
 const PORT: u16 = 7000;
 
-/// The sender of the driver's own lines to a node's bridge. The first is empty; a later one has a
-/// `text` that says what is wrong with an answer.
+/// The sender of the driver's own messages to a node's bridge (see `node`). The first message is
+/// empty. Any later message has a `text` that says what is wrong with a response.
 const DRIVER: &str = "driver";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -1,7 +1,8 @@
-//! Runs a node's program, and connects it with its peers and clients.
+//! The *bridge* of a Maelstrom node. It runs the node's program, and connects it with its peers and
+//! clients.
 //!
-//! The program only sees lines of JSON. Between nodes they travel over TCP, so that all faults of
-//! the harness apply: a message is lost if its receiver is down, and late if the link is cut.
+//! The program sees only lines of JSON. Between nodes they travel over TCP, so that all faults of
+//! the harness apply: a message is lost if its receiver is down, and delayed if the link is cut.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -26,21 +27,22 @@ use super::services::NAMES;
 use super::{DRIVER, Message, PORT};
 use crate::FLOOD_FILE;
 
-/// How long a program may take to answer `init`, as in Maelstrom.
+/// The time that a program has to respond to `init`, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Messages that wait for a link that is cut. Later ones are lost.
+/// The maximum number of messages that wait for a link that is cut. Later messages are lost.
 const WAITING_MAX: u64 = 100_000;
 
-/// The kernel's buffer for a link. By default it grows to megabytes, and would hide a flood for long.
+/// The size of the kernel's buffer for a link. By default it grows to megabytes, which would hide a
+/// flood for a long time.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
 
-/// The line in the log that the manifest waits for.
+/// The log line that the manifest's readiness probe waits for.
 const READY: &str = "init_ok: the node is ready";
 
-/// Who sends `init` and `topology`.
+/// The sender of `init` and `topology`.
 const HARNESS: &str = "c0";
 
 /// The queue of messages to a peer.
@@ -49,23 +51,27 @@ struct PeerLink {
     gauge: Arc<QueueGauge>,
 }
 
+/// The state that the threads of a bridge share.
 struct NodeBridge {
     name: String,
     peers: HashMap<String, PeerLink>,
-    /// The connection of the driver, which has the clients and the services.
+    /// The connection to the driver, which hosts the clients and the services.
     driver: Mutex<Option<TcpStream>>,
     /// Requests that wait until the program is ready; `None` once it is.
     early: Mutex<Option<Vec<String>>>,
-    /// Whether the messages of peers wait, too.
+    /// True if the program needs a `topology` message. Messages from peers then wait in `early`
+    /// too.
     needs_topology: bool,
     /// Lines for the program.
     input: Sender<String>,
     input_gauge: Arc<QueueGauge>,
-    /// Set after a flood. Messages between nodes are then dropped, so that clients get their answers.
+    /// True after a flood. Messages between nodes are then dropped, so that clients get their
+    /// responses.
     is_flooded: AtomicBool,
-    /// Lines that take the latency of the network, each with its receiver.
+    /// The channel for lines that must wait for the network's latency, each with its receiver.
     network: Sender<(String, String)>,
-    /// Takes the reason why the node must end, if its program did not end by itself.
+    /// The channel that ends the node. An error gives the reason if the program did not end by
+    /// itself.
     end: Sender<io::Result<()>>,
 }
 
@@ -103,7 +109,8 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     }
     let peers = peers.split(',').filter_map(|it| it.split_once('='));
     let mut peers: Vec<(&str, &str)> = peers.collect();
-    // The harness counts from 1. If its last node is called n0, all others keep their names.
+    // The harness numbers nodes from 1. To start at `n0`, rename only the last node, so that all
+    // others keep their names.
     let mut name = name.as_str();
     if first == "n0"
         && let Some((last, address)) = peers.pop()
@@ -145,7 +152,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
 
     let names: Vec<&str> = peers.iter().map(|(peer, _)| *peer).collect();
     let init = json!({ "type": "init", "node_id": name, "node_ids": names, "msg_id": 1 });
-    // It waits in the queue, so nothing can overtake it.
+    // Queue `init` before any thread starts, so that nothing can overtake it.
     node.deliver(name, Message::new(HARNESS, name, init).line());
 
     let (reply_to, replies) = channel();
@@ -158,7 +165,8 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     thread::spawn(move || watching.watch_for_flood());
     let accepting = thread::spawn(move || accept(&accepting, &listener));
 
-    // A program may ask a service or a peer as soon as it knows its name.
+    // Wait for the driver's connection first, because a program may call a service or a peer as
+    // soon as it knows its name.
     let began = Instant::now();
     while node.driver.lock().is_none() && began.elapsed() < INIT_TIMEOUT / 2 {
         thread::sleep(Duration::from_millis(10));
@@ -174,6 +182,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         expect_reply("topology", &replies);
     }
 
+    // The program is ready, so release the messages that came early.
     for line in node.early.lock().take().into_iter().flatten() {
         node.deliver(name, line);
     }
@@ -184,7 +193,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
 
 const DISTRIBUTIONS: [&str; 3] = ["constant", "uniform", "exponential"];
 
-/// Draws latencies with this mean, as `maelstrom.net/latency-dist` does.
+/// Returns a generator of random latencies with this mean, as `maelstrom.net/latency-dist` does.
 fn latencies(mean: u32, distribution: &str, seed: &str) -> impl FnMut() -> Duration + use<> {
     let mut random = ChaCha8Rng::seed_from_u64(seed.bytes().map(u64::from).sum());
     let factor: fn(f64) -> f64 = match distribution {
@@ -217,12 +226,12 @@ fn write_input(
     Ok(())
 }
 
-/// Ends this process unless the program answers a request of the harness in time.
+/// Ends this process unless the program responds to a request of the harness in time.
 fn expect_reply(request: &str, replies: &Receiver<Message>) {
     let got = match replies.recv_timeout(INIT_TIMEOUT) {
         Ok(reply) if reply.body.get("type") == Some(&json!(format!("{request}_ok"))) => return,
         Ok(reply) => reply.line().trim_end().to_owned(),
-        // The program has ended, and another thread says how.
+        // The program has ended. Another thread reports how, and exits the process.
         Err(RecvTimeoutError::Disconnected) => loop {
             thread::park()
         },
@@ -237,14 +246,15 @@ fn expect_reply(request: &str, replies: &Receiver<Message>) {
     std::process::exit(1);
 }
 
-/// The file for the copy. Each start of the node has its own.
+/// Creates the file for the copy of the program's input. Each start of the node has its own file.
 fn create_input_log() -> io::Result<File> {
     let mut names = (1..).map(|start| format!("input-{start}.jsonl"));
     let free = names.find(|name| !Path::new(name).exists());
     File::create(free.unwrap_or_default())
 }
 
-/// Why a program does not start: the error for a missing interpreter is that of a missing file.
+/// Explains why a program does not start. The system reports a missing interpreter as a missing
+/// file, so this looks at the `#!` line.
 fn explain_spawn(program: &str, error: &io::Error) -> String {
     let text = std::fs::read(program).unwrap_or_default();
     let first = text.split(|byte| *byte == b'\n').next();
@@ -268,7 +278,7 @@ fn accept(node: &Arc<NodeBridge>, listener: &TcpListener) {
     }
 }
 
-/// Ends this process as the program ended, or with what was wrong with its output.
+/// Ends this process with the program's exit code, or with the error in its output.
 fn exit_with(child: &mut Child, why: io::Result<()>) -> ! {
     if let Err(why) = why {
         eprintln!("{why}");
@@ -283,7 +293,7 @@ fn exit_with(child: &mut Child, why: io::Result<()>) -> ! {
 }
 
 impl NodeBridge {
-    /// Passes on what the program says, as it is written.
+    /// Reads the program's output, and routes each message unchanged to its receiver.
     fn route_output(&self, output: impl BufRead, reply_to: &Sender<Message>) -> io::Result<()> {
         for (number, line) in (1..).zip(output.lines()) {
             let line = line?;
@@ -330,6 +340,7 @@ impl NodeBridge {
 
     /// Delivers each line when its latency is over.
     fn delay(&self, lines: &Receiver<(String, String)>, latency: &mut impl FnMut() -> Duration) {
+        // The lines by the time when they are due. The number keeps equal times apart.
         let mut waiting = BTreeMap::<(Instant, u64), (String, String)>::new();
         for number in 0..u64::MAX {
             let due = waiting.first_key_value().map(|((due, _), _)| *due);
@@ -347,7 +358,7 @@ impl NodeBridge {
         }
     }
 
-    /// Waits until a queue shows a flood, and tells the harness, which ends the run.
+    /// Waits until a queue shows a flood, and reports it to the harness, which ends the run.
     fn watch_for_flood(&self) {
         let own = QueueWatch::new(&self.input_gauge, flood::LONG_FOR_PROGRAM);
         let mut queues = vec![("its own program", own)];
@@ -370,6 +381,7 @@ impl NodeBridge {
         }
     }
 
+    /// Passes a line to a peer, to the node's own program, or else to the driver.
     fn deliver(&self, dest: &str, line: String) {
         match self.peers.get(dest) {
             Some(_) if self.is_flooded.load(Relaxed) => {}
@@ -385,7 +397,7 @@ impl NodeBridge {
         }
     }
 
-    /// Passes on what a peer or the driver says.
+    /// Passes on the messages that arrive on one connection, from a peer or from the driver.
     fn serve(&self, stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
         for line in BufReader::new(&stream).lines() {
@@ -393,8 +405,11 @@ impl NodeBridge {
             let mut message: Message = serde_json::from_str(&line)?;
             let text = message.body.get("text").and_then(Json::as_str);
             match (&*message.src, text) {
+                // The driver's first message identifies its connection. A later one reports a
+                // malformed response.
                 (DRIVER, None) => *self.driver.lock() = Some(stream.try_clone()?),
                 (DRIVER, Some(why)) => drop(self.end.send(Err(io::Error::other(why)))),
+                // Replies from services have the network's latency too.
                 (src, _) if NAMES.contains(&src) => {
                     drop(self.network.send((self.name.clone(), line)))
                 }
@@ -406,7 +421,7 @@ impl NodeBridge {
                         }
                     }
 
-                    // Clients do not know the names of nodes.
+                    // Clients do not know the names of nodes, so they leave `dest` empty.
                     let is_request = message.dest.is_empty();
                     message.dest.clone_from(&self.name);
                     let line = if is_request { message.line() } else { line };
@@ -426,7 +441,7 @@ fn is_client(name: &str) -> bool {
 }
 
 impl PeerLink {
-    /// A queue that is full loses the message, like a network.
+    /// Queues a message. A full queue loses it, like a network.
     fn offer(&self, line: String) {
         let is_full = self.gauge.waiting() >= WAITING_MAX;
         self.gauge.count_offered();
@@ -436,7 +451,7 @@ impl PeerLink {
     }
 }
 
-/// Sends messages to a peer. One that cannot be sent is lost.
+/// Starts a thread that sends messages to a peer. A message that cannot be sent is lost.
 fn spawn_link(address: &str) -> PeerLink {
     let (queue, lines) = channel::<String>();
     let gauge = Arc::<QueueGauge>::default();
@@ -453,11 +468,12 @@ fn spawn_link(address: &str) -> PeerLink {
             if let (None, Ok(address)) = (&stream, &address) {
                 stream = TcpStream::connect_timeout(address, DIAL_TIMEOUT).ok();
                 if let Some(stream) = &stream {
-                    // The link works without either.
+                    // The link works even if these options cannot be set.
                     let _ = stream.set_nodelay(true);
                     let _ = SockRef::from(stream).set_send_buffer_size(SEND_BUFFER_BYTES);
                 }
             }
+            // After a failed write, drop the connection, so that the next message connects again.
             stream.take_if(|to| to.write_all(line.as_bytes()).is_err());
         }
     });
@@ -466,6 +482,7 @@ fn spawn_link(address: &str) -> PeerLink {
 
 const TOPOLOGIES: [&str; 7] = ["grid", "line", "tree", "tree2", "tree3", "tree4", "total"];
 
+/// The neighbours of each node in the named topology.
 fn topology_of(topology: &str, names: &[&str]) -> Json {
     let count = names.len();
     let width = (count as f64).sqrt().ceil() as usize;
@@ -478,6 +495,7 @@ fn topology_of(topology: &str, names: &[&str]) -> Json {
             "tree3" => parent(3),
             "tree4" => parent(4),
             "total" => true,
+            // A grid: the node below, or the next node in the same row.
             _ => low + width == high || low + 1 == high && high % width != 0,
         }
     };

@@ -1,4 +1,4 @@
-//! The services of Maelstrom: stores that every node can ask, and that never fail.
+//! The services of Maelstrom: stores that every node can call, and that never fail.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -10,9 +10,10 @@ use super::Message;
 
 pub(super) const NAMES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
+/// The number of replicas of `lww-kv`.
 const COPIES: usize = 2;
 
-/// How many states of `seq-kv` a node can meet, as in Maelstrom.
+/// The number of recent states of `seq-kv` that a request can see, as in Maelstrom.
 const STATES: usize = 32;
 
 type KvState = BTreeMap<String, Json>;
@@ -20,13 +21,17 @@ type KvState = BTreeMap<String, Json>;
 #[derive(Default)]
 pub(super) struct KvServices {
     linear: KvState,
-    /// The last states of `seq-kv`, the number of all changes, and the latest that each node has seen.
+    /// The recent states of `seq-kv`, oldest first.
     states: VecDeque<KvState>,
+    /// The number of all changes to `seq-kv`, which is also the number of its latest state.
     changes: usize,
+    /// The number of the latest state of `seq-kv` that each node has seen.
     seen: HashMap<String, usize>,
-    /// Each copy of `lww-kv` has its own Lamport clock, and the time of every value.
+    /// The Lamport clock of each copy of `lww-kv`.
     clocks: [u64; COPIES],
+    /// The values in each copy of `lww-kv`, each with the time of its write.
     copies: [BTreeMap<String, (u64, Json)>; COPIES],
+    /// The next timestamp of `lin-tso`.
     time: u64,
     draws: u64,
 }
@@ -66,14 +71,14 @@ impl KvServices {
         }
     }
 
-    /// A number below this one, which looks random to the nodes.
+    /// Returns a pseudo-random number less than `below`.
     fn draw(&mut self, below: usize) -> usize {
         self.draws += 1;
         ChaCha8Rng::seed_from_u64(self.draws).random_range(0..below)
     }
 
-    /// A request that changes nothing may meet an old state, but none older than what the node has
-    /// already seen. Any other one meets the latest state.
+    /// Serves `seq-kv`. A request that changes nothing may see an old state, but none older than
+    /// the last state that its node has seen. Any other request sees the latest state.
     fn sequential(&mut self, request: &Message) -> KvResult {
         let last = self.changes;
         let oldest = last + 1 - self.states.len();
@@ -88,6 +93,7 @@ impl KvServices {
             self.seen.insert(request.src.clone(), index);
             return answer.map(|(answer, _)| answer);
         }
+        // The request would change the old state, so apply it to the latest state instead.
         let latest = &self.states[last - oldest];
         let answer = apply(latest.get(&key), request);
         let mut state = latest.clone();
@@ -103,9 +109,10 @@ impl KvServices {
         answer.map(|(answer, _)| answer)
     }
 
-    /// One copy answers. Copies exchange values now and then, and the write with the higher
-    /// time wins, which need not be the later one.
+    /// Serves `lww-kv` from a random copy. Copies exchange values now and then. The write with the
+    /// higher timestamp wins, which need not be the later write.
     fn last_write_wins(&mut self, request: &Message) -> KvResult {
+        // Merge the copy `other` into `one`, and then serve the request from the copy `at`.
         let [one, other, at] = [(); 3].map(|()| self.draw(COPIES));
         self.clocks[one] = self.clocks[one].max(self.clocks[other]);
         for (key, value) in self.copies[other].clone() {
@@ -126,7 +133,8 @@ fn key_of(request: &Message) -> String {
     request.body.get("key").unwrap_or(&Json::Null).to_string()
 }
 
-/// A read, write or cas of a key with this value: the answer, and the new value.
+/// Applies a read, write or cas to a key whose value is `now`. Returns the response and the new
+/// value, if any.
 fn apply(now: Option<&Json>, request: &Message) -> Result<(Json, Option<Json>), KvError> {
     let field = |name: &str| request.body.get(name).cloned().unwrap_or_default();
     match field("type").as_str().unwrap_or_default() {

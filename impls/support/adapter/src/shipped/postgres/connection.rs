@@ -15,10 +15,11 @@ use postgres_protocol::message::frontend;
 use super::login::Login;
 use crate::shipped::{HostPort, OpError, connect, no_answer};
 
-/// The kind of a message, and its length.
+/// The size of a message's header, which holds its kind and its length.
 const HEADER_BYTES: usize = 5;
 
-/// A longer message is more likely the text of another protocol, read as a length.
+/// The maximum length of a message. A longer length is more likely the text of another protocol,
+/// misread as a number.
 const MESSAGE_BYTES_MAX: i32 = 1 << 28;
 
 /// The kinds of messages that matter. All others are skipped unread, so that the extensions of
@@ -35,27 +36,28 @@ const PARSED_TAGS: [u8; 6] = [
 /// A connection after its login.
 pub struct PgConnection {
     stream: BufReader<TcpStream>,
-    /// Whether an answer may still come that nobody waits for any more.
+    /// True if a response may still arrive for a statement that was abandoned. The connection is
+    /// then unusable.
     is_lost: bool,
 }
 
-/// What a statement was answered with.
+/// The server's response to a statement.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct QueryResult {
     /// The first column of each row.
     pub rows: Vec<Option<String>>,
-    /// What was done, such as `UPDATE 1`.
+    /// The command tag, such as `UPDATE 1`.
     pub tag: String,
-    /// The last notice that does not belong to the class of successes.
+    /// The last notice whose SQLSTATE is not in class 00, which means success.
     pub warning: Option<String>,
 }
 
-/// Why a statement has no answer.
+/// The reason why a statement has no result.
 #[derive(Debug, PartialEq, Eq)]
 pub enum PgError {
-    /// The server says so, by a SQLSTATE and in words.
+    /// The server refused the statement, with this SQLSTATE and this message.
     Refused(String, String),
-    /// Nothing more is heard.
+    /// The connection broke or timed out.
     Lost(String),
 }
 
@@ -66,7 +68,7 @@ impl From<io::Error> for PgError {
 }
 
 impl PgConnection {
-    /// Logs in.
+    /// Connects and logs in.
     pub fn open(at: &HostPort, user: &str, password: &str, db: &str) -> Result<Self, OpError> {
         let stream = BufReader::new(connect(at)?);
         let mut connection = PgConnection {
@@ -106,7 +108,7 @@ impl PgConnection {
         }
     }
 
-    /// Has one statement carried out.
+    /// Executes one statement.
     pub fn query(&mut self, statement: &str) -> Result<QueryResult, PgError> {
         if self.is_lost {
             return Err(PgError::Lost(
@@ -116,7 +118,7 @@ impl PgConnection {
         let mut query = BytesMut::new();
         frontend::query(statement, &mut query)?;
 
-        // Until the answer is there, whole.
+        // The connection counts as lost until the whole response has arrived.
         self.is_lost = true;
         self.send(&query)?;
 
@@ -128,6 +130,7 @@ impl PgConnection {
                 Ok(Message::CommandComplete(done)) => answer.tag = done.tag()?.to_owned(),
                 Ok(Message::ErrorResponse(error)) => failure = Some(parse_error(&error)),
                 Ok(Message::NoticeResponse(notice)) => {
+                    // Field `C` holds the SQLSTATE, and field `M` the message.
                     let state = error_field(notice.fields(), b'C');
                     if !state.is_empty() && !state.starts_with("00") {
                         answer.warning = Some(error_field(notice.fields(), b'M'));
@@ -138,7 +141,7 @@ impl PgConnection {
                     return failure.map_or(Ok(answer), Err);
                 }
                 Ok(_) => {}
-                // The server's last word says more than the silence behind it.
+                // Prefer the server's error to the disconnect that followed.
                 Err(lost) => return Err(failure.unwrap_or(lost.into())),
             }
         }
@@ -148,7 +151,7 @@ impl PgConnection {
         self.stream.get_mut().write_all(message)
     }
 
-    /// Returns the next message that matters.
+    /// Returns the next message whose kind is in `PARSED_TAGS`.
     fn receive(&mut self) -> io::Result<Message> {
         loop {
             let mut bytes = self.read_message()?;
@@ -178,7 +181,7 @@ fn other_protocol() -> io::Error {
     io::Error::other("it does not speak PostgreSQL's protocol")
 }
 
-/// `None` stands for NULL, and for a row without columns.
+/// Returns the first column of a row. `None` means NULL, or a row without columns.
 fn first_column(row: &DataRowBody) -> io::Result<Option<String>> {
     let range = row.ranges().next()?.flatten();
     Ok(range.map(|range| String::from_utf8_lossy(&row.buffer()[range]).into_owned()))

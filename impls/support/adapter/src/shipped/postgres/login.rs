@@ -12,7 +12,7 @@ use super::connection::PgError;
 pub struct Login<'a> {
     user: &'a str,
     password: &'a str,
-    /// The exchange that the server has begun, if any.
+    /// The SCRAM exchange, once the server has begun it.
     scram: Option<ScramSha256>,
 }
 
