@@ -1,5 +1,5 @@
 //! Transfers between accounts, whose total never changes (Jepsen's bank). Half of the workers only
-//! read, always all accounts at once. A transfer that would overdraw an account is refused.
+//! read, and each read covers all accounts. A transfer that would overdraw an account is refused.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use tribunal_runtime::adapter::Invocation;
 use super::transactions::{first_key, micro, probe, txn};
 use super::{LoadParams, Workload, op};
 
-/// The balance of each account at first.
+/// The initial balance of each account.
 const BALANCE: i64 = 10;
 
 const AMOUNT_MAX: i64 = 5;
@@ -49,13 +49,15 @@ impl BankWorkload {
 impl Workload for BankWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
-        // Workers take turns at the nodes: every node gets both kinds.
+        // Workers are assigned to the nodes in turn. Alternating by whole turns gives every node
+        // both readers and writers.
         let only_reads = worker / usize::from(self.nodes.max(1)) % 2 == 1;
         if only_reads || stream.random_range(0..100) < 20 {
             return self.read();
         }
         let count = self.accounts.len();
         let from = stream.random_range(0..count);
+        // A non-zero offset makes `to` differ from `from`.
         let to = (from + stream.random_range(1..count)) % count;
         let amount = stream.random_range(1..=AMOUNT_MAX);
         let (from, to) = (self.accounts[from], self.accounts[to]);

@@ -12,13 +12,13 @@ use tribunal_runtime::adapter::{Completion, Invocation};
 
 use super::{LoadParams, Workload, op, read};
 
-/// As in Maelstrom, so that messages per operation can be compared.
+/// The percentage of reads. It is as in Maelstrom, so that messages per operation can be compared.
 const READS_IN_100: u32 = 50;
 
 /// The largest number that is added to a counter at once.
 const DELTA_MAX: i64 = 5;
 
-/// How long replicas may take to agree at the end, as in Maelstrom.
+/// The time that replicas may take to agree at the end, as in Maelstrom.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 pub struct CrdtWorkload {
@@ -27,8 +27,9 @@ pub struct CrdtWorkload {
     /// The smallest number that is added to a counter.
     delta_min: i64,
     next_element: i64,
-    /// What the end must show.
+    /// The elements that a set must contain in the end.
     added: BTreeSet<Value>,
+    /// The sum of the acknowledged adds to a counter.
     sum: i64,
     /// The values of the adds that are open, or whose outcome is unknown.
     uncertain: Vec<i64>,
@@ -82,7 +83,7 @@ impl Workload for CrdtWorkload {
                     self.sum += value;
                 }
             }
-            // An element that a read has returned must stay, whatever became of its add.
+            // An element that a read has returned must stay, whatever the outcome of its add.
             (_, Completion::Ok(Value::List(all))) => {
                 let seen = self
                     .uncertain
@@ -98,6 +99,7 @@ impl Workload for CrdtWorkload {
             return self.object == CrdtKind::Set
                 && self.lacks_element(state.as_list().unwrap_or_default());
         };
+        // Each uncertain add may or may not have taken effect, which gives a range of sums.
         let below: i64 = self.uncertain.iter().filter(|it| **it < 0).sum();
         let above: i64 = self.uncertain.iter().filter(|it| **it > 0).sum();
         !(self.sum + below..=self.sum + above).contains(sum)
@@ -107,7 +109,8 @@ impl Workload for CrdtWorkload {
         SETTLE_TIME
     }
 
-    /// With updates of unknown outcome, a counter may never show this sum.
+    /// Returns whether a read shows exactly the acknowledged sum, or all required elements. After
+    /// updates with an unknown outcome, a counter may never show this sum.
     fn is_at_rest(&self, completion: &Completion) -> bool {
         match (completion, self.object) {
             (Completion::Ok(Value::List(all)), CrdtKind::Set) => !self.lacks_element(all),

@@ -17,14 +17,14 @@ use tribunal_systems::registered;
 use super::instances::{self, InstanceWorkload};
 use super::{Contest, Judge, LoadParams, RunDefaults, WORKLOADS, Workload, WorkloadInfo};
 
-/// How many calls are looked at to learn what they are called.
+/// The number of calls that are sampled to learn the names of the operations.
 const SAMPLED_CALLS: u64 = 64;
 
-/// Large calls share their keys, so that the log grows more than the object: a node digests all of that
-/// for each status.
+/// The number of large calls that share a key. Sharing makes the log grow more than the object,
+/// which a node digests in full for each status request.
 const LARGE_CALLS_PER_KEY: i64 = 64;
 
-/// The workload of a protocol, if it has one of its own. It is never freed.
+/// Returns the workload of a protocol, if it has its own. The workload is never freed.
 pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
     if added.asks.has_transactions {
         return None;
@@ -53,7 +53,8 @@ pub fn note_single_history(name: &str) {
     }
 }
 
-/// A protocol may be called `counter`, and the built-in workload of that name does not fit its object.
+/// Returns the name of a protocol's workload. It gets the prefix `own-` if a built-in workload has
+/// the same name, because a protocol called `counter` need not fit the workload `counter`.
 fn workload_name(protocol: &'static str) -> &'static str {
     match WORKLOADS.iter().any(|it| it.name == protocol) {
         true => format!("own-{protocol}").leak(),
@@ -95,7 +96,7 @@ struct CustomWorkload {
     calls: ClientCalls,
     params: LoadParams,
     streams: Vec<ChaCha8Rng>,
-    /// The keys in use, each with how many operations it has left.
+    /// The keys in use, each with the number of operations that it has left.
     keys: Vec<(i64, u64)>,
     next_key: i64,
     changes: u64,
@@ -118,13 +119,13 @@ impl CustomWorkload {
 
     fn new_key(&mut self) -> (i64, u64) {
         self.next_key += 1;
-        // Or all keys would be replaced at the same moment.
+        // Every other key expires a fifth sooner, so that the keys are not all replaced at once.
         let most = self.params.operations_per_key.max(1);
         let sooner = most / 5 * (self.next_key.unsigned_abs() % 2);
         (self.next_key - 1, most - sooner)
     }
 
-    /// The key of a worker's next operation; null where there are none.
+    /// The key of a worker's next operation, or null if the protocol has no keys.
     fn key(&mut self, worker: usize) -> Value {
         if self.keys.is_empty() {
             return Value::Null;
@@ -204,7 +205,7 @@ impl Workload for CustomWorkload {
             .collect()
     }
 
-    /// A read; where there is none, a change of a key that nobody uses.
+    /// Returns a read or, if the protocol has none, a change to an unused key.
     fn probe(&self) -> Invocation {
         let probe = (self.calls.read)().unwrap_or_else(|| (self.calls.change)(0));
         let key = match self.calls.has_keys {

@@ -1,4 +1,4 @@
-//! Values that a node returns as they are.
+//! The workload `echo`: a node must return each value unchanged.
 
 use tribunal_checker::echo::ECHO;
 use tribunal_histories::Value;

@@ -1,5 +1,6 @@
-//! The operations of a protocol that runs as one fresh instance after the other. The key of an operation
-//! is the number of its instance, and the first operation with a new key starts that.
+//! The operations of a protocol that runs as one fresh instance after the other. The key of an
+//! operation is the number of its instance, and the first operation with a new key starts that
+//! instance.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +12,18 @@ use super::{LoadParams, RunDefaults, Workload};
 
 pub(super) const DEFAULTS: RunDefaults = RunDefaults {
     keys: 1,
-    // The other live instances have time to finish.
+    // Use at most a third of the live instances, so that the others have time to finish.
     keys_max: LIVE_INSTANCES as u16 / 3,
     ops_per_key: 100,
     ..RunDefaults::BASE
 };
 
-/// So many failures count as one operation. An instance that a fault holds up should still be live after
-/// the heal, but one that refuses everything must not stay forever.
+/// The number of failures that count as one operation. An instance that a fault holds up should
+/// still be live after the heal, but an instance that refuses everything must not stay forever.
 const FAILURES_PER_OPERATION: u64 = 10;
 
 pub(super) struct InstanceWorkload {
-    /// Draws the calls, without keys.
+    /// The workload that generates the calls, without keys.
     of_object: Box<dyn Workload>,
     start_call: EncodedCall,
     /// The number of the latest instances that get operations.
@@ -33,7 +34,8 @@ pub(super) struct InstanceWorkload {
     /// The recent instances that have answered a read. Others may have nothing to read yet.
     readable: BTreeSet<u64>,
     drawn: u64,
-    /// The completions since the highest instance began, each answer as [`FAILURES_PER_OPERATION`].
+    /// The usage of the highest instance so far. A failure counts as 1, and a success as
+    /// [`FAILURES_PER_OPERATION`].
     wear: u64,
 }
 
@@ -106,7 +108,7 @@ impl Workload for InstanceWorkload {
         )
     }
 
-    /// No instance has the number 0.
+    /// Uses the key 0, which no instance has, so that a probe starts none.
     fn probe(&self) -> Invocation {
         super::op(&self.start_call.f, 0, self.start_call.value.clone())
     }
@@ -118,7 +120,7 @@ mod tests {
     use crate::echo::EchoWorkload;
     use crate::tests::test_params;
 
-    /// Two instances at once, each for four answers.
+    /// A workload with two instances at once, each for four responses.
     fn workload() -> InstanceWorkload {
         let params = LoadParams {
             keys: 2,

@@ -1,5 +1,6 @@
-//! Jobs that are submitted at the pace of the workers. Clients ask whether the latest ones have run, and
-//! submit another whenever few are waiting.
+//! The workload `jobs`, which submits jobs at the pace of the system's workers. Clients ask whether
+//! the latest jobs have run, and submit another whenever few are waiting. A job is *overtaken* if a
+//! later job has been seen to run before it.
 
 use std::collections::BTreeSet;
 
@@ -11,31 +12,36 @@ use tribunal_runtime::adapter::{Completion, Invocation};
 
 use super::{LoadParams, Workload, op};
 
-/// So many jobs may wait. That keeps a few workers busy, and they are idle soon after the last one.
+/// The number of jobs that may wait. That keeps a few workers busy, and they are idle soon after
+/// the last job.
 const WINDOW: usize = 6;
 
-/// All waiting jobs may be lost. So another follows after this many reads, and then twice as many each time.
+/// The number of reads after which a job is submitted although the window is full, because all
+/// waiting jobs may be lost. The number doubles for each further job.
 const READS_UNTIL_EXTRA: u64 = 25;
 
-/// So many uncertain jobs count as one that waits, because most never reached the queue.
+/// The number of uncertain jobs that count as one waiting job. Most of them never reached the
+/// queue.
 const UNCERTAIN_PER_JOB: usize = 3;
 
-/// One in so many reads is for a job that later ones have overtaken.
+/// One read in this many may go to an overtaken job.
 const OVERTAKEN_ONE_IN: u32 = 5;
 
 pub struct Jobs {
     stream: ChaCha8Rng,
-    /// The number before that of the first job.
+    /// The number just before the first job's. No job has it.
     unused: i64,
     last_submitted: i64,
-    /// The jobs whose submission has no outcome yet.
+    /// The number of jobs whose submission has no outcome yet.
     open: usize,
     /// The accepted jobs that have not been seen to run.
     pending: BTreeSet<i64>,
-    /// The same for those whose submission has an unknown outcome. They may keep the workers busy too.
+    /// The jobs whose submission has an unknown outcome, and that have not been seen to run. They
+    /// may keep the workers busy too.
     uncertain: BTreeSet<i64>,
-    /// The highest job that has run, and the number of all those.
+    /// The highest job that has been seen to run.
     last_done: i64,
+    /// The number of jobs that have been seen to run.
     done: u64,
     reads_since_submit: u64,
 }
@@ -55,7 +61,7 @@ impl Jobs {
         }
     }
 
-    /// A new job, however many are waiting.
+    /// Returns the submission of a new job, however many are waiting.
     pub fn submit(&mut self) -> Invocation {
         self.last_submitted += 1;
         self.open += 1;
@@ -80,7 +86,8 @@ impl Jobs {
         self.pending.len()
     }
 
-    /// A read for each of those, and for each uncertain job that may still be in the queue.
+    /// Returns a read for each pending job, and for each uncertain job that may still be in the
+    /// queue.
     pub fn pending_reads(&self) -> Vec<Invocation> {
         let jobs = self.uncertain.range(self.last_done..).chain(&self.pending);
         jobs.copied().map(runs).collect()
@@ -90,6 +97,7 @@ impl Jobs {
         self.pending = self.pending.split_off(&self.last_done);
     }
 
+    /// Returns whether another job should be submitted. Overtaken jobs do not count as waiting.
     fn has_room(&self) -> bool {
         let uncertain = self.uncertain.range(self.last_done..).count() / UNCERTAIN_PER_JOB;
         let waiting = self.open + uncertain + self.pending.range(self.last_done..).count();
@@ -103,6 +111,8 @@ impl Jobs {
         }
     }
 
+    /// Chooses the job to read: usually a job after the last that has run, and sometimes an
+    /// overtaken job.
     fn choose_job(&mut self) -> i64 {
         let mut oldest = self.last_done;
         if self.stream.random_ratio(1, OVERTAKEN_ONE_IN) {
@@ -115,6 +125,7 @@ impl Jobs {
         if drawn > self.last_done {
             return drawn;
         }
+        // Most earlier jobs have run, so move down to the nearest job that is still pending.
         self.pending
             .range(..=drawn)
             .next_back()
@@ -157,7 +168,7 @@ impl Workload for Jobs {
         Some(self)
     }
 
-    /// A job that has run may have run again since.
+    /// Reads every job, because a job that has run may have run again since.
     fn final_reads(&self) -> Vec<Invocation> {
         (self.unused..=self.last_submitted).map(runs).collect()
     }
@@ -176,7 +187,8 @@ mod tests {
     use super::*;
     use crate::tests::test_params;
 
-    /// The number of jobs in 10,000 operations. `has_run` gets a job and the number of an operation.
+    /// Returns the number of jobs that are submitted in 10,000 operations. `has_run` gets a job and
+    /// the number of an operation.
     fn count_submitted(has_run: fn(i64, i64) -> bool) -> i64 {
         let mut jobs = Jobs::new(&test_params(1));
         for now in 0..10_000 {

@@ -1,9 +1,10 @@
-//! The keys in use. Each serves a number of operations, and is then replaced by a new one.
+//! The pool of keys that a workload uses. Each *slot* of the pool holds a key, which serves a
+//! number of operations and is then replaced by a new key.
 //!
-//! Every second slot replaces its key after a few operations, so there are always idle keys. They
-//! show whether the system lost data: in a busy key, the next write would hide the loss. Half of
-//! the idle keys are read now and then, because a node may miss data only for a while. The others
-//! are not read before the end of the run.
+//! Every second slot replaces its key after a few operations, so there are always *idle* keys,
+//! which get no more writes. They show whether the system lost data: in a busy key, the next write
+//! would hide the loss. Half of the idle keys are read now and then, because a node may miss data
+//! only for a while. The others are not read before the end of the run.
 
 use std::collections::VecDeque;
 
@@ -15,30 +16,30 @@ use super::LoadParams;
 /// The number of operations of a key that is replaced early.
 const EARLY_OPERATIONS: u64 = 8;
 
-/// The number of keys that are replaced after [`EARLY_OPERATIONS`] operations. Later ones serve longer, because
-/// every key takes time at the end of the run.
+/// The number of keys that are replaced after [`EARLY_OPERATIONS`] operations. Later keys serve
+/// longer, because reading each key takes time at the end of the run.
 const EARLY_KEYS: u64 = 128;
 
-/// The number of idle keys that are read now and then. They are the newest ones.
+/// The number of idle keys that are read now and then. These are the most recently replaced keys.
 const IDLE_KEYS: usize = 64;
 
-/// One of this many reads is for an idle key.
+/// At most one read in this many is for an idle key.
 const IDLE_READ_PERIOD: usize = 4;
 
-/// A sample has so many keys for each node. If keys are hashed to shards, it then misses a given node in
-/// fewer than 2 of 100 cases, and never if they take turns.
+/// The number of keys in a sample for each node. If keys are hashed to shards, a sample then misses
+/// a given node in fewer than 2 of 100 cases. If keys are assigned in turn, it never does.
 const SAMPLE_KEYS_PER_NODE: usize = 4;
 
-/// A sample is replaced after so many uses, so that its lists and sets stay short.
+/// The number of uses after which a sample is replaced, so that its lists and sets stay short.
 const SAMPLE_USES: u64 = 20;
 
 pub struct KeyPool {
-    /// The key before the first one.
+    /// The key just before the first key. Only probes use it.
     unused: i64,
     operations_per_key: u64,
     in_use: Vec<ActiveKey>,
     next: i64,
-    /// The number of operations in the last slot, whose keys are left early.
+    /// The number of operations so far in the slots that replace their keys early.
     early: u64,
     idle: VecDeque<i64>,
     sample: Vec<i64>,
@@ -56,7 +57,7 @@ impl KeyPool {
         KeyPool::after(params.keys_from, params)
     }
 
-    /// Those after this one.
+    /// Creates a pool whose keys begin after `unused`.
     pub fn after(unused: i64, params: &LoadParams) -> KeyPool {
         let next = unused + 1 + params.keys.max(1) as i64;
         let new = |key| ActiveKey { key, operations: 0 };
@@ -73,19 +74,20 @@ impl KeyPool {
         }
     }
 
-    /// Draws a key for one more operation.
+    /// Chooses a random key for one more operation.
     pub fn draw(&mut self, stream: &mut ChaCha8Rng) -> i64 {
         self.take(stream.random_range(0..self.in_use.len()))
     }
 
-    /// Draws a key to read, now and then an idle one.
+    /// Chooses a random key to read. Now and then, it is an idle key.
     pub fn draw_to_read(&mut self, stream: &mut ChaCha8Rng) -> i64 {
         let idle = self.draw_idle(stream);
         idle.unwrap_or_else(|| self.draw(stream))
     }
 
-    /// Returns an idle key to read, now and then.
+    /// Returns an idle key to read, now and then, and otherwise `None`.
     pub fn draw_idle(&self, stream: &mut ChaCha8Rng) -> Option<i64> {
+        // Most of the range lies beyond the idle keys, and gives `None`.
         let slot = stream.random_range(0..IDLE_READ_PERIOD * IDLE_KEYS);
         self.idle.get(slot).copied()
     }
@@ -107,26 +109,28 @@ impl KeyPool {
         slot.map(|slot| self.take(slot)).is_some()
     }
 
+    /// Replaces a key at once, if it is in use.
     pub fn retire(&mut self, key: i64) {
         if let Some(slot) = self.in_use.iter().position(|it| it.key == key) {
             self.replace(slot);
         }
     }
 
-    /// Like [`KeyPool::retire`], and the key is not drawn as an idle one either.
+    /// Like [`KeyPool::retire`], but the key is not read as an idle key either.
     pub fn abandon(&mut self, key: i64) {
         self.retire(key);
         self.idle.retain(|idle| *idle != key);
     }
 
-    /// A new key that is never drawn.
+    /// Returns a new key that the pool never chooses.
     pub fn allocate(&mut self) -> i64 {
         self.next += 1;
         self.next - 1
     }
 
-    /// Keys that are never drawn, and enough of them to be on every one of these nodes.
-    /// Two samples take turns, or a second failover would overwrite all that the first may have lost.
+    /// Returns keys that the pool never chooses, and enough of them to cover this number of nodes.
+    /// Two samples take turns. Otherwise, a second failover would overwrite everything that the
+    /// first may have lost.
     pub fn sample(&mut self, nodes: usize) -> Vec<i64> {
         std::mem::swap(&mut self.sample, &mut self.previous_sample);
         if (self.sample_uses / 2).is_multiple_of(SAMPLE_USES) {
@@ -142,8 +146,9 @@ impl KeyPool {
         slot % 2 == 1
     }
 
-    /// The limits of the busy keys differ a little. Otherwise all would be replaced at the same
-    /// moment, and a fault would only affect new keys.
+    /// Returns whether the key in a slot has had all its operations. The limits of the busy keys
+    /// differ a little. Otherwise all would be replaced at once, and a fault would affect only new
+    /// keys.
     fn is_used_up(&self, slot: usize) -> bool {
         let (key, most) = (&self.in_use[slot], self.operations_per_key);
         let most = match self.is_early(slot) {
@@ -155,6 +160,7 @@ impl KeyPool {
 
     fn replace(&mut self, slot: usize) {
         let key = self.in_use[slot].key;
+        // Half of the replaced keys are read now and then. The rest wait for the final reads.
         if key / 2 % 2 == 0 {
             self.idle.push_front(key);
             self.idle.truncate(IDLE_KEYS);

@@ -2,8 +2,9 @@
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
-//! A workload is a pure generator: it draws the next operation of a worker from that worker's own
-//! stream, and learns from completions. It knows no time, node or system, so tests need none.
+//! A workload is a pure generator. It chooses the next operation of a *worker*, which is one
+//! concurrent client, from that worker's own random stream, and learns from completions. It knows
+//! no time, node or system, so its tests need none.
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 
@@ -73,16 +74,18 @@ pub use self::unread::UnreadWrites;
 pub struct LoadParams {
     pub seed: u64,
     pub nodes: u8,
-    /// Each has its own stream.
+    /// The number of workers. Each has its own random stream.
     pub workers: usize,
     /// The number of keys in use at once.
     pub keys: usize,
-    /// Roughly how many operations a key serves. Short histories are checked faster.
+    /// The approximate number of operations on a key before it is replaced. Short histories are
+    /// checked faster.
     pub operations_per_key: u64,
     pub txns: TxnParams,
-    /// The share of reads of every worker of a register, if it is not the usual mix.
+    /// The share of reads for every worker of a register, if it differs from the usual mix.
     pub register_reads: Option<Share>,
-    /// Whether no register gets a value twice. Weaker consistency models are hard to decide otherwise.
+    /// True if no register gets the same value twice. Weaker consistency models are hard to decide
+    /// otherwise.
     pub has_distinct_values: bool,
     /// Optional operations that the system does not have.
     pub unsupported: Vec<&'static str>,
@@ -90,20 +93,21 @@ pub struct LoadParams {
     pub keys_from: i64,
 }
 
+/// The shape of a workload's transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TxnParams {
-    /// The maximum number of keys in one, or the exact number if keys come in groups.
+    /// The maximum number of keys in a transaction, or the exact number if keys come in groups.
     pub keys: u8,
     /// The share of reads among operations, or among transactions if each of them reads a group.
     pub reads: Share,
-    /// Whether some keys are used far more often than others.
+    /// True if some keys are used far more often than others.
     pub zipf: bool,
-    /// Whether a few transactions write many new keys at once.
+    /// True if a few transactions write many new keys at once.
     pub has_bulk_writes: bool,
 }
 
 impl TxnParams {
-    /// So many keys, of all keys alike, and so many reads in a hundred.
+    /// Parameters with `keys` uniformly chosen keys per transaction, and `reads` per cent of reads.
     pub const fn new(keys: u8, reads: u8) -> TxnParams {
         TxnParams {
             keys,
@@ -115,37 +119,39 @@ impl TxnParams {
 }
 
 impl LoadParams {
-    /// One of the streams of randomness.
+    /// The random stream with this number.
     fn stream(&self, number: u64) -> ChaCha8Rng {
         let mut stream = ChaCha8Rng::seed_from_u64(self.seed);
         stream.set_stream(number);
         stream
     }
 
-    /// A stream for each worker; that of the number 0 is nobody's.
+    /// A random stream for each worker. Stream 0 belongs to no worker.
     fn worker_streams(&self) -> Vec<ChaCha8Rng> {
         let numbers = 1..=self.workers as u64;
         numbers.map(|number| self.stream(number)).collect()
     }
 }
 
-/// How far the answer to a final read has come.
+/// The progress of a final read, after a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadProgress {
     Complete,
-    /// The answer has only a part, and this read asks for the rest.
+    /// The response has only a part, and this read asks for the rest.
     Continue(Invocation),
-    /// The answer lacks something that was acknowledged. The node may still catch up.
+    /// The response lacks something that was acknowledged. The node may still catch up.
     Behind,
 }
 
-/// All operations that a key gets before it is read back. No later write hides who has won.
+/// Racing changes to a new key, and the read that follows. The key gets no other operation, so no
+/// later write hides which change has won.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Contest {
     pub changes: Vec<Invocation>,
     pub read: Invocation,
 }
 
+/// A generator of client operations, which learns from their outcomes.
 pub trait Workload: Send {
     fn next(&mut self, worker: usize) -> Invocation;
 
@@ -155,14 +161,15 @@ pub trait Workload: Send {
         let _ = (worker, invocation, completion);
     }
 
-    /// Whether an operation reads from a stream that should outlast faults. The worker sends those
-    /// through a second client, because a write that hangs ends the first one.
+    /// Returns whether an operation reads from a stream that should outlast faults. The worker
+    /// sends such operations through a second client, because a write that hangs ends the first
+    /// client.
     fn is_on_lasting_stream(&self, worker: usize, invocation: &Invocation) -> bool {
         let _ = (worker, invocation);
         false
     }
 
-    /// Whether an operation only reads, although its name is none of the known reads.
+    /// Returns whether an operation only reads, although its name is not one of the known reads.
     fn is_own_read(&self, invocation: &Invocation) -> bool {
         let _ = invocation;
         false
@@ -171,36 +178,39 @@ pub trait Workload: Send {
     /// Learns that a node has crashed, and may have lost the latest writes.
     fn note_crash(&mut self) {}
 
-    /// Learns that the workers from this number on have ended for good.
+    /// Learns that the workers from this number on have ended permanently.
     fn dismiss_workers(&mut self, first: usize) {
         let _ = first;
     }
 
-    /// A write to a key that has no other operations, and the read of that key. What a system loses
-    /// there, no later write hides.
+    /// Returns a write to a key that has no other operations, and the read of that key. If the
+    /// system loses that write, no later write hides the loss.
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
         None
     }
 
-    /// So many changes of a new key, which are meant to race. `None` if it cannot choose its keys.
+    /// Returns this number of changes to a new key, which are meant to race. `None` if the workload
+    /// cannot choose its keys.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let _ = changes;
         None
     }
 
-    /// Keys that stand for all shards of so many nodes. Empty if the workload cannot choose its keys.
+    /// Returns a sample of keys that covers the shards of this number of nodes. Empty if the
+    /// workload cannot choose its keys.
     fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {
         let _ = nodes;
         Vec::new()
     }
 
-    /// A new write to one of these keys. A healthy system has no reason to refuse it.
+    /// Returns a new write to a key from `sample_keys`. A healthy system has no reason to refuse
+    /// it.
     fn write_to(&mut self, key: i64) -> Invocation {
         unreachable!("key {key} is in no sample")
     }
 
-    /// A write of this number or text that no other operation meets, under a key that the workload never
-    /// uses. `None` if it has no such keys.
+    /// Returns a write of this number or text under a key that the workload never uses, so that it
+    /// affects no other operation. `None` if the workload has no such keys.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         let _ = (key, value);
         None
@@ -221,7 +231,7 @@ pub trait Workload: Send {
         None
     }
 
-    /// How long replicas may take to agree before the final reads.
+    /// The time that replicas may take to agree before the final reads.
     fn settle_time(&self) -> Duration {
         Duration::ZERO
     }
@@ -234,7 +244,7 @@ pub trait Workload: Send {
         Vec::new()
     }
 
-    /// Tells whether the answer to a final read is all there is to read.
+    /// Decides whether the response to a final read is complete.
     fn read_progress(&self, read: &Invocation, answer: &Value) -> ReadProgress {
         let _ = (read, answer);
         ReadProgress::Complete
@@ -245,18 +255,19 @@ pub trait Workload: Send {
         Vec::new()
     }
 
-    /// Whether a final read removes something, and is repeated until nothing is left.
+    /// Returns whether a final read removes something, and is repeated until nothing is left.
     fn drains(&self) -> bool {
         false
     }
 
-    /// Whether a final read shows that the system has come to rest.
+    /// Returns whether a final read shows that the system has come to rest.
     fn is_at_rest(&self, completion: &Completion) -> bool {
         let _ = completion;
         true
     }
 
-    /// Whether a replica with this state certainly lacks an update, if replicas may differ for a while.
+    /// Returns whether a replica with this state certainly lacks an update. Applies to workloads
+    /// whose replicas may differ for a while.
     fn lacks_update(&self, state: &Value) -> bool {
         let _ = state;
         false
@@ -271,7 +282,7 @@ pub trait Workload: Send {
 pub struct WorkloadInfo {
     /// The name, as `--workload` takes it.
     pub name: &'static str,
-    /// Its summary, in a sentence.
+    /// A summary of the workload, in one sentence.
     pub about: &'static str,
     pub operations: &'static [&'static str],
     /// Operations that a system need not have.
@@ -280,15 +291,15 @@ pub struct WorkloadInfo {
     /// availability.
     pub refusable: &'static [&'static str],
     pub judge: Judge,
-    /// The kind of system that it asks.
+    /// The kind of system that the workload needs.
     pub object: ObjectKind,
-    /// Another ability that it needs.
+    /// A further capability that the workload needs.
     pub needs: Option<Capability>,
     pub defaults: RunDefaults,
     pub make: &'static MakeWorkload,
-    /// The programs that a manifest names for it.
+    /// The programs that a manifest names for this workload.
     pub own: Option<&'static OwnPrograms>,
-    /// Whether each key stands for a fresh instance of a protocol.
+    /// True if each key represents a fresh instance of a protocol.
     pub has_instances: bool,
 }
 
@@ -306,10 +317,10 @@ impl std::fmt::Debug for WorkloadInfo {
 
 type MakeWorkload = dyn Fn(LoadParams) -> Box<dyn Workload> + Send + Sync;
 
-/// A kind of system, by what its nodes answer.
+/// A kind of system, by the operations that its nodes serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ObjectKind {
-    /// A store of keys, each on its own.
+    /// A store of independent keys.
     Keys,
     Sets,
     /// Queues that elements are put into and taken out of.
@@ -318,25 +329,25 @@ pub enum ObjectKind {
     Jobs,
     Counters,
     Locks,
-    /// Something that gives out ids.
+    /// A generator of ids.
     Ids,
     /// Logs with offsets.
     Logs,
     /// Keys whose changes have revisions, and can be watched.
     Watches,
     Transactions,
-    /// One whose transactions search for keys by what they hold.
+    /// A store whose transactions search for keys by their values.
     Searches,
     Detectors,
-    /// The object of a protocol of one's own, by its name.
+    /// The object of a user's own protocol, by its name.
     Custom(&'static str),
     /// An object whose operations a manifest's own workload defines.
     Own,
-    /// Whatever the user's tests ask.
+    /// Any system, with the user's tests as its only clients.
     Tests,
 }
 
-/// The help of `--ops-per-key` repeats it, and a test compares them.
+/// The default of `--ops-per-key`. The flag's help repeats it, and a test compares the two.
 pub const DEFAULT_OPS_PER_KEY: u32 = 300;
 
 /// The defaults of a run.
@@ -348,11 +359,11 @@ pub struct RunDefaults {
     pub faults: Option<(Duration, Duration)>,
     /// The number of keys in use at once.
     pub keys: u16,
-    /// More of them cannot be asked for at once.
+    /// The maximum number of keys that can be in use at once.
     pub keys_max: u16,
-    /// Roughly how many operations a key serves.
+    /// The approximate number of operations on a key before it is replaced.
     pub ops_per_key: u32,
-    /// The measure of transactions, where that can be chosen.
+    /// The shape of the transactions, if the user can choose it.
     pub txns: Option<TxnParams>,
 }
 
@@ -366,7 +377,8 @@ impl RunDefaults {
         txns: None,
     };
 
-    /// Where operations are about several keys, and refused when they meet.
+    /// The defaults for transactions. They use several keys and are refused when they conflict, so
+    /// there are more keys.
     const OF_TRANSACTIONS: RunDefaults = RunDefaults {
         keys: 12,
         ..RunDefaults::BASE
@@ -380,14 +392,14 @@ impl RunDefaults {
     }
 }
 
-/// What checks the results of a workload.
+/// The way in which the results of a workload are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judge {
-    /// The history is enough.
+    /// A checker that needs only the history.
     History(Checker),
     /// Compares the suspicions of nodes with the faults.
     Detection,
-    /// Only a checker of the user's own.
+    /// Only a user's own checker.
     OwnCheck,
     /// Only the user's tests.
     Tests,
@@ -396,7 +408,8 @@ pub enum Judge {
 }
 
 impl Judge {
-    /// The same at an isolation level that was asked for; of a bank there is one.
+    /// Returns this judge at the requested isolation level. For a bank, every level selects the
+    /// same check, with snapshots.
     pub fn at_level(self, name: &str) -> Judge {
         match (self, name.parse().map(Checker::Level)) {
             (Judge::History(Checker::Level(_)), Ok(level)) => Judge::History(level),
@@ -411,7 +424,7 @@ impl Judge {
         }
     }
 
-    /// The same with this promise, if it checks a queue or jobs.
+    /// Returns this judge with a delivery guarantee, or `None` unless it checks a queue or jobs.
     pub fn with_delivery(self, delivery: Delivery) -> Option<Judge> {
         match self {
             Judge::History(Checker::Drained) => Some(Judge::History(Checker::Delivered(delivery))),
@@ -432,7 +445,7 @@ impl Judge {
     }
 }
 
-/// Among the unsupported operations of a system whose values are numbers only.
+/// A pseudo-operation that is listed as unsupported by systems whose values are only numbers.
 pub const CAS_FROM_NIL: &str = "cas from nil";
 
 /// Adds 1 to a counter.
@@ -442,8 +455,8 @@ const ACQUIRE: &str = "acquire";
 /// Gives a lock back.
 const RELEASE: &str = "release";
 
-/// A transaction whose reads are one search for keys by value: each holds its own number, or
-/// nothing. In a history, it is an ordinary transaction.
+/// A transaction whose reads are a single search for keys by value. Each key holds its own number,
+/// or nil. In a history, it is an ordinary transaction.
 pub const SCAN: &str = "scan";
 
 /// The key in a step of a transaction, such as `["append", 7, 1]`.
@@ -451,7 +464,7 @@ pub fn key_of_step(step: &Value) -> Option<&Value> {
     step.as_list()?.get(1)
 }
 
-/// Every workload there is, those of the program's own protocols last.
+/// All workloads. The workloads of the user's own protocols come last.
 pub fn all() -> Vec<&'static WorkloadInfo> {
     let own = registered::own_protocols();
     let own = own.iter().filter_map(custom::entry);
@@ -462,7 +475,7 @@ pub fn named(name: &str) -> Option<&'static WorkloadInfo> {
     all().into_iter().find(|entry| entry.name == name)
 }
 
-/// The workload `set`. Other rows say only what is different.
+/// The workload `set`. The other entries list only their differences from it.
 const BASE: WorkloadInfo = WorkloadInfo {
     name: "set",
     about: "each element is added to a set once, and whole sets are read",
@@ -489,7 +502,7 @@ const LIST_APPEND: WorkloadInfo = WorkloadInfo {
     ..BASE
 };
 
-/// Every workload that is shipped.
+/// All built-in workloads.
 pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "register",
@@ -565,7 +578,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         operations: &[ACQUIRE, RELEASE],
         judge: Judge::History(Checker::Order(Spec::OwnedMutex)),
         object: ObjectKind::Locks,
-        // Clients are to meet at them.
+        // Few locks, so that clients contend for them.
         defaults: RunDefaults {
             keys: 3,
             ..RunDefaults::BASE
@@ -586,7 +599,8 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         name: "log",
         about: "messages are sent to logs and polled by offset; none is lost or moved",
         operations: &[offset_log::SEND, offset_log::POLL],
-        // Of a history whose header says so; see `judge_of_run`.
+        // This judge is for a history whose header says `log`. Runs use another; see
+        // `judge_of_run`.
         judge: Judge::History(Checker::Order(Spec::Log)),
         object: ObjectKind::Logs,
         make: &|params| Box::new(log::LogWorkload::new(params)),
@@ -661,7 +675,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         operations: &[banking::TRANSFER, banking::READ],
         judge: Judge::History(Checker::BANK),
         object: ObjectKind::Transactions,
-        // Every read is of all accounts.
+        // Every read covers all accounts, so their number is limited.
         defaults: RunDefaults {
             keys_max: 256,
             ..RunDefaults::OF_TRANSACTIONS
@@ -675,7 +689,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         operations: &[SUSPECTS],
         judge: Judge::Detection,
         object: ObjectKind::Detectors,
-        // A fault says something if it lasts until it must be noticed.
+        // A fault tests a detector only if it lasts until the detector must have noticed it.
         defaults: RunDefaults {
             time: Duration::from_secs(60),
             faults: Some((Duration::from_secs(14), Duration::from_secs(5))),
@@ -687,7 +701,8 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
 ];
 
 impl WorkloadInfo {
-    /// Why a level says nothing of what it records, if that is so.
+    /// Returns an error if this isolation level allows the only anomaly that the workload looks
+    /// for.
     pub fn level_error(&self, level: Checker) -> Option<String> {
         let Checker::Level(asked) = level else {
             return None;
@@ -702,7 +717,7 @@ impl WorkloadInfo {
         })
     }
 
-    /// Whether a system with these operations supports it.
+    /// Returns whether a system with these operations supports the workload.
     pub fn is_supported_by(&self, operations: &[String]) -> bool {
         let has = |f: &str| operations.iter().any(|own| own == f);
         self.needs.is_none() && self.required_ops().all(has)
@@ -713,12 +728,14 @@ impl WorkloadInfo {
         all.filter(|f| !self.optional.contains(f))
     }
 
-    /// Whether it is the workload `register`, which has no transactions and still takes `--reads`.
+    /// Returns whether this is the workload `register`, which has no transactions but takes
+    /// `--reads`.
     pub fn is_register(&self) -> bool {
         self.name == WORKLOADS[0].name && self.own.is_none()
     }
 
-    /// Whether it is the workload `set`, and not one of the user's with that name.
+    /// Returns whether this is the built-in workload `set`, rather than a user's workload with that
+    /// name.
     pub fn is_set(&self) -> bool {
         self.name == BASE.name && self.judge == BASE.judge && self.object == BASE.object
     }
@@ -731,8 +748,8 @@ impl WorkloadInfo {
         matches!(self.object, ObjectKind::Transactions | ObjectKind::Searches)
     }
 
-    /// The workload as a source of operations for simulations. These are short, so they use few
-    /// keys, and begin anywhere in the sequence of a protocol's own calls.
+    /// Returns the workload as a source of operations for simulations. Simulations are short, so
+    /// they use few keys, and begin at a varying point in the sequence of a protocol's own calls.
     pub fn for_simulator(&'static self) -> SimWorkload {
         const DRAWN: usize = 128;
         let draw = move |seed: u64| {
@@ -756,7 +773,7 @@ impl WorkloadInfo {
             let next = || {
                 let drawn = workload.next(0);
                 let is_read = !is_write(&drawn) || workload.is_own_read(&drawn);
-                // All operations are drawn before the run, as if each had succeeded.
+                // All operations are generated before the simulation, as if each had succeeded.
                 if !is_read {
                     workload.observe(0, &drawn, &Completion::Ok(drawn.value.clone()));
                 }
@@ -781,7 +798,7 @@ impl WorkloadInfo {
         }
     }
 
-    /// Whether its object has a specification of its own.
+    /// Returns whether the workload's object has a specification of its own.
     pub fn is_own(&self) -> bool {
         matches!(
             self.judge,
@@ -789,8 +806,8 @@ impl WorkloadInfo {
         )
     }
 
-    /// What judges its runs. It differs from `judge` for `log`, because a history with this name in
-    /// its header has `append` and `read`.
+    /// The judge of the workload's runs. It differs from `judge` for `log`, because a history with
+    /// that name in its header has `append` and `read`.
     pub fn judge_of_run(&self) -> Judge {
         match self.object {
             ObjectKind::Logs => Judge::History(Checker::OffsetLog),
@@ -798,17 +815,19 @@ impl WorkloadInfo {
         }
     }
 
-    /// Whether the operations are the user's own. Their names then mean nothing to Tribunal.
+    /// Returns whether the operations are the user's own. Their names then mean nothing to
+    /// Tribunal.
     pub fn has_own_operations(&self) -> bool {
         self.object == ObjectKind::Own
     }
 
-    /// Whether only the user's tests are the clients, so that no driver runs.
+    /// Returns whether the user's tests are the only clients, so that no driver runs.
     pub fn has_only_tests(&self) -> bool {
         self.object == ObjectKind::Tests
     }
 
-    /// Whether the system only stores its values, so that they can be of any size.
+    /// Returns whether the system only stores the workload's values, so that they can be of any
+    /// size.
     pub fn can_have_large_values(&self) -> bool {
         matches!(
             (self.object, self.judge),
@@ -821,9 +840,9 @@ impl WorkloadInfo {
         ) && !self.is_own()
     }
 
-    /// Whether any number of clients can come and go. Those of a lock or a model are in the middle
-    /// of something, and the search of a specification of one's own may not cope with many. Jobs
-    /// come at the pace of their workers.
+    /// Returns whether any number of clients can come and go. The clients of a lock or a model keep
+    /// state between operations, and the search for a user's own specification may not cope with
+    /// many clients. Jobs come at the pace of their workers.
     pub fn can_have_many_clients(&self) -> bool {
         use ObjectKind::{Custom, Detectors, Jobs, Locks, Own, Tests};
         !matches!(
@@ -832,12 +851,12 @@ impl WorkloadInfo {
         ) && !self.is_converging()
     }
 
-    /// Whether its replicas may differ for a while.
+    /// Returns whether the replicas may differ for a while.
     pub fn is_converging(&self) -> bool {
         matches!(self.judge, Judge::History(Checker::Converging(_)))
     }
 
-    /// Whether one of its operations may change something.
+    /// Returns whether an operation of this workload may change something.
     pub fn is_write(&self, invocation: &Invocation) -> bool {
         match self.own {
             Some(own) if self.has_own_operations() => !own.access(&invocation.f).is_read(),
@@ -845,12 +864,13 @@ impl WorkloadInfo {
         }
     }
 
-    /// Whether a healthy node refuses the operation with this name if its condition does not hold.
+    /// Returns whether a healthy node refuses the operation with this name if its condition does
+    /// not hold.
     pub fn is_conditional(&self, f: &str) -> bool {
         self.is_register() && f == "cas" || self.refusable.contains(&f)
     }
 
-    /// The keys of an operation. The only object of a workload has the key nil.
+    /// The keys of an operation. If a workload has a single object, its key is nil.
     pub fn keys_of(&self, invocation: &Invocation) -> Vec<Value> {
         match &invocation.value {
             Value::List(steps) if self.has_transactions() => {
@@ -860,14 +880,14 @@ impl WorkloadInfo {
         }
     }
 
-    /// Whether its final reads can also come during the load. Those of a queue or a lock take something,
-    /// and jobs and suspicions have times of their own.
+    /// Returns whether the final reads can also be sent during the load. The reads of a queue or a
+    /// lock change it, and jobs and suspicions have their own timing.
     pub fn can_be_read_back(&self) -> bool {
         use ObjectKind::{Detectors, Jobs, Locks, Queues, Tests};
         !matches!(self.object, Detectors | Jobs | Locks | Queues | Tests)
     }
 
-    /// Whether the operation with this name only has to be right eventually.
+    /// Returns whether the operation with this name only has to be right eventually.
     pub fn is_eventual(&self, f: &str) -> bool {
         if self.has_jobs() {
             return f == RUNS;
@@ -881,8 +901,8 @@ impl WorkloadInfo {
         self.own?.failure()
     }
 
-    /// Whether a completion is an answer. A refusal is one if another client holds the lock, and
-    /// may be one for an operation of the user's own.
+    /// Returns whether a completion counts as a response. A refusal counts for a lock, where it
+    /// means that another client holds it, and for the user's own operations.
     pub fn is_answer(&self, completion: &Completion) -> bool {
         match completion {
             Completion::Refused(_) => matches!(self.object, ObjectKind::Locks | ObjectKind::Own),
@@ -890,9 +910,10 @@ impl WorkloadInfo {
         }
     }
 
-    /// The answer as recorded in the history. A nil answer usually stands for the argument.
+    /// Returns the value that the history records for a response. A nil response usually means the
+    /// argument.
     pub fn recorded_value<'a>(&self, request: &'a Invocation, answer: &'a Value) -> &'a Value {
-        // Only the specification of an object of one's own knows what nil means.
+        // For a user's own object, only its specification knows what nil means.
         let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::NilIsAnswer;
         match (answer, self.object) {
             (_, ObjectKind::Watches) if request.f == watches::COMPACT => &request.value,
@@ -908,7 +929,8 @@ impl WorkloadInfo {
         }
     }
 
-    /// The name of its histories. For a well-known object, that is the name of its specification.
+    /// The name in the header of the workload's histories. For a well-known object, that is the
+    /// name of its specification.
     fn history_name(&self) -> String {
         match (self.object, self.judge) {
             (ObjectKind::Logs, _) => self.judge_of_run().name().to_owned(),
@@ -920,8 +942,8 @@ impl WorkloadInfo {
         }
     }
 
-    /// The header of its histories. A cas that has found another value is recorded as `ok` with
-    /// `false`, so a failed one says nothing.
+    /// The header of the workload's histories. A cas that has found another value is recorded as
+    /// `ok` with `false`, so a failed cas says nothing about the value.
     pub fn header(&self, initial: Value) -> Header {
         Header {
             initial,
@@ -930,7 +952,8 @@ impl WorkloadInfo {
     }
 }
 
-/// Whether an operation of a built-in workload may change something. Unknown ones count as writes.
+/// Returns whether an operation of a built-in workload may change something. Unknown operations
+/// count as writes.
 fn is_write(invocation: &Invocation) -> bool {
     let is_read = |step: &Value| matches!(step, Value::List(it) if it.first() == Some(&"r".into()));
     match (&*invocation.f, &invocation.value) {
@@ -940,7 +963,7 @@ fn is_write(invocation: &Invocation) -> bool {
     }
 }
 
-/// An operation on a key; on none, where its value names several.
+/// Builds an operation. The key is nil if the value names several keys.
 fn op(f: &str, key: impl Into<Value>, value: Value) -> Invocation {
     Invocation {
         f: f.to_owned(),
@@ -953,10 +976,11 @@ fn read(key: i64) -> Invocation {
     op("read", key, Value::Null)
 }
 
-/// Says which value a key has after a completion, if that tells.
+/// Returns the value that a key probably has after a completion, if the completion shows it.
 pub fn value_after(invocation: &Invocation, completion: &Completion) -> Option<Value> {
     match (completion, &invocation.value) {
         (Completion::Ok(value), _) if invocation.f == "read" => Some(value.clone()),
+        // A cas has `[old, new]`. An unknown outcome counts as a success.
         (Completion::Ok(_) | Completion::Info(_), Value::List(pair)) => pair.last().cloned(),
         (Completion::Ok(_) | Completion::Info(_), Value::Null) => None,
         (Completion::Ok(_) | Completion::Info(_), value) => Some(value.clone()),
@@ -964,8 +988,8 @@ pub fn value_after(invocation: &Invocation, completion: &Completion) -> Option<V
     }
 }
 
-/// How long a worker waits after a failure, so that a node that refuses at once does not fill the
-/// history with refusals.
+/// The time that a worker waits after a failure, so that a node that refuses at once does not fill
+/// the history with refusals.
 pub const REST_AFTER_FAILURE: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
@@ -978,7 +1002,7 @@ mod tests {
 
     use super::*;
 
-    /// Parameters as small as tests like them.
+    /// Small parameters for tests.
     pub fn test_params(seed: u64) -> LoadParams {
         LoadParams {
             seed,
@@ -1003,7 +1027,8 @@ mod tests {
                 drawn.collect::<Vec<Invocation>>()
             };
             assert_eq!(drawn(7), drawn(7), "{}", entry.name);
-            // Whom nodes suspect is asked in turn, and ids are all alike.
+            // Two kinds of workload choose nothing at random: detectors are asked in turn, and all
+            // requests for ids are alike.
             let is_drawn = !matches!(entry.object, ObjectKind::Detectors | ObjectKind::Ids);
             assert_eq!(drawn(7) != drawn(8), is_drawn, "{}", entry.name);
         }

@@ -1,7 +1,7 @@
 //! Transactions that read several keys and change them: Elle's list-append and rw-register.
 //!
-//! No key gets a value twice, so a read names the write that it saw. The read of a list shows every
-//! version of the key, in order.
+//! No key gets the same value twice, so a read identifies the write that it saw. The read of a list
+//! shows every version of the key, in order.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -15,22 +15,24 @@ use super::{Contest, LoadParams, Workload};
 /// The number of new keys that a bulk write has.
 const BULK_KEYS: usize = 32;
 
-/// The number of transactions before the first bulk write. Each later one comes after [`BULK_FACTOR`]
-/// times as many: a short run has some, and a long one has few more keys to read in the end.
+/// The number of transactions before the first bulk write. Each later bulk write comes after
+/// [`BULK_FACTOR`] times as many. So a short run has some, and a long run has few more keys to read
+/// in the end.
 const FIRST_BULK: u64 = 10;
 const BULK_FACTOR: u64 = 4;
 
 /// The generator of the workloads `list-append` and `rw-register`.
 pub struct ListAppend {
     params: LoadParams,
-    /// What changes a key: `append`, or `w`.
+    /// The micro-operation that changes a key: `append` or `w`.
     change: &'static str,
     spread: Distribution,
     worker_streams: Vec<ChaCha8Rng>,
     keys: KeyPool,
     next_value: i64,
-    /// The number of transactions so far, and the one that is the next bulk write.
+    /// The number of transactions so far.
     drawn: u64,
+    /// The number of the transaction that will be the next bulk write.
     next_bulk: u64,
 }
 
@@ -90,7 +92,8 @@ impl Workload for ListAppend {
         Some([self.write_to(key), txn(vec![read(key)])])
     }
 
-    /// Each transaction reads first, so that two which have missed each other form a cycle.
+    /// Each transaction reads the key first, so that two transactions that miss each other form a
+    /// cycle.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let key = self.keys.allocate();
         let changes = (0..changes).map(|_| match self.params.txns.keys {
@@ -135,7 +138,7 @@ mod tests {
         ListAppend::new("append", test_params(seed))
     }
 
-    /// The parts of every micro-operation of so many transactions.
+    /// Generates `count` transactions, and returns the parts of each of their micro-operations.
     fn drawn(workload: &mut ListAppend, count: usize) -> Vec<Vec<Value>> {
         let mut all = Vec::new();
         for at in 0..count {

@@ -1,9 +1,9 @@
 //! Locks that workers acquire and release.
 //!
 //! Only the client that holds a lock can release it, and a worker gets a new client after an
-//! operation that took too long or has an unknown outcome. Nobody would release the lock then, so
-//! the workers continue with a new one. At the end of the run, a new client of every node tries to
-//! acquire each lock. At most one of them may succeed, and none if the lock is still held.
+//! operation that took too long or has an unknown outcome. No client would release the lock then,
+//! so the workers continue with a new lock. At the end of the run, a new client of every node tries
+//! to acquire each lock. At most one of them may succeed, and none if the lock is still held.
 
 use rand_chacha::ChaCha8Rng;
 use tribunal_histories::Value;
@@ -20,9 +20,9 @@ pub struct LockWorkload {
 
 #[derive(Clone, Default)]
 struct LockWorker {
-    /// Its operation in progress.
+    /// The worker's operation in progress.
     pending: Option<Invocation>,
-    /// The lock that its client holds.
+    /// The lock that the worker's client holds.
     holds: Option<i64>,
 }
 
@@ -44,6 +44,7 @@ impl LockWorkload {
 
 impl Workload for LockWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
+        // The last operation is still open, so its client may hold that lock forever.
         if let Some(open) = self.workers[worker].pending.take() {
             self.retire_key(&open);
         }
@@ -64,6 +65,7 @@ impl Workload for LockWorkload {
         let Some(LockWorker { pending, holds }) = self.workers.get_mut(worker) else {
             return;
         };
+        // Ignore the late outcome of an operation that the worker has given up.
         if pending.as_ref() != Some(invocation) {
             return;
         }
@@ -72,6 +74,7 @@ impl Workload for LockWorkload {
             (_, Completion::Info(_)) => return self.retire_key(invocation),
             (ACQUIRE, Completion::Ok(answer)) => *answer != Value::Bool(false),
             (ACQUIRE, _) => false,
+            // A release that failed leaves the lock held.
             (_, completion) => !matches!(completion, Completion::Ok(_)),
         };
         if let (true, Value::Int(key)) = (is_held, &invocation.key) {
@@ -84,7 +87,8 @@ impl Workload for LockWorkload {
         all.map(|key| op(ACQUIRE, key, Value::Null)).collect()
     }
 
-    /// The first client acquires this lock, and the others are refused. Both are answers.
+    /// The first client acquires this lock, and the others are refused. Both outcomes count as
+    /// responses.
     fn probe(&self) -> Invocation {
         op(ACQUIRE, self.keys.probe_key(), Value::Null)
     }
@@ -103,7 +107,7 @@ mod tests {
         lock.observe(0, &got, &Completion::Ok(Value::Null));
         let back = lock.next(0);
         assert_eq!((&*back.f, &back.key), (RELEASE, &got.key));
-        // It goes on by itself, and so does its lock.
+        // The worker moves on while its release is still open, so its lock is replaced.
         assert_eq!(lock.next(0).f, ACQUIRE);
         lock.observe(0, &back, &Completion::Fail(String::new()));
         for worker in (0..400).map(|at| at % 4) {

@@ -1,8 +1,9 @@
 //! Messages that are sent to logs, and polls that start from an offset.
 //!
-//! Most polls start near the end of the log, which keeps the answers short. An answer may leave out
-//! later messages. So the final polls of a log start at its beginning, and each goes on where the one
-//! before it ended. One more starts at the last known offset, and shows what came after it.
+//! Most polls start near the end of the log, which keeps the responses short. A response may leave
+//! out later messages. So the final polls of a log start at its beginning, and each continues where
+//! the previous poll ended. One more poll starts at the last known offset, and shows what came
+//! after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use super::{LoadParams, ReadProgress, Workload, op};
 
 const POLLS_IN_100: u32 = 50;
 
-/// How far before the last known offset a poll may start.
+/// The maximum distance before the last known offset at which a poll may start.
 const REWIND_MAX: i64 = 10;
 
 pub struct LogWorkload {
@@ -46,7 +47,7 @@ fn poll(key: i64, from: i64) -> Invocation {
     op(POLL, key, Value::Int(from))
 }
 
-/// The offset of the last message in the answer of a poll.
+/// The offset of the last message in the response to a poll.
 fn last_offset(answer: &Value) -> Option<i64> {
     match answer.as_list()?.last()?.as_list()? {
         [Value::Int(offset), _] => Some(*offset),
@@ -94,6 +95,7 @@ impl Workload for LogWorkload {
             Some(reached) if Some(reached) < end || !is_end_known => {
                 ReadProgress::Continue(poll(*key, reached.saturating_add(1)))
             }
+            // The response is empty although an acknowledged message should be there.
             None if Some(*from) <= end => ReadProgress::Behind,
             _ => ReadProgress::Complete,
         }

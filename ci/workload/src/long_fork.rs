@@ -1,10 +1,12 @@
 //! Groups of keys that are written one after the other, each once, while others read whole groups.
 //!
-//! In Jepsen's `long-fork`, writers do not read. No snapshot explains two readers that see two
-//! writes in opposite orders, as from copies that receive the writes in different orders.
+//! In Jepsen's `long-fork`, writers do not read. The anomaly is two readers that see two writes in
+//! opposite orders, which no snapshot explains. It can come from replicas that receive the writes
+//! in different orders.
 //!
-//! In `predicates`, a writer has searched for the existing keys (G2 of Adya, 1999). No order
-//! explains two writers that each miss the other's key. Locks on rows allow it: there was no row.
+//! In `predicates`, a writer first searches for the existing keys (G2 of Adya, 1999). The anomaly
+//! is two writers that each miss the other's key, which no serial order explains. Row locks allow
+//! it, because there was no row to lock.
 
 use rand_chacha::ChaCha8Rng;
 use tribunal_histories::Value;
@@ -16,7 +18,7 @@ use super::{LoadParams, SCAN, Workload};
 /// The generator of the workloads `long-fork` and `predicates`.
 pub struct LongFork {
     params: LoadParams,
-    /// Whether keys are searched for by what they hold, also by who writes.
+    /// True for `predicates`, in which readers and writers search for keys by their values.
     searches: bool,
     worker_streams: Vec<ChaCha8Rng>,
     groups: KeyGroups,
@@ -39,7 +41,7 @@ impl LongFork {
         }
     }
 
-    /// A transaction that reads by key, or by what keys hold.
+    /// Turns a transaction into a `scan`, which reads by value, if the workload searches.
     fn maybe_scan(&self, mut invocation: Invocation) -> Invocation {
         if self.searches {
             invocation.f = SCAN.to_owned();
@@ -61,7 +63,7 @@ impl Workload for LongFork {
         if self.searches {
             micros = self.groups.reads(first);
         }
-        // By its value a key can be searched for.
+        // A key holds its own number, so that a search by value can find it.
         micros.push(micro("w", key, Value::Int(key)));
         self.maybe_scan(txn(micros))
     }

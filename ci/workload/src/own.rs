@@ -1,4 +1,4 @@
-//! Workloads of the user's own: a model, its clients and a checker, each of which is a program.
+//! A user's own workloads. Each has up to three programs: a model, its clients and a checker.
 //!
 //! | module | holds |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | [`needed_files`] | the files without which its programs do not run |
 //! | [`kept`] | the copies in the folder of a run |
 //!
-//! Describing such a workload starts nothing. Commands that only read a run's folder describe it
+//! Describing such a workload starts no program. Commands that only read a run's folder describe it
 //! too, and must not run a program that the folder names.
 
 pub mod kept;
@@ -82,7 +82,8 @@ pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static Workload
 }
 
 impl OwnPrograms {
-    /// Returns the programs of this table, which are the same for every caller.
+    /// Returns the programs of this table. Every caller gets the same instance, which is never
+    /// freed.
     pub fn of(name: &str, table: &WorkloadTable, here: &Path) -> &'static OwnPrograms {
         static KNOWN: Mutex<Vec<&OwnPrograms>> = Mutex::new(Vec::new());
         let mut known = KNOWN.lock();
@@ -115,7 +116,8 @@ impl OwnPrograms {
         }
     }
 
-    /// `None` if it only adds a checker to a workload that does not exist.
+    /// Describes the workload. `None` if the table only adds a checker to a built-in workload that
+    /// does not exist.
     fn describe(&'static self) -> Option<WorkloadInfo> {
         let own = Some(self);
         let Some(clients) = &self.clients else {
@@ -137,7 +139,7 @@ impl OwnPrograms {
         })
     }
 
-    /// The judge of its own operations.
+    /// The judge of the workload's own operations.
     pub fn judge(&self) -> Judge {
         match self.model() {
             Some(model) => Judge::History(Checker::Order(model.spec())),
@@ -153,8 +155,8 @@ impl OwnPrograms {
         self.table.has_own_operations()
     }
 
-    /// Whether its operations get pressure without a flag. Nobody knows how a checker of the user's
-    /// own copes with a long history, so by default only those of a model do.
+    /// Returns whether the workload gets bursts of contention without a flag. By default, only a
+    /// workload with a model does, because a user's own checker may not cope with a long history.
     pub fn wants_pressure(&self) -> bool {
         self.table.pressure.unwrap_or(self.model.is_some())
     }
@@ -182,7 +184,8 @@ impl OwnPrograms {
         Ok(())
     }
 
-    /// A missing checker would only show after the run, which may take all night.
+    /// Checks that the checker exists. Otherwise its absence would only show after the run, which
+    /// may take all night.
     fn find_checker(&self, manifest: &Manifest) -> Result<(), String> {
         let Some(command) = &self.table.check else {
             return Ok(());
@@ -243,7 +246,8 @@ impl OwnPrograms {
     }
 }
 
-/// A program with a slash in its name is relative to `here`, as elsewhere in a manifest.
+/// Fills in a command. A program with a slash in its name is relative to `here`, as elsewhere in a
+/// manifest.
 fn command_line(command: &Command<WorkloadWord>, here: &Path, history: &Path) -> CommandLine {
     let mut words = command.0.iter().map(|word| word.fill(here, history));
     let name = words.next().unwrap_or_default();
@@ -291,7 +295,8 @@ class Register:
 serve(Register)
 ";
 
-    /// A history with unknown outcomes. In every second one, a read returns any value.
+    /// Generates a history with unknown outcomes. In every second history, a read returns an
+    /// arbitrary value.
     fn random_history(seed: u64) -> History {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let shape = Shape {

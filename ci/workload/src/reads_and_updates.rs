@@ -1,4 +1,4 @@
-//! Reads, and changes that do not depend on what a key holds.
+//! Workloads of reads, and of changes that do not depend on a key's current value.
 //!
 //! | workload | change | shows |
 //! |---|---|---|
@@ -6,7 +6,8 @@
 //! | `set` | adds an element, as in Jepsen's `set` | an acknowledged element is missing: it is lost, or the read is stale |
 //! | `local-reads` | writes a value | what single nodes have; see [`tribunal_checker::local_reads`] |
 //!
-//! No element is added twice and no value written twice, so that a read names the changes it saw.
+//! No element is added twice and no value is written twice, so that a read identifies the changes
+//! that it saw.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -21,9 +22,9 @@ pub struct ReadsAndUpdates {
     worker_streams: Vec<ChaCha8Rng>,
     keys: KeyPool,
     next_value: i64,
-    /// Of a hundred operations so many read.
+    /// The percentage of reads.
     reads_in_100: u32,
-    /// What reads a key, and what changes it.
+    /// The names of the operations that read a key and that change it.
     operations: [&'static str; 2],
 }
 
@@ -32,12 +33,13 @@ impl ReadsAndUpdates {
         ReadsAndUpdates::new(params, 50, ["read", INCREMENT])
     }
 
-    /// Each read answers all there is, so there are few.
+    /// Creates the workload `set`. It has few reads, because each returns the whole set.
     pub fn of_sets(params: LoadParams) -> Self {
         ReadsAndUpdates::new(params, 25, ["read", "add"])
     }
 
-    /// Most workers read, each at a node of its own, since it is old nodes that are on trial.
+    /// Creates the workload `local-reads`. Most operations are reads, each at the worker's own
+    /// node, because the test is about stale nodes.
     pub fn with_local_reads(params: LoadParams) -> Self {
         ReadsAndUpdates::new(params, 70, [GET, SET])
     }
@@ -101,7 +103,7 @@ impl Workload for ReadsAndUpdates {
             .collect()
     }
 
-    /// Never a local read, which any node that runs would answer.
+    /// Uses an ordinary read. Any running node would answer a local read.
     fn probe(&self) -> Invocation {
         read(self.keys.probe_key())
     }

@@ -1,10 +1,12 @@
 //! Reads, writes and compare-and-sets of many keys, each a register of its own.
 //!
-//! Keys alternate between two kinds of values, which expose different mistakes. If every value is
-//! distinct, a read names the write that it saw, and a lost or repeated write shows at once. With
-//! few values, a cas often finds what it expects, so a cas that takes effect twice shows. Half of
-//! the workers only read: writers that wait behind a fault must not starve the reads that would
-//! show a stale node.
+//! Keys alternate between two kinds of values, which expose different bugs. If every value is
+//! distinct, a read identifies the write that it saw, and a lost or repeated write shows at once.
+//! With few values, a cas often finds the value that it expects, so a cas that takes effect twice
+//! shows.
+//!
+//! Half of the workers only read: writers that wait behind a fault must not starve the reads that
+//! would show a stale node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -20,10 +22,10 @@ use super::{CAS_FROM_NIL, Contest, LoadParams, Workload, op, read, value_after};
 /// The number of values that a key with a small domain takes.
 const DOMAIN: i64 = 5;
 
-/// The number of lately seen values that a key remembers for its next cas.
+/// The number of recently seen values that are remembered for a key's next cas.
 const REMEMBERED: usize = 4;
 
-/// One of this many contests has writes, which a store may treat differently. The others have cas.
+/// One contest in this many uses writes, which a store may treat differently. The others use cas.
 const WRITE_CONTEST_PERIOD: u64 = 4;
 
 pub struct RegisterWorkload {
@@ -31,11 +33,12 @@ pub struct RegisterWorkload {
     has_cas: bool,
     has_distinct_values: bool,
     reads: Option<Share>,
-    /// What a cas expects of a key that seems to be empty.
+    /// The value that a cas expects of a key that seems to be empty: nil, or 0 if the system has no
+    /// cas from nil.
     empty: Value,
     keys: KeyPool,
     recent: BTreeMap<i64, VecDeque<Value>>,
-    /// The keys that nobody has read since a crash. A write would hide what it has lost.
+    /// The keys that no client has read since a crash. A write would hide what the crash has lost.
     unread: BTreeSet<i64>,
     worker_streams: Vec<ChaCha8Rng>,
     next_value: i64,
@@ -59,8 +62,9 @@ impl RegisterWorkload {
         }
     }
 
-    /// Workers go to the nodes in turn. Those of one node alternate, so that each node has a writer
-    /// when it becomes the only one that serves.
+    /// Returns whether a worker only reads. Workers are assigned to the nodes in turn. The workers
+    /// of one node alternate, so that each node has a writer if it becomes the only node that
+    /// serves.
     fn is_reader(&self, worker: usize) -> bool {
         (worker % self.nodes + worker / self.nodes) % 2 == 1
     }
@@ -77,7 +81,7 @@ impl RegisterWorkload {
         let Some(seen) = self.recent.get(&key) else {
             return Value::Null;
         };
-        // The newest half of the time: most cas should have a chance.
+        // Choose the newest value half of the time, so that most cas have a chance to succeed.
         let stream = &mut self.worker_streams[worker];
         let newest = stream.random_bool(0.5);
         let at = match newest {
@@ -104,6 +108,7 @@ impl Workload for RegisterWorkload {
         let (f, value) = if draw % 2 == 0 || !self.has_cas {
             ("write", self.new_value(worker, key))
         } else {
+            // Nil sorts below every number, so this replaces nil with `empty`.
             let old = self.old_value(worker, key).max(self.empty.clone());
             let new = self.new_value(worker, key);
             ("cas", Value::List(vec![old, new]))
@@ -136,7 +141,8 @@ impl Workload for RegisterWorkload {
         Some([self.write_to(key), read(key)])
     }
 
-    /// Two cas that both replace the empty value are a violation by themselves.
+    /// Prefers a cas from nil for each change, because two that both succeed are a violation by
+    /// themselves.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let key = self.keys.allocate();
         self.contests += 1;
@@ -215,7 +221,7 @@ mod tests {
     #[test]
     fn keys_are_used_up_and_replaced() {
         let mut asked: BTreeMap<Value, u64> = BTreeMap::new();
-        // Idle ones are read now and then.
+        // Idle keys are read now and then, so count only the changes.
         let changes = |invocation: &Invocation| invocation.f != "read";
         for invocation in drawn(3, 2_000).into_iter().filter(changes) {
             *asked.entry(invocation.key).or_default() += 1;

@@ -16,16 +16,18 @@ use tribunal_checker::watches::{STORE, WATCH};
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-/// No text is longer than 2^18 bytes: etcd, ZooKeeper and NATS refuse about four times as much.
+/// The limit on the length of a text, as a power of two. etcd, ZooKeeper and NATS refuse about four
+/// times as much as 2^18 bytes.
 const EXPONENT_MAX: u64 = 18;
 
-/// An element is shorter by this many halvings, because every read returns its whole list.
+/// The number of times that an element's length is halved. Elements are shorter, because every read
+/// returns the whole list.
 const ELEMENT_SHIFT: u64 = 6;
 
 /// With [`Sizes::Mixed`], one of this many values is a text.
 const MIXED_PERIOD: u64 = 4;
 
-/// How much of a wrong text the history shows.
+/// The number of characters of a wrong text that the history shows.
 const CHARACTERS_SHOWN: usize = 24;
 
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
@@ -55,20 +57,20 @@ impl fmt::Display for Sizes {
 pub struct Padding {
     sizes: Sizes,
     seed: u64,
-    /// Random letters, of which each text is a part.
+    /// Random letters. Each text is a slice of them.
     letters: String,
 }
 
 /// A value in an operation that the system stores.
 struct Stored<'a> {
     key: i64,
-    /// Whether it is one of many in a list or set.
+    /// True if the value is an element of a list or a set.
     is_element: bool,
     value: &'a mut Value,
 }
 
 impl Padding {
-    /// `None` if all values stay numbers.
+    /// Creates a padding, or returns `None` if all values stay numbers.
     pub fn new(sizes: Sizes, seed: u64) -> Option<Padding> {
         if sizes == Sizes::Small {
             return None;
@@ -81,13 +83,13 @@ impl Padding {
         })
     }
 
-    /// One of the longest texts that a system gets.
+    /// A text of the greatest length that a system gets.
     pub fn longest_text() -> String {
         let letters = (0..(1 << EXPONENT_MAX) - 2).map(letter_at);
         "0:".chars().chain(letters).collect()
     }
 
-    /// The operation as the system gets it.
+    /// Returns the operation as the system gets it, with texts for some of its numbers.
     pub fn enlarge(&self, invocation: &Invocation) -> Invocation {
         let mut sent = invocation.clone();
         for stored in in_request(&invocation.f, &invocation.key, &mut sent.value) {
@@ -112,13 +114,15 @@ impl Padding {
         texts
     }
 
-    /// Turns the answer to an operation into what the history gets.
+    /// Turns the texts in a response back into numbers, for the history.
     pub fn reduce(&self, invocation: &Invocation, answer: &mut Value) {
         for stored in in_answer(&invocation.f, &invocation.key, answer) {
             *stored.value = self.recorded_form(&stored);
         }
     }
 
+    /// The value that the system stores for a number. It depends only on the seed, the key and the
+    /// number.
     fn stored_form(&self, place: &Stored<'_>, number: i64) -> Value {
         let drawn = mix(mix(mix(self.seed) ^ place.key as u64) ^ number as u64);
         let least_exponent = match self.sizes {
@@ -137,6 +141,8 @@ impl Padding {
         Value::Text(format!("{number}:{letters}"))
     }
 
+    /// The value that the history records for a stored value: its number if it is intact, and
+    /// otherwise a description.
     fn recorded_form(&self, stored: &Stored<'_>) -> Value {
         let (number, found) = match &*stored.value {
             Value::Int(number) => (Some(*number), number.to_string()),
@@ -170,7 +176,7 @@ fn describe_damage(number: i64, written: &str, found: &str) -> Value {
     let right = pairs
         .take_while(|(written, found)| written == found)
         .count();
-    // Reports shorten a longer text.
+    // Keep the description short, because reports would cut a longer text.
     let how = if right == found.len() { "cut" } else { "wrong" };
     Value::Text(format!("{number} {how} at {right}"))
 }
@@ -231,7 +237,7 @@ fn of_key<'a>(
     is_element: bool,
     values: impl IntoIterator<Item = &'a mut Value>,
 ) -> Vec<Stored<'a>> {
-    // Only a driver's mistake gives a key that is no number, and the checker reports that.
+    // A key that is not a number can only come from a driver's mistake, which the checker reports.
     let key = if let Value::Int(key) = key { *key } else { 0 };
     let stored = |value| Stored {
         key,
@@ -245,8 +251,8 @@ fn within(drawn: u64, range: Range<u64>) -> u64 {
     range.start + drawn % (range.end - range.start)
 }
 
-/// SplitMix64 (Steele, Lea and Flood, 2014). It must never change: disks that `crashes` has kept hold
-/// the texts that it gave.
+/// SplitMix64 (Steele, Lea and Flood, 2014). This function must never change, because the disks
+/// that `crashes` has kept hold texts that it generated.
 fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

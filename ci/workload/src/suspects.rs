@@ -1,5 +1,5 @@
-//! Every node is asked whom it suspects, again and again. Workers take turns at
-//! the nodes, so that each is asked as often as any other.
+//! The workload of failure detectors. It asks every node again and again which nodes it suspects.
+//! Workers are assigned to the nodes in turn, so that all nodes are asked equally often.
 
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
@@ -11,7 +11,7 @@ pub struct Suspects {
     pub nodes: u8,
 }
 
-/// A question to a node, by its place from 0.
+/// The query for the node at this index, from 0.
 fn query(index: usize, nodes: u8) -> Invocation {
     let node = 1 + index % usize::from(nodes.max(1));
     op(SUSPECTS, Value::Text(format!("n{node}")), Value::Null)

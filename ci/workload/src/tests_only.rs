@@ -6,7 +6,7 @@ use tribunal_runtime::adapter::Invocation;
 
 use super::{BASE, Judge, ObjectKind, RunDefaults, Workload, WorkloadInfo, op};
 
-/// Its history has one operation for each execution of a test.
+/// The workload of the user's tests. Its history has one operation for each execution of a test.
 pub static TESTS_ONLY: WorkloadInfo = WorkloadInfo {
     name: TESTS,
     about: "only the commands of [test], or the one after --",
@@ -22,7 +22,7 @@ pub static TESTS_ONLY: WorkloadInfo = WorkloadInfo {
     ..BASE
 };
 
-/// No worker draws from it, and there is no driver that could perform its probe.
+/// A placeholder generator. No worker uses it, and there is no driver that could perform its probe.
 struct NoOperations;
 
 impl Workload for NoOperations {

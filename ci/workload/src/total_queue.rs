@@ -17,7 +17,7 @@ const OUT_IN_100: u32 = 45;
 pub struct TotalQueue {
     worker_streams: Vec<ChaCha8Rng>,
     queues: i64,
-    /// The queue before the first: no operation uses it.
+    /// The queue just before the first queue. Only probes use it.
     unused: i64,
     next_element: i64,
 }

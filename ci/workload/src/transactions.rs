@@ -12,36 +12,40 @@ pub fn txn(micros: Vec<Value>) -> Invocation {
     op(TXN, Value::Null, Value::List(micros))
 }
 
-/// `["r", key, null]`.
+/// Builds the micro-operation `["r", key, null]`.
 pub fn read(key: i64) -> Value {
     micro("r", key, Value::Null)
 }
 
-/// `["append", key, value]` or another that says what to do with a key.
+/// Builds a *micro-operation*, which is one step of a transaction, such as
+/// `["append", key, value]`.
 pub fn micro(f: &str, key: i64, value: Value) -> Value {
     Value::List(vec![f.into(), Value::Int(key), value])
 }
 
-/// The first key that a workload may use. Reads of the keys before it show whether every part of a
-/// store serves that spreads its keys over the nodes by their remainder.
+/// The first key that a workload may use. One key for each node comes before it, for the probe. If
+/// a store spreads its keys over the nodes by their remainder, reading those keys shows whether
+/// every node serves.
 pub fn first_key(params: &LoadParams) -> i64 {
     params.keys_from + i64::from(params.nodes.max(1))
 }
 
-/// Reads a key of each node, none of which the workload touches.
+/// A transaction that reads one key for each node. The workload never touches these keys.
 pub fn probe(params: &LoadParams) -> Invocation {
     txn((params.keys_from..first_key(params)).map(read).collect())
 }
 
-/// Draws which of the keys, or groups of them, a transaction asks for.
+/// The distribution from which a transaction chooses its keys, or groups of keys.
 pub enum Distribution {
-    /// Each as often as any other.
+    /// A uniform distribution over this number of keys.
     Even(usize),
-    /// The second half as often as the first, the third a third as often, and so on
-    /// (Zipf's law); each has the share that begins where the one before it ends.
+    /// Zipf's law: the second key comes half as often as the first, the third a third as often, and
+    /// so on. The list holds the cumulative weights.
     Zipf(Vec<u64>),
 }
 
+/// The weight of the first key under Zipf's law. It is large, so that integer division stays
+/// accurate.
 const FIRST_SHARE: u64 = 1 << 32;
 
 impl Distribution {
@@ -69,19 +73,19 @@ impl Distribution {
     }
 }
 
-/// Keys that are asked for together, a few groups of them at a time.
+/// Groups of keys that transactions use together. A few groups are in use at a time.
 pub struct KeyGroups {
-    /// How many keys each has; they follow one another, and so belong to different nodes.
+    /// The number of keys in a group. They are consecutive, and so belong to different nodes.
     pub size: i64,
     first_key: i64,
     next_key: i64,
     spread: Distribution,
-    /// The first key of each, and how often it was asked for.
+    /// The first key of each group in use, and the number of its uses.
     used: Vec<(i64, u64)>,
 }
 
 impl KeyGroups {
-    /// As many as the parameters have keys for.
+    /// Creates as many groups as fit into `params.keys`, and at least one.
     pub fn new(params: &LoadParams) -> KeyGroups {
         let size = params.txns.keys.max(1);
         let count = (params.keys / usize::from(size)).max(1);
@@ -104,8 +108,8 @@ impl KeyGroups {
         self.used[place].0
     }
 
-    /// Counts one more use of the group at a place, and puts a new one there if it had so
-    /// many: its first key, and how often it was used before.
+    /// Counts one more use of the group at `place`. A group that has had `most` uses is first
+    /// replaced by a new group. Returns the group's first key, and the number of its earlier uses.
     pub fn take(&mut self, place: usize, most: u64) -> (i64, u64) {
         if self.used[place].1 >= most {
             self.used[place] = (self.next_key, 0);
@@ -116,12 +120,12 @@ impl KeyGroups {
         before
     }
 
-    /// Reads of all keys of the group that begins with this one.
+    /// Returns reads of all keys of the group that begins with `first`.
     pub fn reads(&self, first: i64) -> Vec<Value> {
         (first..first + self.size).map(read).collect()
     }
 
-    /// A transaction for each group there was, which reads it.
+    /// Returns a transaction that reads each group that has ever been in use.
     pub fn final_reads(&self) -> Vec<Invocation> {
         let firsts = (self.first_key..self.next_key).step_by(self.size as usize);
         firsts.map(|first| txn(self.reads(first))).collect()

@@ -1,8 +1,8 @@
-//! Acknowledged writes that no final read has returned.
+//! Tracks the acknowledged writes that no final read has returned.
 //!
-//! The checkers of logs and of transactions can accept a history in which a write vanishes: nobody
-//! may have polled its offset, and most isolation levels allow a read of an older state. So a run
-//! keeps its own account. The checkers of other objects judge the final reads strictly.
+//! The checkers of logs and of transactions can accept a history in which a write vanishes: no
+//! client may have polled its offset, and most isolation levels allow a read of an older state. So
+//! a run keeps its own record. The checkers of other objects check the final reads strictly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -22,22 +22,22 @@ pub struct UnreadWrites {
     /// The messages of each log, or the elements of each list.
     elements: BTreeMap<Value, BTreeSet<Value>>,
     registers: BTreeMap<Value, UnreadRegister>,
-    /// Whether any value of a register counts as its read. Below snapshot isolation, a system need
-    /// not agree with real time on the order of two writes.
+    /// True if reading any value of a register is enough, even a value that was replaced. Below
+    /// snapshot isolation, a system need not agree with real time on the order of two writes.
     accepts_replaced_values: bool,
 }
 
 /// The acknowledged writes of a register.
 #[derive(Default)]
 struct UnreadRegister {
-    /// The value of the write that began last, and its beginning.
+    /// The value of the write that began last, and the time when it began.
     latest: (Value, Duration),
-    /// The end of the write of each value.
+    /// The time at which the write of each value ended.
     completed: BTreeMap<Value, Duration>,
 }
 
 impl UnreadWrites {
-    /// Returns an account for a run with this judge.
+    /// Creates an empty record for a run with this judge.
     pub fn for_judge(judge: Judge) -> UnreadWrites {
         let accepts_replaced_values = match judge {
             Judge::History(Checker::Level(level)) => !level.implies(Level::SnapshotIsolation),
@@ -49,7 +49,7 @@ impl UnreadWrites {
         }
     }
 
-    /// Adds the writes of an operation that took effect in this time.
+    /// Adds the writes of an operation that took effect within this range of time.
     pub fn add_acknowledged(&mut self, operation: &Invocation, time: Range<Duration>) {
         if operation.f == SEND {
             self.add_element(&operation.key, &operation.value);
@@ -88,14 +88,14 @@ impl UnreadWrites {
         }
     }
 
-    /// Whether a transaction reads a key that has an unread write.
+    /// Returns whether a transaction reads a key that has an unread write.
     pub fn has_write_for(&self, read: &Invocation) -> bool {
         let steps = steps_of(read).iter();
         let mut keys = steps.filter_map(key_of_step);
         keys.any(|key| self.elements.contains_key(key) || self.registers.contains_key(key))
     }
 
-    /// Counts the unread writes, and names one. `None` if all were read.
+    /// Describes the unread writes by their number and one example. `None` if all were read.
     pub fn describe(&self) -> Option<String> {
         let registers = self.registers.iter();
         let mut writes = Vec::from_iter(registers.map(|(key, register)| (key, &register.latest.0)));
@@ -115,6 +115,7 @@ impl UnreadWrites {
         elements.insert(element.clone());
     }
 
+    /// Removes the writes that the read of a key's `value` accounts for.
     fn remove_value(&mut self, key: &Value, value: &Value) {
         let is_replaced = self
             .registers
@@ -140,7 +141,7 @@ impl UnreadWrites {
 }
 
 impl UnreadRegister {
-    /// Whether the write of this value had ended before another acknowledged one began.
+    /// Returns whether the write of this value had ended before another acknowledged write began.
     fn has_replaced(&self, value: &Value) -> bool {
         let completed = self.completed.get(value);
         completed.is_some_and(|completed| *completed < self.latest.1)

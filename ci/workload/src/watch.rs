@@ -1,9 +1,11 @@
-//! Keys that are written, erased and compacted, and watchers that follow their changes.
+//! The workload `watch`: keys that are written, erased and compacted, and watchers that follow
+//! their changes.
 //!
-//! Each worker is a watcher too. It goes on after its last event, so its driver can keep one stream
-//! open. Half of the workers watch through a separate client, whose stream stays open while its node is
-//! cut off and catches up. The others resume on a new stream after a fault. They also jump back to a
-//! recent change now and then, where the system must tell old events from compacted ones.
+//! Each worker is also a watcher. It continues after its last event, so its driver can keep one
+//! stream open. Half of the workers watch through a separate client, whose stream stays open while
+//! its node is cut off and catches up. The others resume on a new stream after a fault. They also
+//! *jump* back to a recent change now and then, where the system must tell old events from
+//! compacted events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -19,10 +21,10 @@ use super::{LoadParams, ReadProgress, Workload, op};
 const WATCHES_IN_100: u32 = 40;
 const ERASURES_IN_100: u32 = 20;
 
-/// One of this many operations is a compaction.
+/// One operation in this many is a compaction.
 const COMPACTION_PERIOD: u32 = 100;
 
-/// One of this many watches of a worker that jumps starts anew.
+/// A worker that can jump does so in one watch out of this many.
 const JUMP_PERIOD: u32 = 4;
 
 /// The number of changes to which a watcher may jump back, and up to which a compaction may reach.
@@ -35,15 +37,17 @@ type Position = (i64, i64);
 
 pub struct WatchWorkload {
     worker_streams: Vec<ChaCha8Rng>,
-    /// The checker takes no longer for a long history of one key, so the keys stay.
+    /// The keys in use. They are never replaced, because a long history of one key does not slow
+    /// this checker down.
     keys: Range<i64>,
     nodes: usize,
     can_compact: bool,
     next_value: i64,
-    /// Where the next watch of each worker starts.
+    /// The position at which each worker's next watch starts.
     watchers: Vec<Position>,
     recent: VecDeque<Position>,
-    /// The change at which the latest compaction has stopped. It is the oldest one that is left.
+    /// The change at which the latest compaction has stopped, which is the oldest change that is
+    /// left.
     boundary: Option<Position>,
     /// The revision of the last acknowledged change of each key.
     last: BTreeMap<i64, i64>,
@@ -66,7 +70,8 @@ impl WatchWorkload {
         }
     }
 
-    /// Workers take the nodes in turn. Each node gets both kinds, also among an even number of nodes.
+    /// Returns whether a worker's watches may jump back. Workers are assigned to the nodes in turn.
+    /// Each node gets both kinds of worker, even if the number of nodes is even.
     fn can_jump(&self, worker: usize) -> bool {
         (worker % self.nodes + worker / self.nodes) % 2 == 1
     }
@@ -100,8 +105,9 @@ fn watch((key, from): Position) -> Invocation {
     op(WATCH, key, Value::Int(from))
 }
 
-/// The revision from which a watch goes on after this answer. `None` if it stays where it is.
+/// The revision from which a watch continues after this response. `None` if it stays where it is.
 fn next_revision(answer: &Value) -> Option<i64> {
+    // A number instead of events is the oldest revision that a compaction has left.
     if let Value::Int(oldest) = answer {
         return Some(*oldest);
     }
@@ -165,7 +171,8 @@ impl Workload for WatchWorkload {
         }
     }
 
-    /// A node that is cut off answers a watch too, so the probe erases a key that does not exist.
+    /// Erases a key that does not exist. A watch would not do, because even a node that is cut off
+    /// answers it.
     fn probe(&self) -> Invocation {
         op(ERASE, self.keys.start - 1, Value::Null)
     }
@@ -183,7 +190,7 @@ mod tests {
         workload.observe(worker, asked, &answer);
     }
 
-    /// The revisions from which a worker watches if no watch has an answer.
+    /// The revisions from which a worker watches if no watch gets a response.
     fn starts(workload: &mut WatchWorkload, worker: usize) -> Vec<Value> {
         let drawn = (0..500).map(|_| workload.next(worker));
         let starts = drawn.filter(|it| it.f == WATCH).map(|it| it.value);

@@ -1,9 +1,9 @@
-//! Groups of keys, of which each transaction reads all and writes one (the write skew of Berenson
-//! et al., "A Critique of ANSI SQL Isolation Levels", 1995).
+//! Groups of keys, in which each transaction reads all keys and writes at most one (the write skew
+//! of Berenson et al., "A Critique of ANSI SQL Isolation Levels", 1995).
 //!
-//! If two transactions each miss what the other writes, no order explains them, but most ways to
-//! save locks allow it. Every value is written once, and every writer has read the value that it
-//! overwrites, so the order of a key's versions is known.
+//! If two transactions each miss the other's write, no serial order explains them, but most schemes
+//! that save on locks allow it. Every value is written once, and every writer has read the value
+//! that it overwrites, so the order of a key's versions is known.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -35,7 +35,8 @@ impl Workload for WriteSkew {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
         let slot = self.groups.draw(stream);
-        // A transaction asks each of the keys at least once.
+        // A transaction uses every key of its group, so a group lasts for `operations_per_key`
+        // transactions.
         let (first, _) = self.groups.take(slot, self.params.operations_per_key);
         let mut micros = self.groups.reads(first);
         if !self.params.txns.reads.draw(stream) {

@@ -1,5 +1,5 @@
-//! Keeps a workload's programs in the folder of a run, so that its history can be judged again
-//! after they have changed, or on another machine.
+//! Keeps a workload's programs in the folder of a run, so that its history can be checked again
+//! after they have changed, or on another host.
 //!
 //! ```text
 //!   workload/
@@ -7,7 +7,8 @@
 //!     model.py         the files that they need
 //! ```
 //!
-//! If they need files from outside of `{here}`, the copy begins that many folders higher:
+//! If the programs need files from outside `{here}`, the copy begins as many folders higher as it
+//! takes:
 //!
 //! ```text
 //!   workload/
@@ -29,9 +30,11 @@ use tribunal_terminal::output::shell_path;
 
 use super::OwnPrograms;
 
-/// A larger file is a compiled program. A soak would fill the disk with its copies, so it is linked.
+/// The size limit for copying. A larger file is a compiled program, and is hard-linked, because a
+/// soak would fill the disk with its copies.
 const COPIED_BYTES_MAX: u64 = 1 << 20;
 
+/// The content of `workload.json`.
 #[derive(Serialize, Deserialize)]
 struct KeptWorkload {
     name: String,
@@ -56,7 +59,8 @@ impl OwnPrograms {
         let mut files = self.needed_files(run)?;
         let original = self.here.canonicalize()?;
         let inner = inner_folder(&original, &files);
-        // Above the root, `..` leads nowhere, and would lead out of the copy.
+        // Drop paths that climb above the root. There `..` has no effect, but in the copy it would
+        // lead out of the folder.
         files.retain(|file| levels_up(file) <= inner.components().count());
 
         let here = folder.join(&inner);
@@ -76,7 +80,8 @@ impl OwnPrograms {
     }
 }
 
-/// The last names of the folder `here`: as many as it takes to keep all files within the copy.
+/// Returns the last components of the folder `here`: as many as it takes to keep all files within
+/// the copy.
 fn inner_folder(here: &Path, files: &BTreeSet<PathBuf>) -> PathBuf {
     let levels = files.iter().map(|file| levels_up(file)).max().unwrap_or(0);
     let is_name = |it: &Component<'_>| matches!(it, Component::Normal(_));
@@ -120,7 +125,8 @@ pub fn read(run: &Path) -> anyhow::Result<Option<&'static OwnPrograms>> {
     Ok(Some(OwnPrograms::of(&kept.name, &kept.commands, &here)))
 }
 
-/// The advice for a failure of the programs that a run has kept, which may lack a file.
+/// Returns advice for a failure of the programs that a run has kept, because the copy may lack a
+/// file.
 pub fn advise_on_failure(run: &Path) -> Option<String> {
     let kept = KeptWorkload::read(run).ok()??;
     if let Some(file) = read(run).ok()??.missing_outside_file() {

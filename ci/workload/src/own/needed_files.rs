@@ -10,10 +10,11 @@ use tribunal_adapter::Manifest;
 
 use super::OwnPrograms;
 
-/// A listed folder with more files is probably a whole project, which every run would copy.
+/// The maximum number of listed files. A folder with more is probably a whole project, which every
+/// run would copy.
 const LISTED_FILES_MAX: usize = 1_000;
 
-/// A larger file is no wrapper that somebody has written.
+/// The maximum size of a shell script. A larger file is not a handwritten wrapper.
 const SCRIPT_BYTES_MAX: u64 = 1 << 16;
 
 impl OwnPrograms {
@@ -35,13 +36,13 @@ impl OwnPrograms {
         Ok(())
     }
 
-    /// The needed files, relative to the folder of the programs. Only the beginning of a path may
-    /// have `..`. A listed folder may contain the folder of the `run`, which is left out.
+    /// Returns the needed files, relative to the folder of the programs. Only the beginning of a
+    /// path may have `..`. If a listed folder contains the folder of the `run`, that is left out.
     pub(super) fn needed_files(&self, run: &Path) -> io::Result<BTreeSet<PathBuf>> {
         let mut files = BTreeSet::new();
         for word in self.command_words() {
             self.add_named(&self.here.join(&word), &mut files);
-            // As in `sh -c "exec ./model"`.
+            // A word with a space may be a script, as in `sh -c "exec ./model"`.
             if word.contains(' ') {
                 self.add_mentioned(&word, &self.here, &mut files);
             }
@@ -101,8 +102,8 @@ impl OwnPrograms {
         }
     }
 
-    /// Adds the files that a script in `folder` mentions. Hidden ones may hold secrets, so they
-    /// must be listed.
+    /// Adds the files that a script in `folder` mentions. Hidden files may hold secrets, so they
+    /// are kept only if the manifest lists them.
     fn add_mentioned(&self, script: &str, folder: &Path, files: &mut BTreeSet<PathBuf>) {
         for path in possible_paths(script).filter(|path| !is_hidden(path)) {
             self.add_named(&folder.join(path), files);
@@ -110,8 +111,8 @@ impl OwnPrograms {
         }
     }
 
-    /// `None` unless the path goes through the folder of the programs. A command would not find the
-    /// copy of any other file.
+    /// Returns the path relative to the folder of the programs, or `None` if it does not go through
+    /// that folder. A command would not find the copy of any other file.
     fn relative_path(&self, path: &Path) -> Option<PathBuf> {
         let mut relative = PathBuf::new();
         for component in path.strip_prefix(&self.here).ok()?.components() {
@@ -124,7 +125,8 @@ impl OwnPrograms {
         Some(relative)
     }
 
-    /// The way to a file over a common folder, such as `../lib/names.py`. `None` if that is the root.
+    /// Returns the path to a file by way of a common ancestor, such as `../lib/names.py`. `None` if
+    /// the only common ancestor is the root.
     fn path_over_ancestor(&self, file: &Path) -> Option<PathBuf> {
         let (here, file) = (self.here.canonicalize().ok()?, file.canonicalize().ok()?);
         let mut upwards = PathBuf::new();

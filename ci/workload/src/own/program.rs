@@ -1,5 +1,5 @@
-//! The processes of a model. A request carries its state, so any of them can answer it, and each
-//! thread of a search gets one.
+//! A pool of processes that run a user's model. A request carries the model's state, so any process
+//! can answer it, and each thread of a search gets its own.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -17,7 +17,7 @@ use super::protocol::{Hello, HelloReply, Request, StepLine, VERSION};
 pub struct ModelProgram {
     command: CommandLine,
     folder: PathBuf,
-    /// Set by the first process.
+    /// The program's reply to `hello`, as the first process gave it.
     description: OnceLock<Result<Description, String>>,
     idle: Mutex<Vec<ModelProcess>>,
 }
@@ -60,7 +60,8 @@ impl ModelProgram {
         description.as_ref().map_err(String::clone)
     }
 
-    /// The description of a program that must have a model.
+    /// Returns the interface of the program's model. Fails if the model has no change, or has an
+    /// eventual read with parameters.
     pub fn interface(&self) -> Result<&ModelInterface, String> {
         let interface = &self.describe()?.interface;
         let changes = |it: &ModelOperation| !it.access.is_read();
@@ -94,16 +95,18 @@ impl ModelProgram {
         };
 
         let reply = process.request(&request.to_line());
+        // After an error, the process is dropped rather than returned to the pool.
         let reply = reply.map_err(|why| self.mistake(&why))?;
         self.idle().push(process);
         Ok(reply)
     }
 
-    /// An error that names the program. `what` is the predicate.
+    /// Formats an error that names the program. `what` is the rest of the sentence.
     pub fn mistake(&self, what: &str) -> String {
         format!("the model `{}` {what}", super::shown(&self.command))
     }
 
+    /// Starts a further process, and checks that it has the same initial state as the first.
     fn start_another(&self, initial: &ModelState) -> Result<ModelProcess, String> {
         let (process, hello) = self.start_process()?;
         let other = ModelState::new(&hello.state, None);
@@ -138,7 +141,7 @@ impl ModelProgram {
     }
 }
 
-/// A program as the checker sees it.
+/// A model's program, behind the checker's trait `Model`.
 pub struct SharedModel(pub Arc<ModelProgram>);
 
 impl Model for SharedModel {

@@ -79,10 +79,10 @@ pub struct Hello {
     #[serde(default)]
     pub state: Json,
     pub saved: Option<String>,
-    /// Whether it answers `visit`.
+    /// True if the program has a client, and so answers `visit`.
     #[serde(default)]
     pub client: bool,
-    /// Files that it needs, besides those in its command.
+    /// The files that the program needs, in addition to those in its command.
     #[serde(default)]
     pub files: Vec<String>,
 }
@@ -118,12 +118,13 @@ pub struct OutcomeLine {
     answer: Value,
     #[serde(default)]
     unordered: bool,
-    /// Left out if the state stays the same. Nil is a state like any other.
+    /// The new state, which is left out if the state stays the same. Nil is a state like any other.
     #[serde(default, deserialize_with = "present")]
     state: Option<Json>,
     saved: Option<String>,
 }
 
+/// Deserializes a field that is present, so that `null` becomes `Some` rather than `None`.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)
 }

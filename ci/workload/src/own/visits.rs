@@ -1,8 +1,9 @@
-//! The operations that the user's clients draw. A *visit* is a short sequence of operations of one
-//! client on one key, in which each may depend on the answers before it.
+//! The operations that a user's client program generates. A *visit* is a short sequence of
+//! operations of one client on one key, in which each operation may depend on the earlier
+//! responses.
 //!
 //! Tribunal chooses the keys. The seed and the name of a visit depend only on the campaign's seed,
-//! its worker and its number, so the same seed draws the same visits.
+//! the visit's worker and its number, so the same seed generates the same visits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -22,26 +23,27 @@ use super::protocol::{Request, VisitLine};
 use crate::keys::KeyPool;
 use crate::{LoadParams, Workload, op};
 
-/// Each change with an unknown outcome multiplies the search of its key. At this many, the key is
-/// replaced, and its visits end.
+/// The number of changes with an unknown outcome at which a key is replaced, and its visits end.
+/// Each such change multiplies the work of checking the key.
 const UNKNOWN_MAX: usize = 4;
 
-/// A client that ends this many visits in a row without an operation has none.
+/// The number of consecutive visits without an operation after which a client is taken to have
+/// none.
 const EMPTY_VISITS_MAX: usize = 1_000;
 
-/// The number of visits, and of operations in each, in which a change is looked for.
+/// The number of visits, and of operations in each, that are searched for a change.
 const CHANGE_TRIES: usize = 10;
 
-/// Every language can read a seed below this from JSON.
+/// The upper bound of a visit's seed. Every language can read a number below it from JSON.
 const SEED_LIMIT: u64 = 1 << 53;
 
-/// The streams of seeds come after those of all workers.
+/// The number of the first random stream for seeds. These streams come after those of all workers.
 const FIRST_SEED_STREAM: u64 = 1 << 32;
 
 /// The program that has the clients.
 pub struct Clients {
     program: ModelProgram,
-    /// Held during a request, so that the one process that knows the visits gets it.
+    /// Held during a request, so that no second process starts. Only one process knows the visits.
     turn: Mutex<()>,
     next_visit: AtomicU64,
     failure: OnceLock<String>,
@@ -82,7 +84,7 @@ impl Clients {
         self.failure.get_or_init(|| why);
     }
 
-    /// After a mistake, every visit ends at once.
+    /// Sends a request to the program. After a mistake, every visit ends at once.
     fn request(&self, request: &Request<'_>) -> VisitLine {
         let _turn = self.turn.lock();
         if self.failure.get().is_some() {
@@ -98,24 +100,28 @@ impl Clients {
     }
 }
 
+/// The workload whose operations come from the visits of a user's clients.
 pub struct Visits {
     programs: &'static OwnPrograms,
     clients: &'static Clients,
     keys: KeyPool,
-    /// One for each worker, and a last one for the harness's own operations.
+    /// A lane for each worker, and a last lane for the harness's own operations.
     lanes: Vec<Lane>,
-    /// A longer visit is ended, so that its worker goes on to new keys.
+    /// The maximum number of operations in a visit. A longer visit is ended, so that its worker
+    /// moves on to new keys.
     visit_max: u64,
     unknown_changes: BTreeMap<i64, usize>,
-    /// The keys that were replaced for their unknown outcomes.
+    /// The keys that were replaced because of their unknown outcomes.
     spent: BTreeSet<i64>,
-    /// The reads that need no argument, except the eventual ones.
+    /// The reads that need no argument, except the eventual reads.
     plain_reads: Vec<String>,
-    /// Without such reads: the reads that clients have drawn, with their keys and arguments.
+    /// The reads that clients have generated, with their keys and arguments. Only recorded if there
+    /// are no `plain_reads`.
     drawn_reads: BTreeSet<(i64, String, Value)>,
     probe: Invocation,
 }
 
+/// The random streams and the current visit of one worker.
 struct Lane {
     key_stream: ChaCha8Rng,
     seed_stream: ChaCha8Rng,
@@ -128,9 +134,9 @@ struct Visit {
     key: i64,
     operations: u64,
     last: Invocation,
-    /// Whether the last operation has not ended yet.
+    /// True if the last operation has not ended yet.
     is_open: bool,
-    /// Nil until the last operation has succeeded.
+    /// The response to the last operation. Nil until that has succeeded.
     answer: Value,
 }
 
@@ -166,7 +172,7 @@ impl Visits {
             probe: op("read", probe_key, Value::Null),
         };
 
-        // Nobody judges the key of the probe, so a change does no harm there.
+        // The key of the probe is never checked, so a change does no harm there.
         let read = visits.plain_read(probe_key);
         if let Some(probe) = read.or_else(|| visits.draw_alone(probe_key, |_| true)) {
             visits.probe = probe;
@@ -178,9 +184,11 @@ impl Visits {
         Some(op(self.plain_reads.first()?, key, Value::Null))
     }
 
-    /// Begins the next visit of a lane that has an operation. `None` after a mistake of the clients.
+    /// Begins a lane's next visit, and skips visits without an operation. `None` after a mistake of
+    /// the clients.
     fn begin(&mut self, lane: usize, key: i64) -> Option<Visit> {
         for _ in 0..EMPTY_VISITS_MAX {
+            // The name is unique across lanes, and does not depend on their timing.
             let name = format!(
                 "c{}",
                 self.lanes[lane].begun * self.lanes.len() as u64 + lane as u64
@@ -207,7 +215,8 @@ impl Visits {
         None
     }
 
-    /// Tells a visit the last answer. `None` if the visit is over.
+    /// Passes the last response to a visit, and gets its next operation. `None` if the visit is
+    /// over.
     fn resume(&mut self, mut visit: Visit) -> Option<Visit> {
         if visit.operations >= self.visit_max || self.spent.contains(&visit.key) {
             self.leave(&visit);
@@ -224,8 +233,9 @@ impl Visits {
         Some(visit)
     }
 
-    /// An outcome is known to be unknown only after a timeout, and many changes begin until then.
-    /// So after the first unknown one, those that are open count too.
+    /// Replaces a key that has too many changes with an unknown outcome. Such an outcome shows only
+    /// after a timeout, and many more changes begin until then. So after the first unknown outcome,
+    /// open changes count too.
     fn replace_if_spent(&mut self, key: i64) {
         let Some(&unknown) = self.unknown_changes.get(&key) else {
             return;
@@ -264,7 +274,8 @@ impl Visits {
         Some(op(&f, key, value))
     }
 
-    /// Draws a single operation for the harness, from visits in which nothing is answered.
+    /// Generates a single operation that `fits`, for the harness. The visits that it uses get only
+    /// nil responses.
     fn draw_alone(&mut self, key: i64, fits: impl Fn(&Invocation) -> bool) -> Option<Invocation> {
         for _ in 0..CHANGE_TRIES {
             let mut next = Some(self.begin(self.lanes.len() - 1, key)?);
@@ -296,7 +307,8 @@ impl Workload for Visits {
             visit = self.begin(worker, key);
         }
 
-        // The run is about to notice the mistake of the clients.
+        // The clients have made a mistake, which the run is about to notice. Send a probe until
+        // then.
         let Some(visit) = visit else {
             return self.probe();
         };
@@ -312,7 +324,7 @@ impl Workload for Visits {
     }
 
     fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
-        // A late answer belongs to an operation that its visit has given up.
+        // Ignore a late response to an operation that its visit has given up.
         let visit = self.lanes[worker].visit.as_mut();
         if let Some(visit) = visit.filter(|visit| visit.last == *invocation) {
             visit.is_open = false;
@@ -329,8 +341,8 @@ impl Workload for Visits {
         }
     }
 
-    /// An unfinished visit may hold something, such as a lock, that only it would give back. So its
-    /// key is replaced.
+    /// Ends the visits of the dismissed workers, and replaces their keys. An unfinished visit may
+    /// hold something, such as a lock, that only it would give back.
     fn dismiss_workers(&mut self, first: usize) {
         for lane in first..self.lanes.len() {
             if let Some(visit) = self.lanes[lane].visit.take() {
@@ -374,7 +386,7 @@ impl Workload for Visits {
     }
 }
 
-/// The program outlives a run, and would keep its visits.
+/// Ends all open visits. The program outlives a run, and would otherwise keep them.
 impl Drop for Visits {
     fn drop(&mut self) {
         for visit in self.lanes.iter().flat_map(|lane| &lane.visit) {
