@@ -1,4 +1,5 @@
-//! Systems that a Compose file describes, alone or with a manifest.
+//! Reads systems that a Compose file describes, with or without a manifest. Each Compose service is
+//! translated into a `[service.NAME]` table.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,8 +17,8 @@ use tribunal_containers::stack::{
 };
 use tribunal_terminal::exit::usage;
 
-/// The least times for the first start of a container, and for a later one. A database creates its
-/// files first, and many images have a JVM.
+/// The minimum time limit for the first start of a container. `RESTART_LIMIT` is that for later
+/// starts. A database creates its files first, and many images have a JVM.
 const START_LIMIT: Duration = Duration::from_secs(120);
 const RESTART_LIMIT: Duration = Duration::from_secs(60);
 
@@ -55,6 +56,7 @@ pub fn read(
     keys.map(read).transpose()
 }
 
+/// Reads a Compose file that has no manifest, by making up a minimal manifest for it.
 fn read_alone(
     file: &Path,
     chosen: &Settings,
@@ -76,7 +78,7 @@ fn read_alone(
     let manifest =
         Manifest::read_with_services(file, &text, &describe_services(&containers), chosen);
 
-    // The position would be one in that text.
+    // Drop the position from errors, because it refers to the generated text.
     let without_position = |error: String| match error.split_once(": ") {
         Some((_, what)) => usage(format!("{}: {what}", file.display())),
         None => usage(error),
@@ -118,7 +120,7 @@ fn read_with_manifest(
     })
 }
 
-/// The files of the request may be relative.
+/// Resolves the Compose files of a request, whose paths may be relative, and gets their images.
 fn resolve(mut request: StackRequest) -> anyhow::Result<Arc<ContainerStack>> {
     let shown: PathBuf = request.files[0].clone();
     for file in &mut request.files {
@@ -181,9 +183,9 @@ fn describe_limits(readiness: &Readiness) -> Table {
         timeout, patience, ..
     } = readiness
     {
-        // The last check begins at the end of that time.
+        // The last health check may begin just as `patience` runs out.
         limits[0].1 = START_LIMIT.max(*patience + *timeout);
-        // The runtime needs some time too, on a busy machine.
+        // The container runtime needs some time too, on a busy host.
         limits.push(("probe", *timeout + Duration::from_secs(2)));
     }
 

@@ -1,5 +1,5 @@
-//! The ways in which a run treats a system differently, although its manifest cannot say so.
-//! Runs ask these fields, and never for the name of a system.
+//! The ways in which a run treats a system differently, although its manifest cannot say so. Runs
+//! consult these fields, and never test the name of a system.
 
 use tribunal_nemesis::FaultKind;
 
@@ -7,7 +7,7 @@ const MAIN_PROTOCOLS: [&str; 4] = ["paxos", "raft", "two-phase", "zab"];
 
 #[derive(Clone, Debug)]
 pub struct Conventions {
-    /// The faults of a campaign that names none, if the nodes run on this machine.
+    /// The default faults of a campaign, if the nodes run on this host.
     pub default_faults: &'static [FaultKind],
     /// The kinds of fault that need not take effect.
     pub optional_faults: &'static [FaultKind],
@@ -17,11 +17,12 @@ pub struct Conventions {
     pub workloads_with_standbys: &'static [&'static str],
     /// The share of operations that must succeed.
     pub availability: Option<f64>,
-    /// Whether its load stays as the user has described it, with no pressure and nothing drawn.
+    /// True if the load stays as the user has described it, with no bursts of contention and no
+    /// random variation.
     pub has_fixed_load: bool,
-    /// Whether it is one of the four main protocols. They survive any crash, and log their claims.
+    /// True for the four main protocols. They survive any crash, and log their claims.
     pub is_main_protocol: bool,
-    /// Whether the last node calls itself n0.
+    /// True if the last node calls itself n0.
     pub counts_from_zero: bool,
     /// Notes on flags that the user gave and that have no effect.
     pub unused_flag_notes: Vec<String>,

@@ -38,25 +38,26 @@ const EDGE_FAULTS: [FaultKind; 3] = [
     FaultKind::LateAnswers,
 ];
 
-/// What a run knows of a system before it starts.
+/// The facts that a run knows about a system before it starts.
 #[derive(Clone, Debug)]
 pub struct SystemInfo {
-    /// For a system with a manifest, the name in it.
+    /// The system's name. For a system with a manifest, it is the name in that file.
     pub name: String,
     pub capabilities: &'static [Capability],
     /// The default workload.
     pub workload: &'static str,
-    /// The workloads for which its manifest has a table.
+    /// The workloads for which the system's manifest has a table.
     pub own_workloads: Vec<&'static WorkloadInfo>,
     pub nodes: u8,
     pub faults: Vec<FaultKind>,
-    /// Each of several services has its own instead.
+    /// The faults that the system claims to survive. With several services, each has its own
+    /// contract instead.
     pub contract: Contract,
     pub conventions: Conventions,
     pub source: SystemSource,
-    /// The services of its Compose file, if it has one.
+    /// The services of the system's Compose file, if it has one.
     pub containers: Option<Arc<ContainerStack>>,
-    /// Set if this describes only the service with that name.
+    /// The name of a service, if this value describes only that service.
     only_service: Option<String>,
 }
 
@@ -88,8 +89,9 @@ pub fn find_with(
     let path = Path::new(system);
     let shipped = Manifest::shipped_with(system, chosen);
     let is_ours = registered::has_server(system);
-    // A folder without a manifest is read too, for an error that names the missing file.
+    // Treat even a folder without a manifest as a path, so that the error names the missing file.
     let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
+    // A built-in name takes precedence over a folder of the same name.
     if Manifest::is_file(system) || !is_ours && is_place {
         if let Some(composed) = compose::read(path, chosen, without)? {
             return Ok(SystemInfo {
@@ -115,7 +117,8 @@ pub fn find_with(
     find_server(system).map(SystemInfo::built_in)
 }
 
-/// Whether this file is not even a manifest with mistakes. Most likely it is the user's server.
+/// Returns whether this file is no manifest at all, not even a faulty one. Most likely it is the
+/// user's server.
 fn is_other_file(path: &Path) -> bool {
     // A manifest may have any name, but it describes its nodes.
     let has_node_table = || {
@@ -158,6 +161,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         maelstrom::NAME => maelstrom::conventions(chosen)?,
         _ => Conventions::default(),
     };
+    // Check every service's contract. Only that of an unnamed `[node]` applies to the whole system.
     let mut whole = Contract::default();
     for service in manifest.says.services() {
         let own = contract(&manifest, service)?;
@@ -198,7 +202,8 @@ fn default_workload(
     }
 
     let operations = &manifest.says.operations;
-    // A table in the manifest shows what the user wants to test.
+    // Prefer a workload that has a table in the manifest, because the user evidently wants to test
+    // it.
     let own_operations = own.iter().find(|it| it.has_own_operations());
     let checked = || own.iter().find(|it| it.is_supported_by(operations));
     if let Some(workload) = own_operations.or_else(checked) {
@@ -209,7 +214,8 @@ fn default_workload(
         .iter()
         .filter(|it| it.is_supported_by(operations))
         .collect();
-    // Operations cannot tell `set` from `g-set`, so the client's list decides between them.
+    // Prefer the workloads that use the manifest's first operation. Operations cannot tell `set`
+    // from `g-set`, so the client's list breaks ties.
     let listed = &manifest.says.client.workloads;
     fitting.sort_by_key(|entry| {
         let has_first_operation = entry.operations.contains(&operations[0].as_str());
@@ -233,7 +239,8 @@ fn default_workload(
     Ok(workload)
 }
 
-/// The default faults of a third-party system; all that have a command if its nodes run elsewhere.
+/// The default faults of a third-party system. If its nodes run elsewhere, these are the faults
+/// that have a command.
 fn default_faults(
     manifest: &Manifest,
     conventions: &Conventions,
@@ -253,15 +260,15 @@ fn default_faults(
         faults.extend(EDGE_FAULTS);
     }
 
-    // The table shows what the user wants to test.
+    // An `[upgrade]` table shows that the user wants to test upgrades.
     if manifest.capabilities().contains(&Capability::Upgrade) {
         faults.push(FaultKind::Upgrade);
     }
     Ok(faults)
 }
 
-/// The contract of a service, fault by fault. A package means all its faults, and a kill means
-/// all faults that end nodes, unless they are listed themselves.
+/// Expands the contract of a service into single faults. The limit of a package applies to all its
+/// faults, and the limit of `kill` to all faults that end nodes, unless they are listed themselves.
 fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
     let declared = service.contract;
     let mut contract = declared.clone();
@@ -286,7 +293,7 @@ fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contrac
     Ok(contract)
 }
 
-/// The faults that a manifest adds. They are declared, so that `--faults` accepts them.
+/// Returns the faults that a manifest adds, and declares them so that `--faults` accepts them.
 fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
     let can_upgrade = manifest.capabilities().contains(&Capability::Upgrade);
     let is_upgrade = |name| name == FaultKind::Upgrade.name() && can_upgrade;
@@ -307,8 +314,8 @@ fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
     Ok(faults)
 }
 
-/// Declares the faults of the manifests that these words name, directly or in a campaign file, so
-/// that `--faults` accepts them.
+/// Declares the faults of the manifests that these command-line words name, directly or in a
+/// campaign file, so that `--faults` accepts them.
 pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
     #[derive(serde::Deserialize)]
     struct Campaign {
@@ -332,7 +339,8 @@ pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
     }
 }
 
-/// Reads only the manifest, because the variables for its Compose file are not known yet.
+/// Declares the faults of a manifest with a Compose file. Reads only the manifest, because the
+/// variables for its Compose file are not known yet.
 fn declare_faults_of_containers(system: &Path) {
     let text =
         fs::read_to_string(system).or_else(|_| fs::read_to_string(system.join(manifest::FILE)));
@@ -344,7 +352,7 @@ fn declare_faults_of_containers(system: &Path) {
 }
 
 impl SystemInfo {
-    /// Prepares the system to run, with the mistake named by `bug`.
+    /// Prepares the system to run, with the seeded bug that `bug` names.
     pub fn start(&self, bug: Option<&str>, tuning: Tuning) -> anyhow::Result<Arc<dyn System>> {
         let server = match &self.source {
             SystemSource::BuiltIn(server) => *server,
@@ -384,7 +392,8 @@ impl SystemInfo {
         Ok(Arc::new(system))
     }
 
-    /// All workloads by name. One of its own hides a built-in one with the same name.
+    /// All workloads for this system. A workload of its manifest hides a built-in workload with the
+    /// same name.
     pub fn workloads(&self) -> Vec<&'static WorkloadInfo> {
         let mut built_in = tribunal_workload::all();
         built_in.extend(self.manifest().map(|_| &TESTS_ONLY));
@@ -396,6 +405,8 @@ impl SystemInfo {
         let own_workload = registered::own_protocol(server.name).and_then(|it| custom::entry(&it));
         let assumptions = server.assumptions();
         let (mut faults, mut contract) = (FaultKind::DEFAULT.to_vec(), Contract::default());
+        // A protocol that assumes no crashes gets no faults that end nodes, and claims to survive
+        // none.
         if !assumptions.has_crashes {
             let may_end = |kind: &FaultKind| kind.info().ends != ExitEffect::Never;
             faults.retain(|kind| !may_end(kind));
@@ -419,7 +430,7 @@ impl SystemInfo {
         }
     }
 
-    /// Its protocol and the server of its runs, if it is written with `Protocol`.
+    /// The system's protocol and the server of its runs, if it is written with `Protocol`.
     pub fn own_protocol(&self) -> Option<(Registration, &'static BuiltIn)> {
         let SystemSource::BuiltIn(server) = self.source else {
             return None;
@@ -427,13 +438,13 @@ impl SystemInfo {
         Some((registered::own_protocol(server.name)?, server))
     }
 
-    /// Whether the user's program has added it. It then runs like a built-in system, but as little is known
-    /// of its habits as of those of a third-party one.
+    /// Returns whether the user's program has added this system. It then runs like a built-in
+    /// system, but its behaviour is as unknown as that of a third-party system.
     pub fn is_users_protocol(&self) -> bool {
         self.is_built_in() && registered::is_own(&self.name)
     }
 
-    /// All that a verdict on it takes for granted, each in a few words.
+    /// The assumptions that a verdict on this system relies on, each in a few words.
     pub fn assumptions(&self) -> Vec<String> {
         // The built-in systems assume nothing that their runs rely on.
         let own = find_entry(&self.name).filter(|_| self.is_users_protocol());
@@ -447,26 +458,26 @@ impl SystemInfo {
         }
     }
 
-    /// The services of its manifest. A built-in system has none.
+    /// The services of the system's manifest. A built-in system has none.
     pub fn services(&self) -> impl Iterator<Item = Service<'_>> {
         let manifest = self.manifest().into_iter();
         let all = manifest.flat_map(|manifest| manifest.says.services());
         all.filter(|it| self.only_service.is_none() || it.name == self.only_service.as_deref())
     }
 
-    /// The names and numbers of its nodes, if its manifest has `[service.NAME]`.
+    /// The names and numbers of the nodes, if the manifest has `[service.NAME]`.
     pub fn stack(&self) -> Option<&Stack> {
         let stack = self.manifest()?.says.stack()?;
         self.only_service.is_none().then_some(stack)
     }
 
-    /// Whether a node may depend on another service, or is run as Docker would. One service alone is
-    /// a plain cluster, however its manifest spells it.
+    /// Returns whether the system has several services or runs in containers. A single service
+    /// without containers is a plain cluster, however its manifest spells it.
     pub fn is_composed(&self) -> bool {
         self.containers.is_some() || self.services().count() > 1
     }
 
-    /// One of its services as a system of its own, with its contract and its capabilities.
+    /// Describes one service as a system of its own, with its contract and its capabilities.
     pub fn of_service(&self, service: &StackService) -> SystemInfo {
         if service.own_name().is_none() {
             return self.clone();
@@ -481,13 +492,13 @@ impl SystemInfo {
         if let Some(manifest) = self.manifest() {
             let own = manifest.says.service_of(*service.nodes().start());
             alone.capabilities = Manifest::capabilities_of(&[own]);
-            // Its mistakes were refused when the manifest was read.
+            // Any mistake in the contract was refused when the manifest was read.
             alone.contract = contract(manifest, own).unwrap_or_default();
         }
         alone
     }
 
-    /// The same system with other numbers of nodes for some services.
+    /// Returns this system with other node counts for some services.
     pub fn with_node_counts(self, counts: &NodeCounts) -> Result<SystemInfo, String> {
         let Some(manifest) = self.manifest() else {
             return Ok(self);
@@ -500,7 +511,7 @@ impl SystemInfo {
         })
     }
 
-    /// The same system with other time limits, if it has a manifest.
+    /// Returns this system with other time limits, if it has a manifest.
     pub fn with_limits(self, limits: &LimitsTable) -> SystemInfo {
         let Some(manifest) = self.manifest() else {
             return self;
@@ -511,7 +522,7 @@ impl SystemInfo {
         }
     }
 
-    /// The files of the programs that its nodes run.
+    /// The files of the programs that the nodes run.
     pub fn program_files(&self) -> Vec<PathBuf> {
         let Some(manifest) = self.manifest() else {
             return Vec::new();
@@ -528,14 +539,15 @@ impl SystemInfo {
         self.containers.as_ref()?.service(service?)
     }
 
-    /// Whether an image of it has test templates for Antithesis.
+    /// Returns whether one of the system's images has test templates for Antithesis.
     pub fn has_templates(&self) -> bool {
         self.containers
             .as_ref()
             .is_some_and(|it| it.has_templates())
     }
 
-    /// Why this machine cannot inject a kind of fault into the one service that this describes.
+    /// Returns the reason why this host cannot inject a kind of fault into the single service that
+    /// this value describes.
     pub fn find_obstacle(&self, kind: FaultKind) -> Option<String> {
         #[cfg(unix)]
         if kind == FaultKind::Clock
@@ -549,7 +561,7 @@ impl SystemInfo {
         kind.lacking(&self.program_files())
     }
 
-    /// The service to which clients send their requests, if it has a manifest.
+    /// The service to which clients send their requests, if the system has a manifest.
     pub fn client_service(&self) -> Option<Service<'_>> {
         if self.only_service.is_some() {
             return self.services().next();
@@ -557,7 +569,8 @@ impl SystemInfo {
         Some(self.manifest()?.says.client_service())
     }
 
-    /// Whether a `stands` of its manifest names this kind of fault, for at least one node.
+    /// Returns whether the manifest claims in `stands` to survive this kind of fault, on at least
+    /// one node.
     pub fn names_promise(&self, kind: FaultKind) -> bool {
         let mut extents = self
             .services()
@@ -565,12 +578,12 @@ impl SystemInfo {
         extents.any(|extent| *extent != Extent::None)
     }
 
-    /// The ends after which its manifest wants a node to be restarted.
+    /// The kinds of exit after which the manifest wants a node to be restarted.
     pub fn restarts_of(&self, node: u8) -> Option<Restarts> {
         self.manifest()?.says.service_of(node).program()?.restarts
     }
 
-    /// The programs of its local services.
+    /// The programs of the system's local services.
     pub fn programs(&self) -> impl Iterator<Item = &Program> {
         self.services().filter_map(Service::program)
     }
@@ -579,40 +592,41 @@ impl SystemInfo {
         self.manifest().map(|manifest| &*manifest.path)
     }
 
-    /// Whether its clients run in this program, and its nodes start at once.
+    /// Returns whether the system is built in. Its clients then run in this program, and its nodes
+    /// start at once.
     pub fn is_built_in(&self) -> bool {
         self.manifest().is_none()
     }
 
-    /// Whether all nodes use the same ports, so that each needs its own address.
+    /// Returns whether all nodes use the same ports, so that each needs its own address.
     pub fn shares_ports(&self) -> bool {
         self.programs().next().is_some()
     }
 
-    /// Whether nodes find each other at fixed ports of 127.0.0.1.
+    /// Returns whether nodes find each other at fixed ports of 127.0.0.1.
     pub fn has_localhost_ports(&self) -> bool {
         self.programs()
             .any(|program| program.localhost_ports.is_some())
     }
 
-    /// Whether nodes tell each other their addresses.
+    /// Returns whether nodes tell each other their addresses.
     pub fn advertises(&self) -> bool {
         self.programs().any(|program| program.advertises)
     }
 
-    /// Whether the harness can carry single messages between its nodes: these are lines, and none
-    /// bypasses the proxies.
+    /// Returns whether the harness can handle single messages between the nodes. The messages must
+    /// be lines, and none may bypass the proxies.
     pub fn sends_lines(&self) -> bool {
         let has_lines = |program: &Program| program.sends_lines && !program.advertises;
         self.shares_ports() && !self.has_localhost_ports() && self.programs().all(has_lines)
     }
 
-    /// Whether the other nodes must serve when these are gone for good.
+    /// Returns whether the other nodes must serve when the nodes in `away` are gone permanently.
     pub fn serves_without(&self, nodes: u8, away: &[u8]) -> bool {
         let SystemSource::BuiltIn(server) = self.source else {
             return away.len() <= self.contract.serves_without.of(nodes.into());
         };
-        // Simulations check the same promise.
+        // Ask the system's model, so that runs and simulations check the same claim.
         let own = find_entry(&self.name);
         let away: Vec<NodeId> = away.iter().copied().map(NodeId).collect();
         own.is_some_and(|own| own.model.does_without(nodes, &away, server.as_model))
@@ -630,12 +644,12 @@ impl SystemInfo {
         checked.map_err(|why| usage(format!("--set: {why}")))
     }
 
-    /// Whether all its nodes run elsewhere.
+    /// Returns whether all nodes run elsewhere.
     pub fn is_remote(&self) -> bool {
         !self.is_built_in() && self.services().all(Service::is_remote)
     }
 
-    /// Whether its manifest has the command for a fault, if one is needed.
+    /// Returns whether the manifest has the command for a fault, if the fault needs one.
     pub fn has_command_for(&self, fault: FaultKind) -> bool {
         match (fault, self.client_service().map(|it| it.placement)) {
             _ if fault.is_own() => self.own_fault(fault).is_some(),
@@ -656,16 +670,18 @@ impl SystemInfo {
         own.and_then(Result::ok).unwrap_or_default()
     }
 
+    /// The manifest's faults that are installed once for the cluster, rather than on each node.
     pub fn cluster_faults(&self) -> Vec<FaultKind> {
         let mut own = self.own_faults();
         own.retain(|fault| self.own_fault(*fault).is_some_and(|own| !own.is_of_nodes()));
         own
     }
 
-    /// The default places for `crash-at`; empty for any output.
+    /// The default trigger points for `crash-at`. An empty list means any output.
     pub fn crash_points(&self) -> Vec<CrashChoice> {
         let mut outputs = CrashChoice::any();
-        // Few protocols that users write have outputs that do not wait for the disk.
+        // Few protocols that users write have outputs that do not wait for the disk, so leave those
+        // out.
         let is_own = registered::own_protocol(&self.name).is_some();
         outputs.retain(|choice| is_own && !choice.output.after.is_early());
         outputs
@@ -682,6 +698,8 @@ impl SystemInfo {
         }
     }
 
+    /// The reason why the system does not support a workload, as the end of a sentence. Empty if
+    /// none is known.
     pub fn why_unsupported(&self, workload: &WorkloadInfo) -> String {
         let Some(manifest) = self.manifest() else {
             return String::new();
@@ -707,7 +725,8 @@ impl SystemInfo {
     pub fn supports(&self, workload: &WorkloadInfo) -> bool {
         match self.manifest() {
             Some(manifest) => workload.is_supported_by(&manifest.says.operations),
-            // Earlier versions gave a protocol the built-in workload of its name, and its runs say so.
+            // Earlier versions gave a protocol the built-in workload of its name, and their saved
+            // runs still name it.
             None if self.is_users_protocol() && workload.name == self.name => true,
             None => tribunal_workload::named(self.workload)
                 .is_some_and(|it| it.object == workload.object),

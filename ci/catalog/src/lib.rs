@@ -1,5 +1,5 @@
-//! The systems that can be checked or run, with their wrong versions: the list in
-//! `tribunal-systems`, and what a program adds to it.
+//! The systems that can be checked or run, with their seeded bugs: the list in `tribunal-systems`,
+//! and the systems that a user's program adds to it.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
@@ -38,7 +38,7 @@ use self::lookup::NameKind;
 
 pub struct SystemEntry {
     pub model: Box<dyn registry::System>,
-    /// Its server, if it can run as processes.
+    /// The system's server, if it can run as processes.
     pub server: Option<&'static BuiltIn>,
 }
 
@@ -64,7 +64,7 @@ pub fn names() -> Vec<&'static str> {
         .collect()
 }
 
-/// Whether this is the path of a manifest, or of a folder that has one.
+/// Returns whether this is the path of a manifest, or of a folder that has one.
 pub fn is_manifest(path: &Path) -> bool {
     path.extension().is_some_and(|it| it == "toml") || path.join(manifest::FILE).is_file()
 }

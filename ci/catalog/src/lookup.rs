@@ -13,7 +13,7 @@ use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::{joined, shell_word};
 use tribunal_terminal::program;
 
-/// The kind of thing that a name stands for. Some kinds belong to the system with the given name.
+/// The kind of thing that a name refers to. Some kinds belong to the system with the given name.
 #[derive(Clone, Copy, Debug)]
 pub enum NameKind<'a> {
     System,
@@ -23,7 +23,7 @@ pub enum NameKind<'a> {
     Property(&'a str),
     Setting(&'a str),
     Bug(&'a str),
-    /// One that `list` does not show, in words.
+    /// A kind that `list` does not show, described in words.
     Other(&'a str),
 }
 
@@ -78,6 +78,7 @@ pub fn unknown_name(what: NameKind<'_>, name: &str, known: &[&str]) -> String {
     let near = did_you_mean(name, known).map(|near| format!("; did you mean `{near}`?"));
     let sentence = format!("no {what} is called `{name}`{}", near.unwrap_or_default());
     let all = known.join(", ");
+    // A long list would bury the message, so name the command that prints it instead.
     match what.list_command().filter(|_| all.len() > 200) {
         Some(command) => format!("{sentence}\n`{command}` lists them all"),
         None if known.is_empty() => sentence + "\nthere are none",
@@ -94,14 +95,14 @@ pub fn level(name: &str) -> anyhow::Result<Checker> {
 /// The `spec` of a run that asks for linearizability.
 pub const LINEARIZABLE: &str = "linearizable";
 
-/// The checker of a model to which a run can hold registers. `None` for linearizability, which the
-/// workload checks anyway.
+/// Returns the checker of a consistency model that a run can check on registers. `None` for
+/// linearizability, which the workload checks anyway.
 pub fn consistency_model(name: &str) -> anyhow::Result<Option<Checker>> {
     if name == LINEARIZABLE {
         return Ok(None);
     }
 
-    // k-atomicity would need its k.
+    // Leave out k-atomicity, which would need a value for k.
     let models = Property::ALL
         .into_iter()
         .filter(|it| *it != Property::KAtomicity);
@@ -128,7 +129,8 @@ pub fn specification(name: &str) -> anyhow::Result<Checker> {
     .copied()
 }
 
-/// A system's wrong version. Refuses one that the catalogue only describes without building it.
+/// Finds a system's seeded bug. Refuses a bug that the catalogue only describes without
+/// implementing it.
 pub fn bug<'a>(system: &str, bugs: &'a [Bug], name: &str) -> anyhow::Result<&'a Bug> {
     let is_built = |bug: &&Bug| !bug.hosts.is_empty();
     let described = bugs.iter().find(|bug| bug.name == name && !is_built(bug));
@@ -140,7 +142,8 @@ pub fn bug<'a>(system: &str, bugs: &'a [Bug], name: &str) -> anyhow::Result<&'a 
     find(what, name, &built, |bug| bug.name).copied()
 }
 
-/// Warns if this command is not known to reveal a wrong version: a valid verdict would mislead.
+/// Warns if this command is not known to reveal a seeded bug, because a valid verdict would
+/// mislead.
 pub fn warn_if_hidden(bug: &Bug, host: &str) {
     if !bug.hosts.contains(&host) {
         let command = |host: &&str| match *host {
@@ -153,7 +156,7 @@ pub fn warn_if_hidden(bug: &Bug, host: &str) {
     }
 }
 
-/// Suggests the command that is known to reveal a wrong version.
+/// Suggests the command that is known to reveal a seeded bug.
 pub fn print_bug_hint(command: &str, system: &str, bug: &Bug, host: &str, args: &[&str]) {
     if bug.hosts.contains(&host) {
         let args = args.iter().map(|word| format!(" {}", shell_word(word)));
@@ -165,7 +168,8 @@ pub fn print_bug_hint(command: &str, system: &str, bug: &Bug, host: &str, args: 
     }
 }
 
-/// The faults with this name, or those of a package. A system's own fault wins over a package.
+/// Returns the fault with this name, or the faults of a package. A system's own fault takes
+/// precedence over a package.
 pub fn faults_named(word: &str) -> Result<Vec<FaultKind>, UnknownWord> {
     let package = FaultKind::PACKAGES.iter().find(|(name, _)| *name == word);
     match (word.parse(), package) {

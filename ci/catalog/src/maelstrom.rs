@@ -8,7 +8,7 @@ use super::conventions::Conventions;
 
 pub const NAME: &str = "maelstrom";
 
-/// Switches without an effect here, each with the reason.
+/// Maelstrom's flags that have no effect here, each with the reason.
 pub const UNUSED_SWITCHES: [(&str, &str); 3] = [
     (
         "--log-stderr",
