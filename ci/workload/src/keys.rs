@@ -2,9 +2,9 @@
 //! number of operations and is then replaced by a new key.
 //!
 //! Every second slot replaces its key after a few operations, so there are always *idle* keys,
-//! which get no more writes. They show whether the system lost data: in a busy key, the next write
-//! would hide the loss. Half of the idle keys are read now and then, because a node may miss data
-//! only for a while. The others are not read before the end of the run.
+//! which have left their slots. They show whether the system lost data: in a busy key, the next
+//! write would hide the loss. Half of the idle keys are read now and then, because a node may miss
+//! data only for a while. The others are not read before the end of the run.
 
 use std::collections::VecDeque;
 
