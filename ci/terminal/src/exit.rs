@@ -37,13 +37,13 @@ pub struct UsageError(pub String);
 /// A question about a file, which the user can answer with flags.
 #[derive(Clone, Debug)]
 pub struct FileQuestion {
-    /// Includes the position in the file.
+    /// The question, including the position in the file.
     pub text: String,
     /// The command to repeat with the flags of an answer.
     pub again: String,
-    /// For each answer.
+    /// The flags for each possible answer.
     pub flags: Vec<String>,
-    /// Whether the answers are only proposals.
+    /// True if the answers are only suggestions.
     pub is_open_ended: bool,
 }
 

@@ -22,7 +22,8 @@ use super::progress::interject;
 /// Signals within this time count as one: `timeout` signals a command, and then its process group.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
-/// How long work may take to wind down after a deadline. Most heals and operations need far less.
+/// The time that work may take to wind down after a deadline. Most heals and operations need far
+/// less.
 const WIND_DOWN: Duration = Duration::from_secs(3);
 
 /// A request to end: the user's signal, or a deadline. All clones see it.
@@ -32,7 +33,7 @@ pub struct Interrupt {
     deadline: Option<Instant>,
 }
 
-/// The error of work that a deadline ended before it had anything to report.
+/// The error for work that a deadline ended before it had anything to report.
 #[derive(Debug)]
 pub struct OutOfTime;
 
@@ -68,7 +69,8 @@ impl Signals {
 }
 
 impl Interrupt {
-    /// Listens for signals in a runtime. The first one prints `first`, and the next one `second`.
+    /// Listens for signals, within a runtime. The first signal prints `first`. The next prints
+    /// `second`, and ends the program.
     pub fn listen(first: &'static str, second: &'static str) -> anyhow::Result<Interrupt> {
         let (sender, receiver) = watch::channel(false);
         let mut signals = system::listen().context("listen for Ctrl-C")?;
@@ -81,6 +83,7 @@ impl Interrupt {
             sender.send_replace(true);
             // The end of a terminal or a parent is not a second request.
             signals.hangup = None;
+            // Swallow the duplicates of the first signal.
             let once = Instant::now() + DEBOUNCE;
             while timeout_at(once, signals.next()).await.is_ok() {}
             signals.next().await;
@@ -95,7 +98,8 @@ impl Interrupt {
         })
     }
 
-    /// Like [`Self::listen`], without a runtime. Listens until the returned one is dropped.
+    /// Like [`Self::listen`], for callers without a runtime. Listens until the returned runtime is
+    /// dropped.
     pub fn listen_blocking(first: &'static str) -> anyhow::Result<(Interrupt, Runtime)> {
         let runtime = new_runtime(1)?;
         let guard = runtime.enter();
@@ -129,7 +133,7 @@ impl Interrupt {
         *self.signal.borrow()
     }
 
-    /// Whether the deadline has ended the work, and not the user.
+    /// Returns whether the deadline, rather than the user, has ended the work.
     pub fn is_out_of_time(&self) -> bool {
         !self.is_signalled() && self.deadline.is_some_and(|it| it <= Instant::now())
     }

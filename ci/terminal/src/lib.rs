@@ -20,9 +20,9 @@
 
 /// Prints a line to stderr, and ignores errors.
 ///
-/// With `#[macro_use]`, it replaces the standard macro in a whole crate. That one panics when the reader
-/// is gone (`2>&1 | head`) and would lose the verdict. Unit tests keep it, because the test runner
-/// captures its output.
+/// With `#[macro_use]`, this replaces the standard macro in a whole crate. The standard macro
+/// panics when the reader is gone (`2>&1 | head`), which would lose the verdict. Unit tests keep
+/// the standard macro, because the test runner captures its output.
 #[macro_export]
 macro_rules! eprintln {
     ($($words:tt)*) => {

@@ -26,7 +26,8 @@ pub fn init(default: LevelFilter) {
     let _ = all.try_init();
 }
 
-/// Escapes foreign text in messages.
+/// A writer to stderr that escapes control characters, because messages may contain text from other
+/// programs.
 struct EscapedStderr;
 
 impl Write for EscapedStderr {

@@ -7,8 +7,8 @@ use tribunal_adapter::did_you_mean::did_you_mean;
 
 use super::output::shell_path;
 
-/// The end of an error about `path`: a question that names the nearest existing path. Empty if
-/// `path` exists, or if no path is near.
+/// Returns the end of an error about `path`: a question that names the nearest existing path. Empty
+/// if `path` exists, or if no path is near.
 pub fn hint(path: &Path) -> String {
     match nearest_path(path) {
         Some(near) if near != path => format!("; did you mean `{}`?", shell_path(&near)),
@@ -25,7 +25,7 @@ fn nearest_path(path: &Path) -> Option<PathBuf> {
             continue;
         }
 
-        // An empty path stands for the current folder, which `read_dir` does not know.
+        // An empty path means the current folder, but `read_dir` does not accept it.
         let entries = fs::read_dir(Path::new(".").join(&near)).ok()?.flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         let names: Vec<String> = names.collect();

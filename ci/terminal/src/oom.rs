@@ -57,12 +57,12 @@ pub fn report_as_unknown(format: OutputFormat) {
     OOM_REPORT.get_or_init(|| ([VERIFY, REFUTED], format));
 }
 
-/// The same for `check`.
+/// Prints an unknown verdict of `check` from now on if memory runs out.
 pub fn report_check_as_unknown(format: OutputFormat) {
     OOM_REPORT.get_or_init(|| ([CHECK, CHECK_REFUTED], format));
 }
 
-/// Makes that verdict invalid from now on.
+/// Records that a violation is known, so that running out of memory prints the verdict invalid.
 pub fn keep_violation() {
     IS_REFUTED.store(true, Ordering::Relaxed);
 }

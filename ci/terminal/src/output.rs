@@ -1,7 +1,7 @@
 //! Output to stdout: text for the terminal, or exactly one JSON object.
 //!
-//! Text from outside is printed, never executed. Every message and report passes through this module,
-//! which escapes control characters. Raw output to files is not escaped.
+//! Text from outside must never act on the terminal. Every message and report passes through this
+//! module, which escapes control characters. Raw output to files is not escaped.
 
 mod pretty;
 mod screen;
@@ -43,7 +43,7 @@ pub enum Detail {
     Full,
 }
 
-/// The JSON of a command with a verdict: common fields, then its own.
+/// The JSON of a command with a verdict: the common fields, and then the command's own.
 #[derive(Debug, Serialize)]
 pub struct CliOutput<T> {
     command: &'static str,
@@ -56,7 +56,7 @@ pub struct CliOutput<T> {
 }
 
 impl<T> CliOutput<T> {
-    /// `reason` explains an unknown verdict.
+    /// Creates the output. `reason` is kept only for an unknown verdict.
     pub fn new(
         command: &'static str,
         verdict: Conclusion,
@@ -75,7 +75,7 @@ impl<T> CliOutput<T> {
 }
 
 impl<T: Serialize> CliOutput<T> {
-    /// Writes the answer, as JSON or as text, and returns its verdict.
+    /// Writes the result, as JSON or as text, and returns its verdict.
     pub fn print(
         self,
         format: OutputFormat,
@@ -86,10 +86,10 @@ impl<T: Serialize> CliOutput<T> {
     }
 }
 
-/// Set after the JSON object was written.
+/// True once the JSON object has been written.
 static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
 
-/// Writes the JSON object for an error, unless there was one already.
+/// Writes the JSON object for an error, unless an object has already been written.
 pub fn print_error(command: &str, error: &str) {
     #[derive(Serialize)]
     struct Failed<'a> {
@@ -129,13 +129,13 @@ pub fn emit_first<T: Serialize>(
     Ok(())
 }
 
-/// What a command lists.
+/// The items that a command lists.
 #[derive(Serialize)]
 pub struct ItemList<T> {
     pub items: Vec<T>,
 }
 
-/// Writes the result of a command that judges nothing, and has done its work.
+/// Writes the result of a command that has succeeded and checks nothing.
 pub fn print_done<T: Serialize>(
     command: &'static str,
     began: Instant,
@@ -158,7 +158,7 @@ pub fn joined(items: impl IntoIterator<Item = impl ToString>, between: &str) -> 
     items.collect::<Vec<_>>().join(between)
 }
 
-/// Set in tests, where the standard macros capture the output.
+/// True in tests, which print with the standard macros so that the output is captured.
 static IS_TEST: AtomicBool = AtomicBool::new(false);
 
 pub fn capture_in_tests() {
@@ -198,13 +198,14 @@ pub fn write_atomic(path: &Path, text: &str) -> io::Result<()> {
     replace_file(path, text, |_| Ok(()))
 }
 
-/// The same for a file that must also be whole after its machine has lost power.
+/// Writes a file atomically and syncs it, so that it is whole even after the host has lost power.
 pub fn write_durable(path: &Path, text: &str) -> io::Result<()> {
     replace_file(path, text, fs::File::sync_all)
 }
 
 fn replace_file(path: &Path, text: &str, sync: fn(&fs::File) -> io::Result<()>) -> io::Result<()> {
-    // Keep symbolic links, and write directly to pipes.
+    // Resolve symbolic links, so that the rename keeps them. A target that is not a regular file,
+    // such as a pipe, is written directly.
     let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     if target.exists() && !target.is_file() {
         return fs::write(target, text);

@@ -5,7 +5,7 @@ use std::path::Path;
 use parking_lot::RwLock;
 use tribunal_histories::escape::shell_word;
 
-/// As the user types it; `None` for the installed program.
+/// The program's name as the user types it; `None` for the installed program.
 static NAME: RwLock<Option<String>> = RwLock::new(None);
 
 pub fn set_name(program: Option<&Path>) {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::output::{Screen, plain, summary_width, wrap_beside};
 
-/// How often progress is shown, on a terminal and elsewhere.
+/// The interval between progress updates, on a terminal or elsewhere.
 pub fn period(terminal: bool) -> Duration {
     match terminal {
         true => Duration::from_millis(200),
@@ -21,21 +21,21 @@ pub fn redraw(text: &str) -> io::Result<()> {
     write!(io::stderr(), "\r\x1b[K{text}")
 }
 
-/// Removes the updated line of another thread.
+/// Removes the progress line that another thread has drawn.
 pub fn clear() {
     if io::stderr().is_terminal() {
         let _ = redraw("");
     }
 }
 
-/// Prints a message at any moment. On a terminal, it takes the place of the updated line.
+/// Prints a message at any time. On a terminal, it replaces the progress line.
 pub(crate) fn interject(label: &str, text: &str) {
     let Some(screen) = Screen::of_stderr() else {
         eprintln!("{}", wrap_beside(label, text, summary_width()).join("\n"));
         return;
     };
 
-    // The terminal may be gone.
+    // Ignore errors, because the terminal may be gone.
     let lines = wrap_beside(label, text, screen.width).join("\n");
     let _ = writeln!(io::stderr(), "\r\x1b[K{lines}");
 }
@@ -75,7 +75,7 @@ impl ProgressLine {
         self.next = now + period(self.terminal);
         self.shown = true;
         let text = text();
-        // The command does not depend on its progress line.
+        // Ignore errors: the command must not fail because of its progress line.
         let _ = match self.terminal {
             true => redraw(&text),
             false => writeln!(std::io::stderr(), "{}", plain(&text)),

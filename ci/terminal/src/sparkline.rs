@@ -1,8 +1,8 @@
-//! A chart of one line.
+//! A sparkline: a chart that fits on one line of text.
 
 const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// A block character for each value, relative to the highest one.
+/// Returns a block character for each value, scaled to the highest value.
 pub fn sparkline(values: &[f64]) -> String {
     let most = values.iter().copied().fold(0.0, f64::max);
     let bar = |value: &f64| match *value > 0.0 {

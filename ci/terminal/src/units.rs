@@ -23,7 +23,7 @@ const SIZES: [(&str, u64); 9] = [
     ("TiB", 1 << 40),
 ];
 
-/// Parses the part that one of several machines does, such as `1/4`.
+/// Parses the part of the work that one of several hosts does, such as `1/4`.
 pub fn parse_shard(text: &str) -> Result<(usize, usize), String> {
     let parts = text.split_once('/');
     let parts = parts.and_then(|(part, of)| Some((part.parse().ok()?, of.parse().ok()?)));
@@ -66,10 +66,11 @@ pub fn unix_ms() -> u64 {
     now.unwrap_or_default().as_millis() as u64
 }
 
-/// Shows the minute of a time in milliseconds since 1970, as in `2026-11-02 07:05 UTC`. The days
-/// of a year are counted from March, so that a leap day is the last one.
+/// Formats a time in milliseconds since 1970 to the minute, as in `2026-11-02 07:05 UTC`. The days
+/// of a year are counted from March, so that a leap day comes last.
 pub fn format_utc(unix_ms: u64) -> String {
     let minutes = unix_ms / 60_000;
+    // Count days from 1 March of the year 0. An era is 400 years, or 146,097 days.
     let days = minutes / 1440 + 719_468;
     let (era, day) = (days / 146_097, days % 146_097);
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
@@ -97,7 +98,7 @@ pub fn plural(count: impl Into<u64>, noun: &str) -> String {
     }
 }
 
-/// How often something happened.
+/// Formats a count as `never`, `once` or `3 times`.
 pub fn times(count: u64) -> String {
     match count {
         0 => "never".to_owned(),
@@ -106,7 +107,7 @@ pub fn times(count: u64) -> String {
     }
 }
 
-/// Rounds a time down for a schedule, which has no finer times.
+/// Rounds a time down to whole milliseconds, which is the resolution of a schedule.
 pub fn whole_millis(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64)
 }
@@ -115,13 +116,14 @@ pub fn whole_millis(time: Duration) -> Duration {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Time(pub Duration);
 
-/// A size in flags and files: `64MiB`, `1GiB` or `500MB`, in any case. A bare number counts bytes,
-/// and a small one is refused, because `10` probably means a larger unit.
+/// A size in flags and files: `64MiB`, `1GiB` or `500MB`, in upper or lower case. A bare number
+/// counts bytes. A small bare number is refused, because `10` probably means a larger unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size(pub u64);
 
 impl Time {
-    /// Rounds an estimate up to a time that is easy to type: seconds, and minutes from ten on.
+    /// Rounds an estimate up to a time that is easy to type: whole seconds, or whole minutes from
+    /// ten minutes on.
     pub fn rounded_up(time: Duration) -> Time {
         let unit = if time.as_secs() < 600 { 1 } else { 60 };
         let seconds = time.as_secs().saturating_add(1).next_multiple_of(unit);
@@ -183,7 +185,7 @@ impl fmt::Display for Size {
 pub struct Share(pub u8);
 
 impl Share {
-    /// Draws true with this probability.
+    /// Returns true with this probability.
     pub fn draw(self, stream: &mut ChaCha8Rng) -> bool {
         stream.random_range(0..100) < self.0
     }

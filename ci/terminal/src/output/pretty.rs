@@ -1,4 +1,5 @@
-//! Indents compact JSON. With serde, every type would be compiled twice.
+//! Indents compact JSON. With serde's own pretty printer, the serializer of every type would be
+//! compiled twice.
 
 pub fn pretty(json: &str) -> String {
     let mut text = String::with_capacity(2 * json.len());
@@ -6,6 +7,7 @@ pub fn pretty(json: &str) -> String {
     let mut rest = json.chars().peekable();
     while let Some(letter) = rest.next() {
         if is_quoted {
+            // Inside a string, copy everything. Only an unescaped quote ends the string.
             is_quoted = is_escaped || letter != '"';
             is_escaped = letter == '\\' && !is_escaped;
             text.push(letter);
@@ -14,6 +16,7 @@ pub fn pretty(json: &str) -> String {
         match letter {
             '{' | '[' => {
                 text.push(letter);
+                // An empty object or array stays on one line.
                 if let Some(end) = rest.next_if(|next| matches!(next, '}' | ']')) {
                     text.push(end);
                 } else {

@@ -1,5 +1,5 @@
-//! Formats lines for a terminal: escapes control characters in foreign text, colours verdicts, and
-//! fits everything to the width. A file gets the same words without colours, in lines of any
+//! Formats lines for a terminal: escapes control characters in text from outside, colours verdicts,
+//! and fits everything to the width. A file gets the same words without colours, in lines of any
 //! length.
 
 use std::io::{self, IsTerminal};
@@ -17,7 +17,8 @@ use crate::program;
 /// The width of a drawing in a file.
 const DEFAULT_WIDTH: usize = 120;
 
-/// The size of a report without `--verbose`: that of a new terminal window.
+/// The width of a report without `--verbose`. With `SUMMARY_HEIGHT`, it is the size of a new
+/// terminal window.
 const SUMMARY_WIDTH: usize = 80;
 pub const SUMMARY_HEIGHT: usize = 24;
 
@@ -48,7 +49,7 @@ impl Screen {
         })
     }
 
-    /// Prepares a text for output.
+    /// Prepares a text for output: escapes it and, on a terminal, wraps and colours it.
     pub fn render(screen: Option<Screen>, text: &str) -> String {
         let text = plain(text);
         let Some(Screen { width, has_colours }) = screen else {
@@ -56,6 +57,7 @@ impl Screen {
         };
         let lines: Vec<&str> = text.split('\n').collect();
         let mut fitting = Vec::new();
+        // Consecutive lanes form one drawing, which is cut into panels rather than wrapped.
         for part in lines.chunk_by(|one, other| is_lane(one) == is_lane(other)) {
             match is_lane(part[0]) {
                 true => fitting.extend(split_panels(part, width)),
@@ -69,7 +71,8 @@ impl Screen {
     }
 }
 
-/// Whether a line of a witness belongs to its drawing, as a client or a fault.
+/// Returns whether a line is a *lane*: the timeline of one client or fault in the drawing of a
+/// counterexample.
 fn is_lane(line: &str) -> bool {
     let lanes = ["  process ", "  client", "  fault "];
     lanes.iter().any(|begin| line.starts_with(begin))
@@ -102,7 +105,7 @@ fn fit_to_width(mut table: Table, width: usize) -> String {
     let shown = Format::positioned(|cell, at| {
         let cell = plain(cell).into_owned();
         let words = cell.split_whitespace().map(|word| word.chars().count());
-        // Do not separate a number from its unit.
+        // A short cell counts as one word, so that a number is not separated from its unit.
         let whole = Some(cell.chars().count()).filter(|whole| *whole <= 8);
         longest[at.col] = words.chain(whole).fold(longest[at.col], usize::max);
         cell
@@ -113,6 +116,7 @@ fn fit_to_width(mut table: Table, width: usize) -> String {
     }
     // Try a narrower gap first.
     table.with(Padding::new(1, 0, 0, 0));
+    // If even the longest words do not fit side by side, break those of the widest column.
     let all = longest.iter().sum::<usize>() + 2 * longest.len();
     let widest = (0..longest.len()).max_by_key(|column| longest[*column]);
     if let Some(column) = widest.filter(|_| all > width) {
@@ -139,17 +143,19 @@ fn break_words(text: &str, width: usize) -> String {
             length = 0;
         }
         parts += part;
+        // `length` is that of the current word, so a space resets it.
         length = (length + more) * usize::from(!part.ends_with(' '));
     }
     parts
 }
 
-/// The longest word of each column. A column becomes narrower than that only after all others.
+/// The length of the longest word in each column. A column shrinks below that only when no other
+/// column can shrink.
 struct LongestWords(Vec<usize>);
 
 impl Peaker for LongestWords {
     fn peak(&mut self, least: &[usize], widths: &[usize]) -> Option<usize> {
-        // One more for the gap.
+        // Add one for the gap between columns.
         let words: Vec<usize> = self.0.iter().map(|word| word + 1).collect();
         let mut widest = PriorityMax::left();
         let column = widest.peak(&words, widths);
@@ -193,14 +199,15 @@ pub fn wrap_beside(label: &str, text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// The indent of the following lines: the last column, as after `note:    `, or the first word.
+/// The indent of a line's continuation lines. They align with its last column, as after
+/// `note:    `, or else with its first word.
 fn hanging_indent(line: &str, width: usize) -> usize {
     let head: String = line.chars().take(width / 2).collect();
     let gap = head.rfind("  ").map(|at| head[..at].chars().count() + 2);
     gap.unwrap_or(head.len() - head.trim_start().len())
 }
 
-/// Whether a line is a command to copy, which must stay whole.
+/// Returns whether a line is a command to copy, which must stay whole.
 fn is_command(line: &str) -> bool {
     const LABELS: [&str; 8] = [
         "again:", "explore:", "go on:", "next:", "picture:", "report:", "run:", "try it:",
@@ -210,7 +217,7 @@ fn is_command(line: &str) -> bool {
     LABELS.iter().any(|label| begins(label)) || begins(&format!("{} ", program::name()))
 }
 
-/// The words of a line, each with the spaces after it. Code between backticks is one word, and
+/// Splits a line into words, each with the spaces after it. Code between backticks is one word, and
 /// so is a time with its unit.
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let mut rest = line;
@@ -238,6 +245,7 @@ fn split_panels(lanes: &[&str], width: usize) -> Vec<String> {
     let lines: Vec<Vec<char>> = lanes.iter().map(|lane| lane.chars().collect()).collect();
     let longest = lines.iter().map(Vec::len).max().unwrap_or(0);
     let drawn = |line: &Vec<char>| line.iter().position(|letter| "[=".contains(*letter));
+    // The width of the lanes' names, which every panel repeats.
     let names = lines.iter().filter_map(drawn).min().unwrap_or(0);
     if longest <= width || names + 20 > width {
         return lanes.iter().map(|&lane| lane.to_owned()).collect();
@@ -245,7 +253,7 @@ fn split_panels(lanes: &[&str], width: usize) -> Vec<String> {
     let (mut panels, mut from) = (Vec::new(), names);
     while from < longest {
         let most = from + width - names;
-        // Cut between bars if the line stays at least half full, otherwise inside long ones.
+        // Cut between bars if the panel stays at least half full, and otherwise inside long bars.
         let least = from + (width - names) / 2;
         let parts = |at: usize, by| lines.iter().all(|line| can_split(line, at, by));
         let find = |by| (least..=most).rev().find(|at| parts(*at, by));
@@ -265,7 +273,8 @@ fn split_panels(lanes: &[&str], width: usize) -> Vec<String> {
     panels
 }
 
-/// Whether a lane can be cut here: between two bars, or inside one drawn with these characters.
+/// Returns whether a lane can be cut here: between two bars, or inside a bar that is drawn with
+/// these characters.
 fn can_split(line: &[char], at: usize, drawn: &str) -> bool {
     let (Some(before), Some(after)) = (line.get(at - 1), line.get(at)) else {
         return true;
