@@ -7,12 +7,15 @@ use tribunal_plan::folder::messages::{RoutedMessage, read_journal};
 
 use super::path_page;
 
-/// A browser draws this many at once, and a reader can still follow them.
+/// The maximum number of messages in a diagram. A browser draws this many at once, and a reader can
+/// still follow them.
 const DIAGRAM_MAX: usize = 200;
 
-/// A page with the last messages before the violation, or else the first ones. Its times are those
-/// of a run that began at this time, in Unix milliseconds.
+/// Returns a page with the last messages before the violation, or else with the first messages.
+/// `began` is the start of the run in Unix milliseconds, and the page's times count from it.
 pub fn diagram(folder: &Path, began: f64, violation: Option<f64>) -> Option<String> {
+    // First pass: count all messages and those before the violation, and find the first lost
+    // message.
     let (mut all, mut before, mut lost) = (0_usize, 0_usize, None);
     for message in read_journal(folder) {
         if message.arrived.is_none() {
@@ -24,7 +27,8 @@ pub fn diagram(folder: &Path, began: f64, violation: Option<f64>) -> Option<Stri
         }
     }
     let first = match lost {
-        // What shows only in the end may have begun with the first message that was lost.
+        // A violation that shows only at the end may have begun with the first lost message, so
+        // start just before that.
         Some(lost) if violation.is_some() && before == all => lost.saturating_sub(DIAGRAM_MAX / 10),
         _ => before.saturating_sub(DIAGRAM_MAX),
     };
@@ -32,7 +36,8 @@ pub fn diagram(folder: &Path, began: f64, violation: Option<f64>) -> Option<Stri
     render(&mut shown.collect::<Vec<_>>(), began)
 }
 
-/// Each message is a step, in the order of their ends. Its arrow begins where it was sent.
+/// Renders each message as a step, in the order in which the messages ended. A message's arrow
+/// begins at the step during which it was sent.
 fn render(messages: &mut [RoutedMessage], began: f64) -> Option<String> {
     messages.sort_by(|one, other| one.end_time().total_cmp(&other.end_time()));
     let first = messages.iter().map(|it| it.sent).min_by(f64::total_cmp)?;
@@ -47,7 +52,7 @@ fn render(messages: &mut [RoutedMessage], began: f64) -> Option<String> {
             vec![format!("{at:.3} s")],
         ));
     }
-    // Messages that overlap leave from the last step before them.
+    // Messages overlap in time, so each leaves from the last step that ended before it was sent.
     for message in messages.iter().filter(|it| it.arrived.is_some()) {
         let before = messages.partition_point(|it| it.end_time() <= message.sent);
         let (from, to, words) = (&message.from, &message.to, message.label());

@@ -1,4 +1,4 @@
-//! The page on which a person steps through a model. It asks its server for every state.
+//! The page on which a user steps through a model. It asks its server for every state.
 //!
 //! | file | holds |
 //! |---|---|
@@ -14,7 +14,7 @@ use super::html::{DOCTYPE, FOREIGN_TEXT, fill_template, frame, script_json};
 use super::path_page;
 use super::server::POLICY;
 
-/// They share one scope. The last one starts the page.
+/// The page's scripts. They share one scope, and the last script starts the page.
 const SCRIPTS: [&str; 7] = [
     FOREIGN_TEXT,
     path_page::DIAGRAM,

@@ -1,4 +1,6 @@
-//! The data of a page, from a history and its witness.
+//! The data for the page of a refuted history. It comes from the history and from the checker's
+//! *witness*, which is its counterexample. The *prefix* is the history up to the event at which the
+//! violation is complete.
 
 use std::collections::BTreeSet;
 
@@ -16,25 +18,27 @@ use tribunal_terminal::output::joined;
 use super::faults::{FaultBar, faults, faults_between};
 use super::labels::{full_text, label, returned, truncate};
 
-/// Operations named by the witness are always included. A browser could draw ten times as many.
+/// The number of recent operations on a page. Operations that the witness names are always
+/// included. A browser could draw ten times as many.
 const OPERATIONS_MAX: usize = 2_000;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct HistoryPage {
     pub title: String,
     pub(super) explanation: String,
-    /// The drawing in the terminal, for a single object.
+    /// The text drawing that the terminal shows. Only set for a single object.
     #[serde(skip)]
     pub text: Option<String>,
-    /// An example of each kind of anomaly, unless the report of a run has them.
+    /// An example of each kind of anomaly, unless the report of a run already has them.
     #[serde(skip)]
     pub anomalies: String,
     facts: Vec<PageFact>,
     next: Vec<NextCommand>,
     witness: Json,
-    /// Whether the states of the witness are descriptions that a model wrote, and not values.
+    /// True if the states in the witness are descriptions that a model wrote, rather than values.
     has_model: bool,
-    /// The operations of the witness in its order. For a single object, also those around them.
+    /// The operations of the witness, in its order. For a single object, the operations around them
+    /// are included too.
     operations: Vec<OperationBar>,
     left_out: LeftOut,
     faults: Vec<FaultBar>,
@@ -70,20 +74,21 @@ pub struct NextCommand {
 /// The number of operations on the key that are not on the page.
 #[derive(Clone, Debug, Default, Serialize)]
 struct LeftOut {
-    /// Inside the prefix, but far from the witness.
+    /// The number inside the prefix, but far from the witness.
     before: usize,
-    /// After the prefix.
+    /// The number after the prefix.
     after: usize,
 }
 
+/// One operation, as the page's scripts draw it.
 #[derive(Clone, Debug, Serialize)]
 struct OperationBar {
     process: u64,
-    /// The process as its file calls it.
+    /// The name of the process in the history's file.
     client: String,
     #[serde(flatten)]
     origin: Option<Origin>,
-    /// The lines and the indices of that origin, and its times.
+    /// The lines and indices of the operation in its original file.
     #[serde(skip_serializing_if = "Option::is_none")]
     place_in_file: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -95,12 +100,12 @@ struct OperationBar {
     seen: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     node: Option<String>,
-    /// The node that answered, if the request went to another one.
+    /// The node that responded, if the request went to another node.
     #[serde(skip_serializing_if = "Option::is_none")]
     answered_by: Option<String>,
-    /// Its state at the end of the prefix: `ok`, `fail`, `info` or `open`.
+    /// The operation's state at the end of the prefix: `ok`, `fail`, `info` or `open`.
     ending: &'static str,
-    /// Set if it had no effect and says nothing about the key.
+    /// True if the operation had no effect and says nothing about the key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     silent: bool,
     invoked: u64,
@@ -109,7 +114,7 @@ struct OperationBar {
     completed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     completed_ns: Option<u64>,
-    /// How it ended after the prefix.
+    /// The operation's outcome, if it ended after the prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     later: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -117,7 +122,7 @@ struct OperationBar {
 }
 
 impl HistoryPage {
-    /// The page of a refuted history. Fails if the events do not form operations.
+    /// Builds the page of a refuted history. Fails if the events do not form operations.
     pub fn new(
         excerpt: &Excerpt<'_>,
         proof: Proof<'_>,
@@ -135,6 +140,7 @@ impl HistoryPage {
         };
         let witness = match proof {
             Proof::Order(witness) => witness,
+            // This kind of witness lists its operations, so the page shows exactly those.
             Proof::Operations(witness) => {
                 let fields = WitnessFields::of(witness);
                 let operations = fields.invocations().filter_map(|invoked| {
@@ -191,13 +197,14 @@ fn faults_among(operations: &[OperationBar], history: &History) -> Vec<FaultBar>
     }
 }
 
-/// The operations of the prefix that ended last, and those that are mentioned.
+/// Selects the operations of the prefix that ended last, and those that the witness mentions.
 fn select_operations<'a>(
     begun: &[&'a Operation],
     last: u64,
     mentioned: &BTreeSet<u64>,
 ) -> Vec<&'a Operation> {
-    // An operation with an unknown outcome probably took effect soon or never.
+    // An operation with an unknown outcome probably took effect soon or never, so it counts as over
+    // at its invocation.
     let over = |operation: &Operation| match operation.completed {
         Some(_) if operation.outcome == Outcome::Info => operation.invoked,
         Some(completed) => completed.min(last),
@@ -213,7 +220,8 @@ fn select_operations<'a>(
 }
 
 impl OperationBar {
-    /// Takes the label from the model, if there is one. Every answer to a model counts, also nil.
+    /// Takes the label from the user's model, if there is one. With a model, every response is
+    /// shown, even nil.
     fn in_words_of(mut self, model: Option<&ModelSpec>, operation: &Operation) -> OperationBar {
         let answer = match &operation.outcome {
             Outcome::Ok(answer) => Some(answer),
@@ -249,7 +257,7 @@ impl OperationBar {
         let answered_by = answered_by.filter(|node| operation.node.as_ref() != Some(node));
         let failed_cas = history.header.failed_cas;
         let observes = operation.f == "cas" && failed_cas == FailedCas::Observed;
-        // Inside the prefix, later completions are unknown.
+        // The label shows only what is known within the prefix, so hide a later completion.
         let mut known = operation.clone();
         if !in_prefix {
             known.outcome = Outcome::Info;

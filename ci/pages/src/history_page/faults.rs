@@ -8,23 +8,23 @@ use super::labels::{brief, truncate};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FaultBar {
-    /// With its targets: `partition isolate-leader n1`.
+    /// The fault's name with its targets, such as `partition isolate-leader n1`.
     label: String,
-    /// The index of the event that began it.
+    /// The index of the event that began the fault.
     first: u64,
-    /// The index of the event that ended it, if there is one.
+    /// The index of the event that ended the fault, if there is one.
     last: Option<u64>,
     first_ns: u64,
     last_ns: Option<u64>,
-    /// Set for a single event without a known end.
+    /// True if the fault is a single event without a known end.
     moment: bool,
-    /// Whether it ended processes, which were restarted at its end.
+    /// True if the fault ended processes, which were restarted at its end.
     is_restart: bool,
-    /// The nemesis' comment on it.
+    /// The nemesis's comment on the fault.
     says: Option<String>,
 }
 
-/// The faults that began before the event `until`, without skipped ones.
+/// The faults that began before the event `until`, except skipped faults.
 pub fn faults(history: &History, until: u64) -> Vec<FaultBar> {
     let faults = tribunal_histories::faults::faults(history, until);
     faults.iter().map(FaultBar::new).collect()

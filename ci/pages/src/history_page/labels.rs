@@ -1,4 +1,4 @@
-//! Operations and values in few characters.
+//! Short texts for operations and values.
 
 pub use tribunal_checker::brief;
 use tribunal_histories::{Operation, Outcome, Value, objects};
@@ -22,7 +22,7 @@ pub fn label(operation: &Operation) -> String {
     }
 }
 
-/// The answer of an operation, if it differs from the argument.
+/// The result of an operation, if it is a query or its result differs from its argument.
 pub fn returned(operation: &Operation) -> Option<&Value> {
     let Outcome::Ok(value) = &operation.outcome else {
         return None;

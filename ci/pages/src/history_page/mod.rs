@@ -32,17 +32,17 @@ use super::html::{
     FOREIGN_TEXT, FRAMED, OFFLINE_POLICY, check_marker, escape, fill_template, frame, script_json,
 };
 
-/// Identifies a page of ours. No other file is ever overwritten.
+/// The first lines of a history page. Only files that begin like this are overwritten.
 const MARKER: &str = "<!doctype html>\n<!-- A refuted history, drawn by tribunal. -->\n";
 
-/// A kind of page. Its scripts share one scope, in this order.
+/// The files of one kind of page. Its scripts share one scope, in this order.
 struct PageAssets {
     body: &'static str,
     style: &'static str,
     scripts: &'static [&'static str],
 }
 
-/// For an object that has no valid order.
+/// The page for an object that has no valid order.
 const TIMELINE: PageAssets = PageAssets {
     body: include_str!("page.html"),
     style: include_str!("page.css"),
@@ -58,7 +58,7 @@ const TIMELINE: PageAssets = PageAssets {
     ],
 };
 
-/// For operations that contradict each other, such as transactions in a cycle.
+/// The page for operations that contradict each other, such as transactions in a cycle.
 const BOXES: PageAssets = PageAssets {
     body: include_str!("boxes.html"),
     style: include_str!("boxes.css"),
@@ -127,13 +127,13 @@ pub fn page_info(plan: &Plan, run: &Path) -> PageInfo {
     }
 }
 
-/// Writes the page. Overwrites only a page of ours.
+/// Writes the page. Overwrites only an earlier history page.
 pub fn write(path: &Path, page: &HistoryPage) -> io::Result<()> {
     check_target(path)?;
     output::write_atomic(path, &render(page))
 }
 
-/// Fails if a file that is not a page of ours exists.
+/// Fails if the file exists and is not a history page.
 pub fn check_target(path: &Path) -> io::Result<()> {
     check_marker(path, MARKER)
 }

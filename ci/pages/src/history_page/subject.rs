@@ -1,4 +1,7 @@
-//! Chooses what a page draws. The checker's witness is the earliest violation, and the headline is the worst.
+//! Chooses the violation that a page draws. The checker's witness shows the earliest violation, but
+//! the report's headline describes the worst. The page should match the headline.
+//!
+//! A *story* is the set of operations in the headline's example.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -14,11 +17,13 @@ use tribunal_report::excerpt::Excerpt;
 
 use super::{HistoryPage, PageFact, PageInfo};
 
-/// The key is known to fail, and most take milliseconds. A list of its operations can do without a search.
+/// The time limit for finding a witness for the headline. The key is known to fail, and most keys
+/// take milliseconds. If time runs out, the page only lists the operations, which needs no search.
 const SEARCH_TIME: Duration = Duration::from_secs(5);
 
 impl HistoryPage {
-    /// The page of the violation that the headline is about. `nil` is that of the check.
+    /// Builds the page of the violation that the headline describes. `nil` is the setting that the
+    /// history was checked with.
     pub fn of_headline(
         excerpt: &Excerpt<'_>,
         proof: Proof<'_>,
@@ -42,6 +47,7 @@ impl HistoryPage {
                 return HistoryPage::new(excerpt, proof, headline, about);
             }
 
+            // The witness shows another violation. Check the key again without the other reads.
             let history = cut_out(&excerpt.history, &story)?;
             let options = Options {
                 spec: witness.spec,
@@ -64,6 +70,7 @@ impl HistoryPage {
             }
         }
 
+        // Fall back on listing the example's operations.
         let needed = example.steps.iter().filter(|it| !it.is_context);
         let witness = json!({ "operations": Vec::from_iter(needed.filter_map(|it| it.invoked)) });
         HistoryPage::new(excerpt, Proof::Operations(&witness), headline, about)
@@ -77,7 +84,8 @@ fn is_about(witness: &Witness, story: &BTreeSet<u64>) -> bool {
         .is_some_and(|it| story.contains(&it.invoked))
 }
 
-/// The faults and the key of a story. Other reads are left out, since they may be wrong earlier.
+/// Returns the part of a history with the faults and with the key of a story. Reads outside the
+/// story are left out, because they may show an earlier violation.
 fn cut_out(history: &History, story: &BTreeSet<u64>) -> Result<History, HistoryError> {
     let operations = history.operations()?;
     let is_told = |operation: &Operation| story.contains(&operation.invoked);

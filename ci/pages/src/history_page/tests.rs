@@ -72,7 +72,7 @@ fn a_page_shows_the_operations_and_the_furthest_order() {
         .iter()
         .map(|operation| operation["label"].as_str().expect("a label"))
         .collect();
-    // Where the prefix ends, the cas is not over.
+    // At the end of the prefix, the cas is still open.
     assert_eq!(labels, ["write 1", "read -> nil", "cas 1 -> 2"]);
     assert_eq!(data["operations"][0]["answered_by"], "n2");
     assert_eq!(data["operations"][2]["ending"], "open");
@@ -85,7 +85,7 @@ fn a_page_shows_the_operations_and_the_furthest_order() {
     assert_eq!(order["missing"][0]["invoked"], 2);
     assert_eq!(order["steps"][0]["operation"]["invoked"], 0);
     assert_eq!(order["steps"][0]["state"], 1);
-    // The write alone makes the read wrong, and begins where the window does.
+    // Only the write is needed to make the read wrong, and it begins where the window does.
     assert_eq!(witness["needed"][1]["invoked"], 2);
     assert_eq!(witness["window"]["first"], 0);
     assert_eq!(witness["window"]["last"], 5);
@@ -141,7 +141,7 @@ fn a_page_refers_to_nothing_outside_of_it() {
     }
 }
 
-/// The page of two transactions that each missed what the other wrote.
+/// The page of two transactions that each missed the other's write.
 fn of_transactions(value: &str) -> HistoryPage {
     let mut text = HEADER.replace("register", "rw-register") + "\n";
     for (index, process, kind, read) in [
@@ -193,7 +193,7 @@ fn transactions_are_boxes_with_an_edge_to_the_next() {
     assert_eq!(data["witness"]["transactions"][0]["value"][1][2], evil);
     let link = &data["witness"]["links"][0];
     assert_eq!(link["kind"], "rw");
-    // The read of one, and the write that it missed.
+    // The link goes from one transaction's read to the write that it missed.
     assert_eq!((&link["from"], &link["to"]), (&1.into(), &2.into()));
     assert_eq!(link["micros"], serde_json::json!([0, 1]));
 }
@@ -207,7 +207,7 @@ fn of_a_long_history_the_end_is_on_the_page() {
         );
         lines.push('\n');
     };
-    // An old write of unknown outcome, and then many that are known.
+    // An old write with an unknown outcome, and then many successful writes.
     line(0, 9_000, "invoke", "write", "-7");
     for number in 1..=2_500 {
         let value = number.to_string();

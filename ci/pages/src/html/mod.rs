@@ -44,7 +44,7 @@ pub fn frame(policy: &str, title: &str, style: &str, body: &str, script: &str) -
     fill_template(FRAME, &parts)
 }
 
-/// Fails if the file exists and does not begin like this, or cannot be read.
+/// Fails if the file cannot be read, or exists and does not begin with `begins_with`.
 pub fn check_marker(path: &Path, begins_with: &str) -> io::Result<()> {
     let file = match File::open(path) {
         Ok(file) => file,
@@ -54,7 +54,7 @@ pub fn check_marker(path: &Path, begins_with: &str) -> io::Result<()> {
     let mut begins = Vec::new();
     file.take(begins_with.len() as u64)
         .read_to_end(&mut begins)?;
-    // `mktemp` creates empty files.
+    // An empty file may be overwritten too, because `mktemp` creates such files.
     if begins.is_empty() || begins == begins_with.as_bytes() {
         return Ok(());
     }

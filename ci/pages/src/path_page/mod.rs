@@ -1,6 +1,6 @@
-//! The path to a violation that `check` or `simulate` found, as an HTML page: a lane for each node,
-//! an arrow for each message, and the changes of each step. Like the other pages, it is a single
-//! file that loads nothing, and foreign text never becomes markup.
+//! The counterexample that `check` or `simulate` found, as an HTML page: a lane for each node, an
+//! arrow for each message, and the changes of each step. Like the other pages, it is a single file
+//! that loads nothing, and text from outside never becomes markup.
 
 use std::fs;
 use std::path::Path;
@@ -24,7 +24,7 @@ pub const STYLE: &str = concat!(
 pub const DIAGRAM: &str = include_str!("diagram.js");
 const SCRIPT: &str = include_str!("page.js");
 
-/// Only files that begin like this are overwritten.
+/// The first lines of such a page. Only files that begin like this are overwritten.
 const MARKER: &str = "<!doctype html>\n<!-- A way to a violation, drawn by tribunal. -->\n";
 
 /// Reads the result of a check from its JSON, or from the page that contains it.
@@ -77,7 +77,7 @@ pub fn write_if_asked(path: Option<&Path>, answer: &impl Serialize) -> anyhow::R
     Ok(())
 }
 
-/// Writes the page of a result that has a path.
+/// Writes the page of a result that has a counterexample.
 pub fn write(path: &Path, answer: &Json) -> anyhow::Result<()> {
     let saved = SavedPaths::deserialize(answer)?;
     let heading = saved.heading.as_deref();

@@ -1,7 +1,7 @@
 //! The data for the plots of a run.
 //!
-//! A page shows a limited number of operations. It keeps the slowest ones, those around faults and
-//! violations, and a sample of the others. Sums always include all of them.
+//! A page shows a limited number of operations. It keeps the slowest operations, those around
+//! faults and violations, and a sample of the others. Totals always include all operations.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -22,15 +22,17 @@ use tribunal_terminal::output::joined;
 
 const OPERATIONS_MAX: usize = 100_000;
 
+/// The length from which a gap between successful operations counts as an outage.
 const OUTAGE_NS: u64 = 1_000_000_000;
 
 /// The number of intervals into which the run is divided.
 const BUCKETS: usize = 240;
 
-/// Operations this close to the begin or end of a fault are kept.
+/// The distance from the beginning or end of a fault within which operations are kept.
 const AROUND_NS: u64 = 200_000_000;
 
-/// In columns, which take a tenth of the space of one JSON object for each operation.
+/// The data of all plots. Operations are stored in columns, which take a tenth of the space of one
+/// JSON object for each.
 #[derive(Debug, Default, Serialize)]
 pub struct PlotData {
     pub length_ms: f64,
@@ -38,11 +40,11 @@ pub struct PlotData {
     pub functions: Vec<String>,
     pub nodes: Vec<String>,
     pub keys: Vec<String>,
-    /// The invocation of each operation, in microseconds after the previous one.
+    /// The invocation time of each operation, in microseconds after the previous invocation.
     pub begins: Vec<u64>,
-    /// In microseconds.
+    /// The latency of each operation, in microseconds.
     pub took: Vec<u64>,
-    /// 0 for ok, 1 for fail, 2 for info.
+    /// The outcome of each operation: 0 for ok, 1 for fail, 2 for info.
     pub outcomes: Vec<u8>,
     pub function_of: Vec<u16>,
     pub node_of: Vec<u16>,
@@ -56,15 +58,16 @@ pub struct PlotData {
     pub maintenance: Vec<PlotMaintenance>,
     /// The commands of scripts, under their verbs.
     pub commands: Vec<PlotMaintenance>,
-    /// Those that run all the time. Empty for a system with one kind of node.
+    /// The services that run all the time. Empty for a system with one kind of node.
     pub services: Vec<ServiceReport>,
     /// Outages while no fault was active.
     pub outages: Vec<PlotOutage>,
-    /// When the first race of clients ended, and when the final reads began, in milliseconds. No
-    /// rate limits those two, so a chart of the rate takes its scale from the time between them.
+    /// The time at which the first burst of contention ended, in milliseconds. No rate limits that
+    /// burst or the final reads, so a chart of the rate takes its scale from the time between them.
     pub pressure_end_ms: Option<f64>,
+    /// The time at which the final reads began, in milliseconds.
     pub final_reads_ms: Option<f64>,
-    /// When the violation was complete, in milliseconds.
+    /// The time at which the violation was complete, in milliseconds.
     pub refuted: Option<f64>,
 }
 
@@ -80,7 +83,7 @@ pub struct TimeBucket {
     pub p99: u64,
 }
 
-/// In milliseconds since the run began.
+/// A fault in the plots. Its times are in milliseconds since the run began.
 #[derive(Clone, Debug, Serialize)]
 pub struct PlotFault {
     pub kind: String,
@@ -92,7 +95,7 @@ pub struct PlotFault {
     pub until_ms: Option<f64>,
     pub effective: bool,
     pub evidence: String,
-    /// The longest outage that overlaps it.
+    /// The longest outage that overlaps the fault.
     pub silence_ms: f64,
 }
 
@@ -103,7 +106,7 @@ pub struct PlotMaintenance {
     pub span: MaintenanceSpan,
 }
 
-/// In milliseconds.
+/// An outage in the plots, in milliseconds since the run began.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct PlotOutage {
     pub from_ms: f64,
@@ -120,6 +123,7 @@ struct PlotOp {
     process: u64,
 }
 
+/// Gives each distinct name a small number.
 #[derive(Default)]
 struct NameTable(HashMap<String, u32>);
 
@@ -140,7 +144,7 @@ impl NameTable {
 pub fn read(path: &Path, report: &SavedReport) -> anyhow::Result<PlotData> {
     let reading = || format!("read {}", path.display());
     let lines = BufReader::new(File::open(path).with_context(reading)?).lines();
-    // The last line may be cut off.
+    // Skip the header, and any line that does not parse: the last line may be cut off.
     let events = lines.skip(1).map(|line| {
         let line = line.with_context(reading)?;
         anyhow::Ok(serde_json::from_str::<Event>(&line).ok())
@@ -160,6 +164,7 @@ pub fn from_events(
     let refuted_at = checks.find_map(|check| check.witness.last_event());
     let at_ms = report.checks.iter().find_map(|check| check.witness.at_ms);
     let (mut last, mut refuted_ns) = (0, at_ms.map(|ms| ms.saturating_mul(1_000_000)));
+    // Pair each completion with its client's open invocation.
     for event in events {
         let event = event?;
         last = last.max(event.time);
@@ -193,7 +198,8 @@ pub fn from_events(
     let served = ok_times(&operations);
     let faults = faults(report, &outage_log(&operations));
     let outages = outages(&operations, served, &faults);
-    // While the load is off, a command leaves no event in the history.
+    // Extend the plot to the last command. While the load is off, a command leaves no event in the
+    // history.
     for command in report.rounds.iter().flat_map(|it| &it.commands) {
         last = last.max(command.span.until_ms.saturating_mul(1_000_000));
     }
@@ -275,15 +281,16 @@ fn ok_times(operations: &[PlotOp]) -> Vec<u64> {
     served
 }
 
-/// The invocation of the first final read. The phases of a report have another clock than its
-/// history, so this counts operations. They must be sorted by their invocation.
+/// The invocation time of the first final read. The phases of a report use another clock than its
+/// history, so this counts operations instead. They must be sorted by their invocation.
 fn final_reads_begin(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
     let count = report.operations_in(Phase::FinalReads..);
     let first = operations.len().checked_sub(count)?;
     operations.get(first).map(|operation| operation.begin)
 }
 
-/// The first invocation after the phase `pressure`, found in the same way.
+/// The time of the first invocation after the phase `pressure`. It is found by counting operations
+/// too.
 fn pressure_end(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
     if report.operations_in(Phase::Pressure..=Phase::Pressure) == 0 {
         return None;
@@ -292,7 +299,7 @@ fn pressure_end(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
     first_after.map(|operation| operation.begin)
 }
 
-/// The outages of operations that are in the order of their completion.
+/// Finds the outages among operations, which must be in the order of their completion.
 fn outage_log(operations: &[PlotOp]) -> OutageLog {
     let mut log = OutageLog::default();
     for operation in operations {
@@ -349,8 +356,8 @@ fn faults(report: &SavedReport, outages: &OutageLog) -> Vec<PlotFault> {
     faults.collect()
 }
 
-/// The outage that the run reported for a fault. Without a verdict there is none, so it is found in
-/// the history by the same rule.
+/// The outage that the run reported for a fault. A run without a verdict has reported none, so it
+/// is then computed from the history by the same rule.
 fn outage_of(fault: &SavedFault, outages: &OutageLog) -> Duration {
     if let Some(reported) = fault.evidence.outage() {
         return reported;
@@ -365,12 +372,12 @@ fn outage_of(fault: &SavedFault, outages: &OutageLog) -> Duration {
 
 /// Outages that began while no fault was active.
 fn outages(operations: &[PlotOp], mut served: Vec<u64>, faults: &[PlotFault]) -> Vec<PlotOutage> {
-    // The last outage may not have an end.
+    // The last outage may not have ended, so let the last completion close it.
     served.extend(operations.iter().map(|it| it.end).max());
     let gaps = served.windows(2).filter(|gap| gap[1] - gap[0] > OUTAGE_NS);
     let mut asked: Vec<u64> = operations.iter().map(|it| it.begin).collect();
     asked.sort_unstable();
-    // A request at the end of a gap does not make it an outage.
+    // A gap is an outage only if a client sent a request in its first half.
     let is_asked = |from: u64, until: u64| {
         let before = |at: u64| asked.partition_point(|begin| *begin < at);
         before(from) < before(from + (until - from) / 2)
@@ -397,6 +404,7 @@ fn sample_operations(
     if count <= OPERATIONS_MAX {
         return (operations, 0);
     }
+    // An operation counts as slow if it is among the longest that fill a tenth of the page.
     let mut longest: Vec<u64> = operations.iter().map(|it| it.end - it.begin).collect();
     let tenth = OPERATIONS_MAX / 10;
     let (_, slow, _) = longest.select_nth_unstable_by(tenth, |one, other| other.cmp(one));
@@ -411,6 +419,7 @@ fn sample_operations(
         let next = edges.get(next);
         next.is_some_and(|edge| edge.saturating_sub(AROUND_NS) <= at)
     };
+    // Half of the room goes to an even sample, and the other half to notable operations.
     let step = count.div_ceil(OPERATIONS_MAX / 2);
     let mut room = OPERATIONS_MAX / 2;
     let mut kept = Vec::with_capacity(OPERATIONS_MAX);
@@ -482,9 +491,9 @@ mod tests {
         };
         let faults = [
             kill(1_000, 1_500, json!({ "longest_without_ok_ms": 2_561 })),
-            // It begins in the middle of an outage.
+            // This fault begins in the middle of an outage.
             kill(1_000, 1_500, json!({})),
-            // No client asks.
+            // No client sends a request during this fault.
             kill(3_000, 4_000, json!({})),
         ];
         let reads = [(0, 10), (10, 2_570), (5_000, 5_010)];
@@ -515,7 +524,8 @@ mod tests {
     #[test]
     fn an_outage_is_one_that_no_fault_explains_and_that_somebody_met() {
         let second = 1_000_000_000;
-        // Served at 1, 3, 9 and 15 s; somebody asks at 4 s, and nobody between 9 and 14 s.
+        // Operations succeed at 1, 3, 9 and 15 s. A client sends a request at 4 s, and none does
+        // between 9 and 14 s.
         let mut all: Vec<PlotOp> = [1, 3, 9, 15]
             .map(|end| operation(end * second - 1_000, 1_000))
             .into();

@@ -1,4 +1,6 @@
-//! The nodes' logs: each around a violation or at its end, and all merged for the seconds that matter.
+//! Extracts the nodes' logs for the HTML report. Each node gets an excerpt around the violation, or
+//! else at the end of its log. The lines of all nodes are also merged for the seconds close to the
+//! violation.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -13,26 +15,27 @@ use tribunal_report::saved::SavedReport;
 const EXCERPT_LINES: usize = 40;
 const LINE_LENGTH_MAX: usize = 300;
 
-/// A huge log is read for this long before and after the violation.
+/// The time before and after the violation that is read from a huge log.
 const AROUND_MS: LogTime = 1_000;
 
-/// The merged lines of one node, and those of one kind among them.
+/// The maximum number of merged lines from one node.
 const MERGED_MAX: usize = 100;
+/// The maximum number of merged lines of one kind from one node.
 const REPEATS_MAX: u64 = 3;
 
 #[derive(Default, Serialize)]
 pub struct RunLogs {
     logs: Vec<LogExcerpt>,
-    /// In the order of time.
+    /// The lines of all nodes, in the order of time.
     merged_lines: Vec<MergedLine>,
 }
 
 #[derive(Debug, PartialEq, Serialize)]
 struct LogExcerpt {
     node: String,
-    /// Whether the lines are those around a violation.
+    /// True if the lines are those around a violation.
     is_around: bool,
-    /// Whether any line has a time.
+    /// True if any line has a time.
     is_timed: bool,
     lines: Vec<String>,
 }
@@ -51,7 +54,7 @@ struct MergedLine {
 pub fn read(folder: &Path, report: &SavedReport, refuted: Option<f64>) -> RunLogs {
     let close_times = report.circumstances().map(|it| it.close_ranges());
     let close_times = close_times.unwrap_or_default();
-    // Only a verdict says when the history began.
+    // Only a run with a verdict records when its history began.
     let moment = report.began_unix_ms.and(refuted).map(|ms| ms as LogTime);
     let around = moment.map(|at| at.saturating_sub(AROUND_MS)..at.saturating_add(AROUND_MS));
     let wanted = Vec::from_iter(around.into_iter().chain(close_times.clone()));
@@ -70,7 +73,8 @@ pub fn read(folder: &Path, report: &SavedReport, refuted: Option<f64>) -> RunLog
     all
 }
 
-/// The first few lines of each kind. If these are too many, those of the rarest kinds stay.
+/// Returns the first few lines of each kind within these times. If there are too many, the rarest
+/// kinds are kept.
 fn lines_during(node: &str, lines: &[LogLine], times: &[Range<LogTime>]) -> Vec<MergedLine> {
     let mut counts: HashMap<String, u64> = HashMap::new();
     let mut kept = Vec::new();
@@ -87,6 +91,7 @@ fn lines_during(node: &str, lines: &[LogLine], times: &[Range<LogTime>]) -> Vec<
         }
     }
 
+    // Keep the rarest kinds, and then restore the order of the log.
     kept.sort_by_cached_key(|(.., kind, _)| counts[kind]);
     kept.truncate(MERGED_MAX);
     kept.sort_by_key(|(place, ..)| *place);

@@ -50,7 +50,7 @@ const SCRIPTS: [&str; 5] = [
     include_str!("leads.js"),
 ];
 
-/// The fields of a report that hold our own sentences.
+/// The fields of a report that hold Tribunal's own sentences.
 const SENTENCES: [&str; 4] = ["says", "about", "reason", "notes"];
 
 /// The data for the page's scripts.
@@ -68,7 +68,7 @@ struct PageData<'a> {
 /// Everything that the report shows.
 pub struct RunPage {
     pub report: SavedReport,
-    /// The same report with all its fields, for the scripts.
+    /// The report as JSON, with all its fields, for the scripts.
     report_json: Json,
     plots: PlotData,
 }
@@ -171,6 +171,7 @@ impl RunPage {
     }
 }
 
+/// Adds the host of each node to the strings in all fields that are among `SENTENCES`.
 fn label_sentences(value: &mut Json, hosts: &Hosts, is_sentence: bool) {
     match value {
         Json::String(text) if is_sentence => *text = hosts.label_in(text),
@@ -179,7 +180,7 @@ fn label_sentences(value: &mut Json, hosts: &Hosts, is_sentence: bool) {
                 label_sentences(item, hosts, is_sentence);
             }
         }
-        // A witness has the user's values.
+        // Skip witnesses, because they hold the user's values.
         Json::Object(fields) => {
             for (name, field) in fields.iter_mut().filter(|(name, _)| *name != "witness") {
                 label_sentences(field, hosts, SENTENCES.contains(&name.as_str()));

@@ -69,7 +69,7 @@ pub fn of_run(folder: &Path) -> anyhow::Result<Json> {
     }))
 }
 
-/// Stands in for the services of a run without a verdict: each node with a name is one.
+/// Makes up the services of a run without a verdict: each named node becomes a service.
 pub fn services(folder: &Path) -> Vec<ServiceReport> {
     let named = node_folders(folder)
         .into_iter()

@@ -13,38 +13,39 @@ use super::data::{PlotData, PlotFault, PlotMaintenance, TimeBucket};
 /// The width reserved for the highest value next to a chart.
 const LABEL_WIDTH: usize = 20;
 
-/// The same without the gaps at both sides of the chart.
+/// The maximum length of a row's labels: `LABEL_WIDTH` without the gaps on both sides of the chart.
 const LABELS_LENGTH_MAX: usize = LABEL_WIDTH - 4;
 
-/// The rows of faults for which one screen has room: as many as a default run has kinds.
+/// The number of fault rows that fit on one screen. A default run has as many kinds of fault.
 const FAULT_ROWS_MAX: usize = 3;
 
-/// The same for a stack, whose reader needs its services more than the blank lines of the screen.
+/// The number of fault rows for a system of several services. There, the services matter more than
+/// the blank lines of the screen.
 const SERVICE_ROWS_MAX: usize = 5;
 
-/// With fewer columns than this for each of its bars, a row shows no single one.
+/// The minimum number of columns for each bar of a row. With fewer, the bars cannot be told apart.
 const BAR_WIDTH_MIN: usize = 3;
 
-/// A longer name is cut, so that its row has room.
+/// The maximum width of a row's name. A longer name is cut, so that the row has room.
 const NAME_WIDTH_MAX: usize = 24;
 
-/// The meaning of a row of faults.
+/// The way in which faults are grouped into rows.
 #[derive(Clone, Copy)]
 enum FaultRows {
     ByKind,
     /// A row for each node and for each edge.
     ByTarget,
-    /// A row for each service, which has the faults on its calls too.
+    /// A row for each service, which also shows the faults on the service's calls.
     ByService,
     One,
 }
 
-/// A time in a row.
+/// A span of time in a row, such as a fault or a leadership.
 struct Bar<'a> {
     row: String,
-    /// The bar begins with this word.
+    /// The word with which the bar begins, if it fits.
     word: &'a str,
-    /// The end of the row lists this one.
+    /// The label that is listed at the end of the row.
     label: String,
     filler: char,
     from_ms: f64,
@@ -123,7 +124,8 @@ fn draw<'a>(
     rows.into_iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
-/// The HTML report has them. A row with labels stays, because those say what has hit a service.
+/// Removes the rows with too many bars, which the HTML report still shows. A row with labels stays,
+/// because the labels say which faults hit a service.
 fn remove_crowded_rows(bars: &mut Vec<Bar<'_>>, width: usize) {
     let mut counts = BTreeMap::<String, usize>::new();
     for bar in bars.iter().filter(|bar| bar.label.is_empty()) {
@@ -148,7 +150,7 @@ fn rate_row(data: &PlotData, parts: &[TimeBucket]) -> String {
 }
 
 fn latency_row(parts: &[TimeBucket]) -> String {
-    // Latencies differ by orders of magnitude.
+    // Use a logarithmic scale, because latencies differ by orders of magnitude.
     let slow = Vec::from_iter(parts.iter().map(|part| (part.p95 as f64 + 1.0).log10()));
     let slowest = parts.iter().map(|part| part.p95).max().unwrap_or(0) as f64 / 1_000.0;
     format!("{}  up to {slowest:.1} ms", sparkline(&slow))
@@ -211,7 +213,8 @@ fn fault_bars(data: &PlotData, rows: FaultRows) -> Vec<Bar<'_>> {
     bars
 }
 
-/// `None` if the rows are not those of a stack, or the target is neither a node nor an edge.
+/// Returns the bar of a fault on one target. `None` if the rows are not by target or by service, or
+/// the target is neither a node nor an edge.
 fn bar_of_target<'a>(
     data: &PlotData,
     fault: &PlotFault,
@@ -234,7 +237,7 @@ fn bar_of_target<'a>(
     }
 }
 
-/// Draws the bars in their rows. Later ones cover earlier ones.
+/// Draws the bars in their rows. Later bars cover earlier bars.
 fn bar_rows<'a>(bars: &'a [Bar<'_>], length_ms: f64, width: usize) -> Vec<(&'a str, String)> {
     let column = |ms: f64| ((ms / length_ms.max(0.001) * width as f64) as usize).min(width - 1);
     let mut rows: Vec<(&str, Vec<char>)> = Vec::new();
@@ -248,7 +251,7 @@ fn bar_rows<'a>(bars: &'a [Bar<'_>], length_ms: f64, width: usize) -> Vec<(&'a s
         let from = column(bar.from_ms);
         let until = bar.until_ms.map_or(width - 1, column).max(from);
 
-        // Half of a name would read as another one.
+        // Draw the word only if it fits whole. Half of a name would read as another name.
         let next = bars.get(index + 1).filter(|next| next.row == bar.row);
         let room = next
             .map_or(width, |next| column(next.from_ms))
@@ -270,7 +273,7 @@ fn bar_rows<'a>(bars: &'a [Bar<'_>], length_ms: f64, width: usize) -> Vec<(&'a s
     rows.into_iter().map(as_text).collect()
 }
 
-/// The end of a row.
+/// The distinct labels of a row's bars, for the end of the row.
 fn labels_of(bars: &[Bar<'_>], row: &str) -> String {
     let mut labels = Vec::new();
     for bar in bars.iter().filter(|bar| bar.row == row) {
@@ -285,7 +288,7 @@ fn labels_of(bars: &[Bar<'_>], row: &str) -> String {
     let mut text = joined(labels, " ");
     if text.chars().count() > LABELS_LENGTH_MAX {
         text = cut(&text, LABELS_LENGTH_MAX);
-        // The last word is not whole.
+        // Drop the last word, which was cut.
         if let Some((whole, _)) = text.rsplit_once(' ') {
             text = format!("{whole} …");
         }
@@ -293,8 +296,9 @@ fn labels_of(bars: &[Bar<'_>], row: &str) -> String {
     format!("  {text}")
 }
 
-/// The successful operations in each part. The first race of clients and the final reads are cut
-/// off at the highest part between them, which they would flatten.
+/// The number of successful operations in each interval. The first burst of contention and the
+/// final reads are capped at the highest interval between them, because they would flatten the rest
+/// of the chart.
 fn paced_rates(data: &PlotData, parts: &[TimeBucket]) -> Vec<f64> {
     let place = |ms: f64| ms / data.length_ms * parts.len() as f64;
     let from = data

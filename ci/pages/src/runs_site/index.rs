@@ -1,4 +1,4 @@
-//! The runs in a folder, each as a row.
+//! Lists the runs in a folder, with a row for each, for the site of `serve`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -17,7 +17,7 @@ use super::live::LiveProgress;
 
 #[derive(Default)]
 pub struct RunIndex {
-    /// Verdicts by run, cached until the file changes.
+    /// The row of each run with a verdict, cached until the verdict's file changes.
     judged: BTreeMap<String, (Option<SystemTime>, RunRow)>,
     running: BTreeMap<String, LiveProgress>,
 }
@@ -44,12 +44,12 @@ pub struct RunRow {
     ok: Option<u64>,
     why: String,
     pages: Vec<&'static str>,
-    /// The file with its verdict, once it has one.
+    /// The file with the run's verdict, once there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     report: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     live: Option<LiveProgress>,
-    /// The last minute of a run in progress.
+    /// A chart of the last minute of a run in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     drawing: Option<String>,
 }
@@ -58,7 +58,7 @@ impl RunIndex {
     /// All runs in a folder, the newest first.
     pub fn rows(&mut self, root: &Path) -> Vec<RunRow> {
         let entries = fs::read_dir(root).into_iter().flatten().flatten();
-        // Skip the link `latest`.
+        // Take only real folders, which skips the link `latest`.
         let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         let mut rows = Vec::new();
         for entry in folders {
@@ -91,6 +91,7 @@ impl RunIndex {
             self.judged.insert(name, (is_judged, run.clone()));
             return run;
         }
+        // There is no verdict, so the run is still going or was killed.
         let mut run = unfinished_row(path, &name);
         run.began_unix_ms = modified_unix_ms(&path.join(CAMPAIGN));
         let is_running = is_locked(path);
@@ -113,7 +114,7 @@ fn modified_unix_ms(path: &Path) -> Option<u64> {
     Some(since_epoch.as_millis() as u64)
 }
 
-/// Whether a process still works on the run, which locks its folder.
+/// Returns whether a process is still working on the run. Such a process locks the run's folder.
 fn is_locked(path: &Path) -> bool {
     let folder = File::open(path);
     folder.is_ok_and(|folder| matches!(folder.try_lock_shared(), Err(TryLockError::WouldBlock)))
@@ -157,8 +158,8 @@ fn finished_row(path: &Path, name: &str, report: &SavedReport) -> RunRow {
     }
 }
 
-/// The row of a run of `crashes`, if the folder has one. Such a run has no campaign file, and writes
-/// its report at the end.
+/// The row of a run of `crashes`, if the folder has one. Such a run has no campaign file, and
+/// writes its report only at the end.
 fn crashes_row(path: &Path, name: &str) -> Option<RunRow> {
     let Some(report) = SavedReport::of_crashes(path) else {
         return running_crashes_row(path, name);

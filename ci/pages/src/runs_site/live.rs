@@ -1,4 +1,4 @@
-//! The progress of an unfinished run, from the new part of its history.
+//! Tracks the progress of an unfinished run, by reading the new part of its history.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -10,7 +10,7 @@ use tribunal_histories::{Event, Kind, Process, Value};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::sparkline::sparkline;
 
-/// The amount to read at once, so that a long history does not block the page.
+/// The maximum number of bytes to read at once, so that a long history does not block the page.
 const BYTES_MAX: u64 = 16 << 20;
 
 /// The number of seconds in the drawing.
@@ -18,19 +18,20 @@ const SECONDS: u64 = 60;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct LiveProgress {
+    /// The number of bytes of the history that have been read.
     #[serde(skip)]
     read: u64,
     pub ok: u64,
     fail: u64,
     info: u64,
-    /// The time of the last event.
+    /// The time of the last event, in seconds.
     pub seconds: f64,
-    /// Active faults.
+    /// The active faults, each with its id and its label.
     open: Vec<(Option<u64>, String)>,
-    /// When each client began its current operation.
+    /// The time at which each client began its current operation.
     #[serde(skip)]
     begun: HashMap<u64, u64>,
-    /// By second, the number of successful operations and their total latency.
+    /// The number of successful operations and their total latency, for each recent second.
     #[serde(skip)]
     recent: BTreeMap<u64, (u32, u64)>,
 }
@@ -109,8 +110,8 @@ impl LiveProgress {
         )
     }
 
-    /// The progress in words. For a finished run, it includes the faults that were active at its
-    /// end.
+    /// Describes the progress in words. For a run that has ended, it includes the faults that were
+    /// active at its end.
     pub fn summary(&self, is_running: bool) -> String {
         let counts = format!("{} ok, {} fail, {} info", self.ok, self.fail, self.info);
         if self.open.is_empty() {

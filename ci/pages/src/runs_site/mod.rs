@@ -35,7 +35,8 @@ pub struct RunsSite {
 }
 
 impl RunsSite {
-    /// `root` is the real path of the folder, and `shown` the path as the user wrote it.
+    /// Creates the site. `root` is the real path of the folder, and `shown` is the path as the user
+    /// wrote it.
     pub fn new(root: PathBuf, shown: String) -> RunsSite {
         RunsSite {
             root,
@@ -67,14 +68,14 @@ impl RunsSite {
         html_page(&title, &body, SCRIPT)
     }
 
-    /// A file or a folder of a run: `/run/NAME/…`.
+    /// Serves a file or a folder of a run: `/run/NAME/…`.
     fn serve_path(&self, path: &str) -> Response {
         let missing = || Response::error(404, "no such run or file");
         let Some(inner) = path.strip_prefix("/run/").and_then(url_decode) else {
             return missing();
         };
         let inner = Path::new(&inner);
-        // Symbolic links must not lead out of the folder.
+        // Neither `..` nor a symbolic link may lead out of the folder.
         let is_plain = |part| matches!(part, Component::Normal(_));
         let found = inner.components().all(is_plain).then_some(inner);
         let found = found.and_then(|inner| self.root.join(inner).canonicalize().ok());
@@ -82,6 +83,7 @@ impl RunsSite {
             return missing();
         };
         if found.is_dir() {
+            // The listing has relative links, which need a trailing slash in the address.
             return match path.ends_with('/') {
                 true => Response::text(self.listing(&found), "text/html"),
                 false => Response::error(301, "").header("Location", &format!("{path}/")),
@@ -93,7 +95,7 @@ impl RunsSite {
         }
     }
 
-    /// A folder as a page with links.
+    /// Renders a folder as a page of links.
     fn listing(&self, folder: &Path) -> String {
         let entries = fs::read_dir(folder).into_iter().flatten().flatten();
         let mut names: Vec<(String, u64)> = entries

@@ -1,17 +1,18 @@
-//! The requests and answers that pages see, on top of `tiny_http`. No request has a body.
+//! The HTTP requests and responses of the pages' server, on top of `tiny_http`. No request has a
+//! body.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read, Write};
 
 use tiny_http::{HTTPVersion, Header, Method};
 
-/// The most bytes in the address and headers of a request. Browsers send a few KiB.
+/// The maximum number of bytes in the address and headers of a request. Browsers send a few KiB.
 const HEAD_MAX: usize = 64 << 10;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct HttpRequest {
     pub method: String,
-    /// Without `?` and `#`.
+    /// The path, without the query or the fragment.
     pub path: String,
     /// The `Host` header.
     pub host: Option<String>,
@@ -35,8 +36,8 @@ impl HttpRequest {
         }
     }
 
-    /// Whether a page of another site sent it. Browsers name the site in every request that can
-    /// start work. Other clients name none.
+    /// Returns whether a page of another site sent the request. Browsers name the site in every
+    /// request that can start work. Other clients name none.
     pub fn is_from_other_site(&self) -> bool {
         let Some(origin) = &self.origin else {
             return false;
@@ -101,7 +102,7 @@ impl Response {
         let (length, content): (usize, Box<dyn Read>) = match self.body {
             Body::Text(text) => (text.len(), Box::new(Cursor::new(text))),
             Body::File(file) => {
-                // The file may grow in the meantime.
+                // The file may grow while it is sent, so stop at its current length.
                 let length = file.metadata()?.len();
                 (length as usize, Box::new(file.take(length)))
             }
@@ -119,7 +120,7 @@ impl Response {
     }
 }
 
-/// Sends the answer to one request.
+/// Sends the response to one request.
 pub fn serve(
     request: tiny_http::Request,
     answer: impl FnOnce(&HttpRequest) -> Response,
@@ -131,8 +132,9 @@ pub fn serve(
     };
     let response = response.into_tiny_http()?;
 
-    // HTTP/1.0 makes the client close its connection. `tiny_http` can queue a new connection behind
-    // a thread that still serves another one, so it would wait as long as a browser keeps that open.
+    // Respond with HTTP/1.0, which makes the client close its connection. `tiny_http` can queue a
+    // new connection behind a thread that still serves another, and it would then wait as long as a
+    // browser keeps that other connection open.
     let version = HTTPVersion(1, 0);
     let omits_body = *request.method() == Method::Head;
     let mut connection = request.into_writer();

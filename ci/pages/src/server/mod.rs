@@ -1,4 +1,5 @@
-//! The local web server of `serve` and `explore`. It answers only its own pages.
+//! The local web server of `serve` and `explore`. It refuses requests from the pages of other
+//! sites.
 
 mod http;
 
@@ -16,10 +17,11 @@ pub use self::http::{HttpRequest, Response};
 
 const ADDRESS: &str = "127.0.0.1:8080";
 
-/// Short enough that Ctrl-C seems to act at once.
+/// The interval at which the server checks for Ctrl-C. It is short enough that Ctrl-C seems to act
+/// at once.
 const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A page may request data from this server.
+/// The content security policy of served pages. It lets a page request data from this server only.
 pub const POLICY: &str = "default-src 'none'; connect-src 'self'; img-src data:; \
                       style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
@@ -55,7 +57,8 @@ pub fn until_interrupted(
             Ok(Some(request)) => request,
             Ok(None) => continue,
             Err(error) => {
-                // `tiny_http` accepts nothing after an error, such as a lack of file descriptors.
+                // `tiny_http` accepts nothing more after an error, such as a lack of file
+                // descriptors, so start it again.
                 tracing::debug!(%error, "a connection could not be accepted");
                 server = resume_accepting(&listener, &interrupt).unwrap_or(server);
                 continue;
@@ -77,7 +80,8 @@ fn start_accepting(listener: &TcpListener) -> io::Result<Server> {
     Server::from_listener(listener.try_clone()?, None).map_err(io::Error::other)
 }
 
-/// Tries until it succeeds. Returns `None` after Ctrl-C.
+/// Starts accepting connections again, and retries until that succeeds. Returns `None` after
+/// Ctrl-C.
 fn resume_accepting(listener: &TcpListener, interrupt: &Interrupt) -> Option<Server> {
     while !interrupt.is_set() {
         std::thread::sleep(INTERRUPT_POLL_INTERVAL);
@@ -91,7 +95,7 @@ fn resume_accepting(listener: &TcpListener, interrupt: &Interrupt) -> Option<Ser
 /// Listens on the requested address, or on the default port, or on any free port.
 fn listen(asked: Option<&str>) -> anyhow::Result<(TcpListener, SocketAddr)> {
     let address = asked.unwrap_or(ADDRESS);
-    // A port without an address means this machine.
+    // A port without an address means this host.
     let address = match address.parse::<u16>() {
         Ok(port) => format!("127.0.0.1:{port}"),
         Err(_) => address.to_owned(),
@@ -109,9 +113,9 @@ fn listen(asked: Option<&str>) -> anyhow::Result<(TcpListener, SocketAddr)> {
     Ok((listener, address))
 }
 
-/// Whether the `Host` header names this machine, by number or as `localhost`.
+/// Returns whether the `Host` header names this host, by a loopback address or as `localhost`.
 fn is_this_machine(request: &HttpRequest) -> bool {
-    // Browsers always send the header.
+    // Browsers always send the header, so a request without it comes from no web page.
     let Some(host) = request.host.as_deref() else {
         return true;
     };

@@ -1,4 +1,4 @@
-//! The page of several results: a series of runs, a soak, or all that `merge` joined.
+//! The page of several results: a series of runs, a soak, or the results that `merge` joined.
 
 mod moments;
 
@@ -13,7 +13,7 @@ use tribunal_terminal::units::{format_utc, plural};
 
 use super::html::{document, escape};
 
-/// How many runs of one kind the page shows. A longer page opens slowly.
+/// The maximum number of runs of one kind on the page. A longer page opens slowly.
 const RUNS_MAX: usize = 1000;
 
 const STYLE: &str = include_str!("page.css");
@@ -24,7 +24,7 @@ pub struct PageTop<'a> {
     pub heading: String,
     /// The commands that were split, as a table.
     pub splits: Vec<Vec<String>>,
-    /// Parts that are missing or doubled.
+    /// Messages about parts that are missing or duplicated.
     pub problems: &'a [String],
 }
 

@@ -1,4 +1,5 @@
-//! The moments of a soak against its faults, and the new pairs over time.
+//! Renders the trigger points of a soak against its faults, and a chart of the new pairs of trigger
+//! point and fault over time.
 
 use std::fmt::Write;
 
