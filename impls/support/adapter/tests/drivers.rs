@@ -1,4 +1,4 @@
-//! The drivers that `tribunal adapter new` writes, against a server of a few lines.
+//! Tests the drivers that `tribunal adapter new` writes, against a server of a few lines.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener};
@@ -11,7 +11,8 @@ use tribunal_adapter::skeleton::{self, Language};
 use tribunal_adapter::{Client, CommandLine, Completion, Invocation};
 use tribunal_histories::Value;
 
-/// Cargo puts examples in the folder of the profile, and does not promise how far below it a test lies.
+/// Finds the example driver's program. Cargo puts examples in the folder of the profile, but does
+/// not promise how far below that folder a test lies.
 fn built() -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let mut programs = own.ancestors().map(|it| it.join("examples/driver"));
@@ -19,8 +20,8 @@ fn built() -> PathBuf {
     program.expect("`cargo test` builds it, or: cargo build --example driver")
 }
 
-/// Answers over one connection until an answer leaves a doubt. The port is the drivers' own, so it
-/// returns an address at which that is free.
+/// Starts a server that responds over one connection, until a response leaves the outcome in doubt.
+/// The drivers have a fixed port, so this returns an address at which that port is free.
 fn serve() -> String {
     let bind = |host| TcpListener::bind((Ipv4Addr::new(127, 203, 77, host), 7000)).ok();
     let server = (1..255).find_map(bind).unwrap();

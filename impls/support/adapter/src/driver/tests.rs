@@ -1,15 +1,15 @@
-//! Drivers of a few lines of shell.
+//! Tests of `Driver`, with drivers of a few lines of shell.
 
 use super::*;
 
-/// The time for an answer that must come.
+/// The time limit for a response that must come.
 const DEADLINE: Duration = Duration::from_secs(120);
 
 fn here() -> (NodeNumber, String) {
     (1, "127.1.0.1".to_owned())
 }
 
-/// A driver whose answers a script gives, line by line.
+/// A driver that runs a shell script, which gives its responses line by line.
 fn driver(folder: &std::path::Path, script: &str) -> Arc<Driver> {
     let command = CommandLine {
         program: "/bin/sh".into(),
@@ -89,7 +89,8 @@ async fn what_was_read_is_recorded_though_the_read_named_accounts() {
 #[tokio::test]
 async fn one_that_ends_leaves_what_was_open_unknown_and_is_started_again() {
     let folder = tempfile::tempdir().unwrap();
-    // The second one is the client's second, too.
+    // The second driver process serves the client's second `open`, so the client has the number 2
+    // there.
     let script = r#"
         read -r l; echo '{"type":"hello_ok","version":1}'
         read -r l; n=1; test -e again && n=2; touch again
